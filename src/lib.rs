@@ -9,6 +9,7 @@
 //!                               └▶ Verify, then plan again: the new plan is empty
 //! ```
 
+pub mod authoring;
 pub mod cli;
 pub mod diagram;
 pub mod report;

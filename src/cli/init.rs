@@ -23,6 +23,7 @@ use sdtd_model::id::{ClusterName, ServiceName};
 use crate::report;
 use crate::report::{StatusMark, standard_output};
 
+use super::questions::{OptionQuestion, QuestionMode, usage_error};
 use super::{GlobalArgs, output_error, setup};
 
 /// The default number of hosts on this machine: the fewest that survive the loss of one.
@@ -73,63 +74,13 @@ impl InitArgs {
 /// When an answer is missing or wrong, or there is such a file already.
 pub fn run(global: &GlobalArgs, args: &InitArgs) -> Result<(), CommandFailure> {
     let catalog = setup::load_catalog(global)?;
-    let asking = QuestionMode(!global.yes && report::can_ask());
+    let asking = QuestionMode::new(global);
     confirm_overwrite(asking, args)?;
     let draft = ask_for_draft(asking, args, &catalog)?;
     let text = draft.to_yaml(&catalog);
     let warnings = check_draft(global, args.inventory_file(), &text, &catalog)?;
     write_inventory(args.inventory_file(), &text)?;
     print_result(global, args, (&draft, &warnings)).map_err(output_error)
-}
-
-/// Whether the user is asked. Otherwise only options and defaults give answers.
-#[derive(Clone, Copy)]
-struct QuestionMode(bool);
-
-/// A question of `sdtd init`: a list of choices, its text, the option that answers it, and its default.
-struct InitQuestion<'a> {
-    list: String,
-    text: String,
-    flag: &'a str,
-    default: Option<String>,
-}
-
-impl QuestionMode {
-    /// Returns the parsed answer: from the option if given, else from the user or the default.
-    fn answer_for<T>(
-        self,
-        given: Option<&str>,
-        question: &InitQuestion<'_>,
-        read: impl Fn(&str) -> Result<T, CommandFailure>,
-    ) -> Result<T, CommandFailure> {
-        let default = question.default.as_deref();
-        match (given, default) {
-            (Some(given), _) => read(given),
-            (None, _) if self.0 => {
-                let text = format!("{}{}", question.list, question.text);
-                report::ask_until_valid(&text, default, read)
-                    .map_err(|e| usage_error(format!("{e}: nothing was written"), ""))
-            }
-            (None, Some(default)) => read(default),
-            (None, None) => {
-                let (list, flag) = (&question.list, question.flag);
-                let help = format!("add {flag}, or run the command on a terminal\n{list}");
-                let cause = format!("missing: {}", question.text);
-                Err(usage_error(cause, help.trim_end()))
-            }
-        }
-    }
-}
-
-/// Creates a usage error with a remedy, which may be empty.
-fn usage_error(cause: impl Into<String>, help: &str) -> CommandFailure {
-    let problem = Problem::new(ErrorCode::InvalidArgument, cause);
-    let problem = if help.is_empty() {
-        problem
-    } else {
-        problem.with_help(help)
-    };
-    CommandFailure::new(FailureKind::Usage, problem)
 }
 
 /// Fails if the inventory file exists, unless `--force` is given or the user agrees to overwrite it.
@@ -182,13 +133,13 @@ fn ask_for_draft(
 }
 
 /// Returns the question for the cluster's name. The default is the name of the present folder, if valid.
-fn cluster_question() -> InitQuestion<'static> {
+fn cluster_question() -> OptionQuestion<'static> {
     let here = std::env::current_dir().unwrap_or_default();
     let here = here
         .file_name()
         .map(|name| name.to_string_lossy().into_owned());
     let here = here.filter(|name| name.parse::<ClusterName>().is_ok());
-    InitQuestion {
+    OptionQuestion {
         list: String::new(),
         text: "The cluster's name".to_owned(),
         flag: "`--cluster NAME`",
@@ -210,7 +161,7 @@ fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, Co
     if let Some(n) = &args.local {
         return parse_local_count(n);
     }
-    let question = InitQuestion {
+    let question = OptionQuestion {
         list: String::new(),
         text: "The hosts, such as `pi1.local pi2.local` or `pi[1-5].local`; \
                or a number of local hosts on this machine"
@@ -226,7 +177,7 @@ fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, Co
         DraftHosts::Ssh { hosts, .. } => hosts,
         local @ DraftHosts::Local(_) => return Ok(local),
     };
-    let question = InitQuestion {
+    let question = OptionQuestion {
         list: String::new(),
         text: "The login user (Enter: that of ~/.ssh/config)".to_owned(),
         flag: "`--user NAME`",
@@ -287,7 +238,7 @@ fn ask_for_services(
         .map(ServiceName::as_str)
         .collect();
     let default = (!suggested.is_empty()).then(|| suggested.join(" "));
-    let question = InitQuestion {
+    let question = OptionQuestion {
         list,
         text: "The services to run (services that they need are added)".to_owned(),
         flag: "`--service NAME`",
@@ -339,7 +290,7 @@ fn ask_for_counts(
         let roles = folder.descriptor.roles_with(&settings);
         let mut own_counts = IndexMap::new();
         for (key, count) in roles_with_counts(roles.map(|(_, role)| role)) {
-            let question = InitQuestion {
+            let question = OptionQuestion {
                 list: String::new(),
                 text: format!("{name}: number of {key}"),
                 flag: "`--count KEY=N`",

@@ -22,10 +22,13 @@ mod last_inventory;
 mod maintain;
 mod migrate;
 mod plan;
+mod questions;
 mod replace;
 mod roll_args;
 mod rollback;
 mod scale;
+mod secret;
+mod service;
 mod service_handle;
 mod setup;
 mod sockets;
@@ -89,8 +92,8 @@ pub struct GlobalArgs {
     /// Send each package from this machine to every host; hosts never pass packages on.
     #[arg(long, global = true)]
     no_fan_out: bool,
-    /// Folder of service descriptors that extend or override the built-in ones (may be repeated).
-    #[arg(long, global = true, value_name = "DIR")]
+    /// Folder of a service, or of several, that extend or override the built-in ones (may be repeated).
+    #[arg(long, global = true, value_name = "DIR", env = "SDTD_TEMPLATES")]
     templates: Vec<PathBuf>,
     /// Folder of package files, or a bundle; nothing is downloaded then.
     #[arg(long, global = true, value_name = "DIR|FILE")]
@@ -192,6 +195,11 @@ enum Command {
     Unlock(unlock::UnlockArgs),
     /// Close the SSH connections that earlier runs kept open (`ssh: { persist: … }`).
     Disconnect(disconnect::DisconnectArgs),
+    /// Print a password or another secret of a service, or list their names.
+    Secret(secret::SecretArgs),
+    /// Create, check and render the folder of a service of your own; contacts no host.
+    #[command(subcommand)]
+    Service(service::ServiceCommand),
     /// Explain an error code: its cause and its remedy.
     Explain(explain::ExplainArgs),
     /// Print completions for a shell.
@@ -300,6 +308,8 @@ async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
         Command::Drill(args) => drill::run(global, args).await,
         Command::Unlock(args) => unlock::run(global, args).await,
         Command::Disconnect(args) => disconnect::run(global, args).await,
+        Command::Secret(args) => secret::run(global, args).await,
+        Command::Service(command) => service::run(global, command),
         Command::Explain(args) => explain::run(global, args),
         Command::Completions { shell } => {
             let mut text = Vec::new();

@@ -9,21 +9,22 @@ use anyhow::Context;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use sdtd_facts::HostFacts;
 use sdtd_host::host_problems;
 use sdtd_inventory::FindingSeverity;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::{CpuArchitecture, InstanceId};
+use sdtd_model::id::InstanceId;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, memory_text, plan_text};
+use sdtd_plan::planner::assumed_facts;
+use sdtd_plan::secret_settings::secrets_in_plan;
 use sdtd_plan::{Plan, plan_of_facts};
 use sdtd_run::session::{
     DeployOptions, OutagePolicy, PackagePolicy, PreparedPlan, Request, RequestedAction,
     plan_failure,
 };
 
-use crate::report::standard_output;
+use crate::report::{hide_secrets, standard_output};
 
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
@@ -187,22 +188,8 @@ fn save_plan(path: &std::path::Path, saved: &SavedPlan) -> anyhow::Result<()> {
 /// When there is no plan.
 pub fn plan_offline(opened: &OpenedInventory) -> Result<Plan, CommandFailure> {
     let cluster = &opened.loaded.cluster;
-    let facts = cluster
-        .hosts
-        .values()
-        .map(|host| (host.name.clone(), assumed_facts(host)))
-        .collect();
+    let facts = assumed_facts(cluster);
     plan_of_facts(cluster, &opened.catalog, &facts).map_err(plan_failure)
-}
-
-/// Returns the facts of an empty host with the inventory's memory, by default 4 GiB, and its address.
-/// No host is contacted.
-fn assumed_facts(host: &sdtd_inventory::Host) -> HostFacts {
-    let arch = CpuArchitecture::current().unwrap_or(CpuArchitecture::Aarch64);
-    let name = host.name.as_str();
-    let mut facts = HostFacts::bare(name, arch, host.memory_mb.unwrap_or(4096));
-    facts.resolves.insert(name.to_owned(), host.address.clone());
-    facts
 }
 
 /// Reads a saved plan from its file, and fails if it has another format version.
@@ -233,5 +220,7 @@ pub fn load_saved_plan(path: &std::path::Path) -> Result<SavedPlan, CommandFailu
             problem.with_help("make a new plan with `sdtd plan --out`"),
         ));
     }
-    serde_json::from_str(&text).map_err(|e| wrong(e.to_string()))
+    let saved: SavedPlan = serde_json::from_str(&text).map_err(|e| wrong(e.to_string()))?;
+    hide_secrets(secrets_in_plan(&saved.plan));
+    Ok(saved)
 }

@@ -24,6 +24,8 @@ use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
 use sdtd_packages::PackageCache;
+use sdtd_plan::PlanInput;
+use sdtd_plan::secret_settings::secrets_to_mask;
 use sdtd_run::session::{
     ConnectOptions, ConnectResult, HostConnector, Session, accept_host_keys, assign_local_roots,
     connect_hosts,
@@ -98,6 +100,11 @@ pub fn open_edited_inventory(
         loaded = read(Some(&text)).map_err(|failure| CommandFailure { kind, ..failure })?;
     }
     assign_local_roots(&mut loaded.cluster, &dirs.data);
+    report::hide_secrets(secrets_to_mask(PlanInput::of_facts(
+        &loaded.cluster,
+        &catalog,
+        &BTreeMap::new(),
+    )));
     Ok(OpenedInventory {
         loaded,
         catalog,
@@ -326,6 +333,7 @@ fn create_session(
         patience: global.patience,
         relay_policy: global.relay_policy(),
         stop: StopSignal::default(),
+        hide_secrets: report::hide_secrets,
         seed: uuid::Uuid::new_v4().to_string(),
     }
 }

@@ -8,6 +8,7 @@ use sdtd_model::error::CommandFailure;
 use sdtd_model::event::SCHEMA;
 
 use super::error_text::failure_text;
+use super::secret_mask::SecretMask;
 
 /// Whether the user can answer questions: standard input and standard error are terminals.
 #[must_use]
@@ -93,11 +94,16 @@ pub fn print_note(text: &str) {
 pub fn print_failure(failure: &CommandFailure, as_json: bool) {
     // Nobody is left to tell where even this can't be written.
     let _ = if as_json {
-        let document = json!({
+        let mut document = json!({
             "v": SCHEMA, "event": "failed", "exit": failure.kind.exit_code(), "problems": failure.problems,
         });
+        SecretMask::default().mask_value(&mut document);
         writeln!(io::stdout().lock(), "{document}")
     } else {
-        writeln!(anstream::stderr().lock(), "{}", failure_text(failure))
+        writeln!(
+            anstream::stderr().lock(),
+            "{}",
+            SecretMask::default().mask_text(&failure_text(failure))
+        )
     };
 }

@@ -38,7 +38,7 @@ pub use output::{CapturedOutput, Output, standard_output};
 pub use plain::PlainReporter;
 pub use reporters::{OutputFormat, OutputOptions, Reporters};
 pub use run_log::{RunLog, RunLogError, list_logs, read_log, replay};
-pub use secret_mask::SecretMask;
+pub use secret_mask::{SecretMask, hide_secrets};
 pub use style::{StatusMark, count_noun, format_bytes, format_duration, remove_control_characters};
 pub use table::format_table;
 pub use terminal::{TerminalReporter, TerminalScreen};

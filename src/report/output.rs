@@ -39,7 +39,7 @@ impl Output {
         Self::to_writer(io::stdout(), choice != ColorChoice::Never).with_mask(secrets)
     }
 
-    /// Creates an output that writes to `writer` and masks no secrets.
+    /// Creates an output that writes to `writer` and masks only the values of secret settings.
     #[must_use]
     pub fn to_writer(writer: impl Write + Send + 'static, colour: bool) -> Self {
         Self {
@@ -181,7 +181,7 @@ impl Output {
     }
 
     /// Writes a text as it is, without masking. Does nothing once the reader has closed the pipe.
-    pub(super) fn write_raw(&mut self, text: &str) -> io::Result<()> {
+    pub(crate) fn write_raw(&mut self, text: &str) -> io::Result<()> {
         if self.closed {
             return Ok(());
         }
@@ -199,7 +199,7 @@ impl Output {
     }
 }
 
-/// Opens the standard output for results. It masks no secrets.
+/// Opens the standard output for results. It masks only the values of secret settings.
 #[must_use]
 pub fn standard_output() -> Output {
     Output::stdout(SecretMask::default())

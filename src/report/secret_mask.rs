@@ -3,6 +3,8 @@
 //! Nothing secret should reach an event at all. This is for the day that a service prints its own password
 //! into a log line.
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
 use serde_json::Value;
 
 use sdtd_model::event::Event;
@@ -15,7 +17,30 @@ const SHORTEST: usize = 4;
 /// Fields that are names by construction or tags of the format; a log must read back.
 const KEPT: [&str; 5] = ["event", "outcome", "host", "instance", "v"];
 
-/// Known secrets that are replaced by dots in output. `Debug` does not show them.
+/// The texts that every mask replaces. Hosts tell the values of secret settings only after outputs were opened.
+static HIDDEN_EVERYWHERE: Mutex<Vec<String>> = Mutex::new(Vec::new());
+
+/// Masks these secrets in all output of the program from now on, also in outputs that are open already.
+pub fn hide_secrets(secrets: Vec<String>) {
+    let mut hidden = lock_hidden_secrets();
+    hidden.extend(SecretMask::new(secrets).needles);
+    sort_longest_first(&mut hidden);
+}
+
+/// Locks the list of texts that every mask replaces.
+fn lock_hidden_secrets() -> MutexGuard<'static, Vec<String>> {
+    HIDDEN_EVERYWHERE
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Sorts secrets by descending length without duplicates, so that masking one inside another leaves no rest.
+fn sort_longest_first(secrets: &mut Vec<String>) {
+    secrets.sort_by(|a, b| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
+    secrets.dedup();
+}
+
+/// Secrets that are replaced by dots in output, besides those of [`hide_secrets`]. `Debug` does not show them.
 #[derive(Clone, Default)]
 pub struct SecretMask {
     needles: Vec<String>,
@@ -45,9 +70,7 @@ impl SecretMask {
             }
         }
         needles.retain(|needle| needle.chars().count() >= SHORTEST);
-        // The longest first, so that a secret inside another one leaves no rest of it.
-        needles.sort_by(|a, b| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
-        needles.dedup();
+        sort_longest_first(&mut needles);
         Self { needles }
     }
 
@@ -55,7 +78,7 @@ impl SecretMask {
     #[must_use]
     pub fn mask_text(&self, text: &str) -> String {
         let mut masked = text.to_owned();
-        for needle in &self.needles {
+        for needle in lock_hidden_secrets().iter().chain(&self.needles) {
             if masked.contains(needle) {
                 masked = masked.replace(needle, DOTS);
             }
@@ -121,7 +144,10 @@ impl SecretMask {
 
     /// Whether a text contains a known secret.
     fn contains_secret(&self, text: &str) -> bool {
-        self.needles.iter().any(|needle| text.contains(needle))
+        lock_hidden_secrets()
+            .iter()
+            .chain(&self.needles)
+            .any(|needle| text.contains(needle))
     }
 }
 

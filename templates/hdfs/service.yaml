@@ -163,7 +163,7 @@ roles:
     ports: { names: 8020, names-http: 9870 }
     stored_addresses: [names]
     # The one at work: the other one shows what it does not lead.
-    endpoints: { names-ui: { port: names-http, balancer_port: 19870, check: /isActive } }
+    endpoints: { names-ui: { port: names-http, balancer_port: 19870, check: { http: { port: names-http, path: /isActive } } } }
     memory: { heap: { percent: 12, min: 128, max: 2048 }, overhead: 120 }
     # One that lost its data takes all from the other one, which by then must be the active one.
     data: { suffix: -names, marker: current/VERSION, may_reinitialize: [{ any_of_role: { role: namenode, probe: *active } }] }

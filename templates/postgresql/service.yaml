@@ -105,10 +105,20 @@ roles:
     endpoints:
       # Patroni answers the checks at its own port. It logs an error for each GET request of HAProxy, which does not read the
       # whole answer, but not for OPTIONS.
-      primary: { port: sql, balancer_port: 5000, mode: tcp, check: /primary, check_port: api, check_method: OPTIONS, idle_timeout: 3600 }
+      primary:
+        port: sql
+        balancer_port: 5000
+        mode: tcp
+        check: { http: { port: api, path: /primary, method: OPTIONS } }
+        idle_timeout: 3600
       # All servers that are up to date, including the primary. `/replica` would leave it out. Then nobody could read from a
       # single server, or from the last one that runs, and HAProxy would report an endpoint without a healthy instance.
-      read: { port: sql, balancer_port: 5001, mode: tcp, check: "/read-only?lag=16MB", check_port: api, check_method: OPTIONS, idle_timeout: 3600 }
+      read:
+        port: sql
+        balancer_port: 5001
+        mode: tcp
+        check: { http: { port: api, path: "/read-only?lag=16MB", method: OPTIONS } }
+        idle_timeout: 3600
     # Patroni needs 40 MB and PostgreSQL 25 MB; the rest is for connections.
     memory: { cache: { percent: 12, min: 32, max: 4096 }, overhead: 150 }
     data:
@@ -126,7 +136,7 @@ roles:
       # The unit can't write to /tmp.
       env: { TMPDIR: "{{ paths.tmp }}" }
       # Patroni stops PostgreSQL itself. If both get the signal, the old primary can end with changes that no standby has.
-      signal_children: false
+      stops_own_children: true
       stop_within: 120
       # The first server creates the database, and the others copy it.
       ready_within: 300
@@ -142,7 +152,6 @@ roles:
       unhealthy_first: { healthy: *ready }
       drain:
         before_stop: hooks/hand-over.sh
-        after_start: hooks/nothing.sh
         before_removal: hooks/hand-over.sh
         within: 120
       within: 300

@@ -73,7 +73,7 @@ fn command_words(line: &str) -> Vec<&str> {
     let line = line.split(" #").next().unwrap_or(line);
     let words = line.split_whitespace().skip(1);
     let is_word = |word: &&str| word.chars().all(|c| c.is_ascii_lowercase());
-    let groups = ["topics", "completions", "schema", "help"];
+    let groups = ["topics", "service", "completions", "schema", "help"];
     let mut words = words.take_while(is_word);
     let Some(first) = words.next() else {
         return Vec::new();
@@ -88,6 +88,9 @@ fn commands_of_the_documents_exist() {
         "README.md",
         "CONTRIBUTING.md",
         "quickstart",
+        "docs/extend/add-a-service.md",
+        "docs/extend/test-your-service.md",
+        "docs/postgresql.md",
         "examples/minimal/README.md",
         "examples/sdtd/README.md",
         "examples/steady/README.md",
@@ -172,6 +175,10 @@ fn links_of_the_documents_lead_somewhere() {
         "CONTRIBUTING.md",
         "CHANGELOG.md",
         "lab/README.md",
+        "docs/extend/add-a-service.md",
+        "docs/extend/core-keys.md",
+        "docs/extend/patterns.md",
+        "docs/extend/test-your-service.md",
     ];
     for document in documents {
         for target in read(document).split("](").skip(1) {

@@ -7,7 +7,8 @@ use crate::golden::project;
 
 /// Writes the files of the guide below a folder; the inventory's path.
 pub fn written(folder: &Path) -> PathBuf {
-    let guide = std::fs::read_to_string(project("docs/your-own-service.md")).expect("the guide");
+    let guide =
+        std::fs::read_to_string(project("docs/extend/add-a-service.md")).expect("the guide");
     let mut lines = guide.lines();
     while let Some(line) = lines.next() {
         let Some((_, name)) = line.strip_prefix("```").and_then(|l| l.split_once(' ')) else {

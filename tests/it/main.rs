@@ -10,6 +10,7 @@
 )]
 
 mod apt;
+mod authoring;
 mod bundle;
 mod catalog;
 mod conformance;
@@ -31,6 +32,7 @@ mod open_files;
 mod recheck;
 mod scale;
 mod scenarios;
+mod secret_settings;
 mod setup;
 mod support;
 mod this_machine;

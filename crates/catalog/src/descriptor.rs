@@ -17,10 +17,10 @@ pub use super::lifecycle::{
 };
 pub use super::load_balancing::{BackendSelection, LoadBalancedEndpoint, LoadBalancerMode};
 pub use super::outside_listener::OutsideListener;
-pub use super::probe::{DriverAction, Probe};
+pub use super::probe::{DriverAction, HttpMethod, Probe};
 pub use super::role_spec::{
-    CountRule, DrainHooks, FileChangeAction, HeapRule, InitStepScope, InitStepSpec,
-    InstanceNumberRule, MemorySpec, ProcessSpec, RestartSpec, RoleFileSpec, RoleSpec, StatusProbes,
+    CountRule, DrainHooks, FileChangeAction, InitStepScope, InitStepSpec, InstanceNumberRule,
+    MemorySizeRule, MemorySpec, ProcessSpec, RestartSpec, RoleFileSpec, RoleSpec, StatusProbes,
     UnhealthyRestartSpec,
 };
 pub use super::scaling_spec::{MinimumMembersSpec, ScalingSpec};
@@ -29,6 +29,7 @@ pub use super::setting_conflict::{KeyScope, SettingConflict};
 pub use super::setting_migration::{IntermediateValue, MigrationUndoHook, SettingMigration};
 pub use super::version_spec::{FeatureRaiseSpec, FinalizationSpec, VersionSpec};
 use sdtd_model::id::{RoleName, ServiceName};
+use sdtd_model::secret::is_secret_key;
 
 /// The service descriptor, in the file `<service>/service.yaml`: the versions and the package of a service, its
 /// settings, and its roles.
@@ -167,6 +168,30 @@ impl ServiceDescriptor {
         self.roles
             .iter()
             .filter(|(_, role)| role.when.holds_with(settings))
+    }
+
+    /// Whether two roles of the service must not run on the same host (`never_with`).
+    #[must_use]
+    pub fn separates_roles(&self, first: &RoleName, second: &RoleName) -> bool {
+        [(first, second), (second, first)]
+            .into_iter()
+            .any(|(role, other)| {
+                let role_spec = self.roles.get(role);
+                role_spec.is_some_and(|spec| spec.never_with.contains(other))
+            })
+    }
+
+    /// Whether the memory that sdtd sizes for the service is a cache, not a Java heap.
+    #[must_use]
+    pub fn has_cache(&self) -> bool {
+        let mut memory_specs = self.roles.values().filter_map(|role| role.memory);
+        memory_specs.any(|memory| memory.cache.is_some())
+    }
+
+    /// Returns the inventory key that sets the size of the service's memory: `heap` or `cache`.
+    #[must_use]
+    pub fn memory_key(&self) -> &'static str {
+        if self.has_cache() { "cache" } else { "heap" }
     }
 
     /// Whether the service balances the load of other services.
@@ -330,6 +355,27 @@ pub struct SettingSpec {
     pub when: SettingCondition,
 }
 
+impl SettingSpec {
+    /// Fails for a secret that has a default value, or a name by which it would not be masked in inventories.
+    ///
+    /// # Errors
+    /// A text that says what is wrong.
+    pub(super) fn validate(&self, name: &str) -> Result<(), String> {
+        if self.kind != SettingKind::Secret {
+            return Ok(());
+        }
+        if !is_secret_key(name) {
+            return Err(
+                "the name of a secret must contain `password`, `secret` or `token`".to_owned(),
+            );
+        }
+        if self.default.is_some() {
+            return Err("a secret can't have a `default`: sdtd generates its value".to_owned());
+        }
+        Ok(())
+    }
+}
+
 /// The type of a [`SettingSpec`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -343,6 +389,9 @@ pub enum SettingKind {
     /// A unique identifier: 16 bytes as 22 characters of base64url (RFC 4648). If the inventory gives none, it is
     /// generated at the first deployment and recorded on all hosts before anything starts.
     Uuid,
+    /// A password or key that sdtd never shows, except by `sdtd secret`. If the inventory gives none, 32 hexadecimal
+    /// digits are generated once and kept on the hosts. Its name must contain `password`, `secret` or `token`.
+    Secret,
 }
 
 /// A command-line tool of a service.

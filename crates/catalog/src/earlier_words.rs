@@ -269,6 +269,15 @@ fn rename_earlier_keys(root: &mut YamlValue) -> Vec<String> {
             add_replacement(&mut replacements, "package: a", "packages: [a]");
         }
     }
+    for endpoint in maps_at(root, "roles.*.endpoints.*") {
+        if let (Some(YamlValue::Text(_)), Some(port)) =
+            (endpoint.get("check"), endpoint.get("port").cloned())
+        {
+            move_value(endpoint, "check", "check.http.path");
+            put_value(endpoint, "check.http.port", port);
+            add_replacement(&mut replacements, "check: PATH", "check: { http: … }");
+        }
+    }
     for role in maps_at(root, "roles.*") {
         if take_value(role, "rolling.width").is_some() {
             add_replacement(&mut replacements, "rolling.width", "--max-unavailable");

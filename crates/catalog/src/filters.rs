@@ -5,7 +5,7 @@ use std::fmt::{Display, Write as _};
 use minijinja::value::{Value, ValueKind};
 use minijinja::{Environment, Error, ErrorKind};
 
-use sdtd_model::digest::uuid_from_text;
+use sdtd_model::digest::{to_hex, uuid_from_text};
 use sdtd_model::format::{directives, properties, shell, systemd, xml, yaml};
 
 /// A filter for templates, with its documentation.
@@ -124,6 +124,13 @@ pub(super) const FILTERS: &[TemplateFilter] = &[
         example: r#"interface {{ "eth0" | plain("interface") }}"#,
         result: "interface eth0",
         add: |env, name| env.add_filter(name, require_plain),
+    },
+    TemplateFilter {
+        name: "hex",
+        help: "Writes the bytes of a text as hexadecimal digits.",
+        example: r#"{{ "ok" | hex }}"#,
+        result: "6f6b",
+        add: |env, name| env.add_filter(name, |text: String| to_hex(text.as_bytes())),
     },
     TemplateFilter {
         name: "uuid",

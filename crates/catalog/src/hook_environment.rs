@@ -40,6 +40,9 @@ hook_variables! {
     /// The addresses of the other members of the role, separated by blanks. A host with several members occurs several
     /// times.
     PEERS = "SDTD_PEERS", set: "always; empty if there are no others";
+    /// All members of this role of the service, each as `address:port` with its first port, separated by blanks:
+    /// `SDTD_MEMBERS_NODE` has those of the role `node`. Members without ports have only their address.
+    MEMBERS = "SDTD_MEMBERS_<NAME>", set: "for each role of the service that has members";
     /// Its number, such as a broker ID.
     NUMBER = "SDTD_NUMBER", set: "always; empty if the role has no `id`";
     /// Its systemd unit without `.service`, such as `db-node`.
@@ -61,5 +64,16 @@ hook_variables! {
 /// Returns the name of the environment variable for a port, such as `SDTD_PORT_CLIENT`.
 #[must_use]
 pub fn port_variable(port: &str) -> String {
-    PORT.replace("<NAME>", &port.to_uppercase().replace('-', "_"))
+    insert_name(PORT, port)
+}
+
+/// Returns the name of the environment variable with a role's members, such as `SDTD_MEMBERS_NODE`.
+#[must_use]
+pub fn members_variable(role: &str) -> String {
+    insert_name(MEMBERS, role)
+}
+
+/// Replaces `<NAME>` in the name of a variable by a name, in upper case and with `_` for `-`.
+fn insert_name(variable: &str, name: &str) -> String {
+    variable.replace("<NAME>", &name.to_uppercase().replace('-', "_"))
 }

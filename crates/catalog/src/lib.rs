@@ -26,6 +26,11 @@ mod version_spec;
 pub use descriptor::{Probe, RoleSpec, ServiceDescriptor};
 pub use dynamic_keys::{DynamicKey, DynamicKeys, parse_dynamic_keys};
 pub use earlier_words::with_present_probes;
-pub use loader::{Catalog, CatalogError, DrillFile, ServiceFolder};
-pub use reference::{catalog_reference, schema_reference, template_reference};
+pub use loader::{
+    Catalog, CatalogError, DESCRIPTOR_FILE, DrillFile, ServiceFolder, service_name_of_folder,
+};
+pub use reference::{
+    catalog_reference, descriptor_schema, schema_reference, template_reference,
+    template_value_schema,
+};
 pub use render::{RenderError, TemplateRenderer};

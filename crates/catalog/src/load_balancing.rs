@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::probe::Probe;
+
 /// A port of a role's instances that clients reach through the load balancer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -17,10 +19,10 @@ pub struct LoadBalancedEndpoint {
     /// How the load balancer chooses the instance for a client.
     #[serde(default)]
     pub balance: BackendSelection,
-    /// A path for which a healthy instance answers a GET request with 200, such as `/status`. Without it, an instance
-    /// that accepts connections counts as healthy.
+    /// The `tcp`, `http` or `send` probe by which the load balancer finds the instances that get clients, such as the
+    /// primary. Without it, these are all that accept connections.
     #[serde(default)]
-    pub check: Option<String>,
+    pub check: Option<Probe>,
     /// Seconds that a long-lived connection, such as a web socket, may be idle. Without it, the load balancer's own
     /// limit applies.
     #[serde(default)]

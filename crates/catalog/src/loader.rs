@@ -7,6 +7,7 @@ use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_model::text_for_people::join_first;
 
 use crate::earlier_words::{EarlierDescriptor, read_earlier_descriptor};
+use crate::render::{FolderTemplates, RenderError};
 use crate::{RoleSpec, ServiceDescriptor};
 
 /// The files of `templates/`, which are part of the binary.
@@ -40,6 +41,8 @@ pub enum CatalogError {
         place: String,
         /// What is wrong, with line and column.
         message: String,
+        /// The keys that lead to the part that is wrong, such as `roles.server`; empty if it is not known.
+        key_path: String,
     },
 }
 
@@ -52,25 +55,46 @@ pub struct ServiceFolder {
     pub origin: String,
     /// Whether it was written for an earlier version of sdtd, so that its templates use earlier names of values.
     pub has_earlier_words: bool,
-    files: ServiceFiles,
+    templates: FolderTemplates,
+    binary_files: BTreeMap<String, PathBuf>,
 }
 
 impl ServiceFolder {
     /// Returns the text of a file by its path inside the folder.
     #[must_use]
     pub fn text_file(&self, path: &str) -> Option<&str> {
-        self.files.texts.get(path).map(String::as_str)
+        self.templates.texts.get(path).map(String::as_str)
+    }
+
+    /// Renders a text file of the folder as a template, which can include the others.
+    ///
+    /// # Errors
+    /// When the file does not exist, or it or an included one can't be rendered.
+    pub fn render_file(
+        &self,
+        path: &str,
+        values: &minijinja::Value,
+    ) -> Result<String, RenderError> {
+        if self.text_file(path).is_none() {
+            return Err(RenderError {
+                template: format!("{}/{DESCRIPTOR_FILE}", self.origin),
+                line: 1,
+                cause: format!("the template `{path}` does not exist"),
+                source_line: None,
+            });
+        }
+        self.templates.render(&self.origin, path, values)
     }
 
     /// Returns all text files of the folder, by path inside it.
     pub fn text_files(&self) -> impl Iterator<Item = (&str, &str)> {
-        let texts = self.files.texts.iter();
+        let texts = self.templates.texts.iter();
         texts.map(|(path, text)| (path.as_str(), text.as_str()))
     }
 
     /// Returns all files of the folder that are not text: their paths inside it, and on this machine.
     pub fn binary_files(&self) -> impl Iterator<Item = (&str, &Path)> {
-        let binary_files = self.files.binary_files.iter();
+        let binary_files = self.binary_files.iter();
         binary_files.map(|(path, file)| (path.as_str(), file.as_path()))
     }
 }
@@ -82,6 +106,9 @@ struct ServiceFiles {
     /// Files that can't be templates but may be part of a package. They are only read when that is built.
     binary_files: BTreeMap<String, PathBuf>,
 }
+
+/// The name of the descriptor in a service's folder.
+pub const DESCRIPTOR_FILE: &str = "service.yaml";
 
 /// A larger file counts as binary.
 const LONGEST_TEXT: u64 = 1 << 20;
@@ -123,11 +150,32 @@ impl Catalog {
     /// When a folder can't be read, or a descriptor is wrong (with file, line and column).
     pub fn load(dirs: &[PathBuf]) -> Result<Self, CatalogError> {
         let mut catalog = Self::default();
-        catalog.add_services(read_embedded_folders(), "embedded")?;
+        catalog.add_services(read_embedded_folders(), Path::new("embedded"))?;
         for dir in dirs {
-            catalog.add_services(read_service_folders(dir)?, &dir.display().to_string())?;
+            catalog.add_directory(dir)?;
         }
         Ok(catalog)
+    }
+
+    /// Adds the service in a directory, or else those in its subdirectories; replaces services of the same name.
+    ///
+    /// # Errors
+    /// As [`Self::load`].
+    pub fn add_directory(&mut self, dir: &Path) -> Result<(), CatalogError> {
+        if !dir.join(DESCRIPTOR_FILE).is_file() {
+            return self.add_services(read_service_folders(dir)?, dir);
+        }
+        let mut files = ServiceFiles::default();
+        collect_files(dir, "", &mut files)?;
+        self.add_service(service_name_of_folder(dir)?, files, dir)
+    }
+
+    /// Whether the folder of any service was written for an earlier version of sdtd.
+    #[must_use]
+    pub fn has_earlier_words(&self) -> bool {
+        self.services
+            .values()
+            .any(|folder| folder.has_earlier_words)
     }
 
     /// Returns notes for the user, such as about descriptors that were written for an earlier version of sdtd.
@@ -155,6 +203,13 @@ impl Catalog {
             .service_folder(name)
             .and_then(|f| f.descriptor.folder_name.as_deref());
         given.unwrap_or(name.as_str())
+    }
+
+    /// Returns the inventory key that sets the size of a service's memory: `heap` or `cache`.
+    #[must_use]
+    pub fn memory_key(&self, name: &ServiceName) -> &'static str {
+        self.service_folder(name)
+            .map_or("heap", |folder| folder.descriptor.memory_key())
     }
 
     /// Returns the template values that a service's descriptor sets for a version; empty for an unknown version.
@@ -226,33 +281,40 @@ impl Catalog {
     }
 
     /// Adds the services, shared templates and drills of one folder of services; replaces those of the same name.
-    fn add_services(&mut self, folders: ServiceFolders, origin: &str) -> Result<(), CatalogError> {
+    fn add_services(&mut self, folders: ServiceFolders, origin: &Path) -> Result<(), CatalogError> {
         for (name, files) in folders {
             if name == SHARED {
                 self.shared.extend(files.texts);
                 continue;
             }
             if name == DRILLS {
-                self.add_drills(files.texts, origin);
+                self.add_drills(files.texts, &origin.display().to_string());
                 continue;
             }
-            let place = format!("{origin}/{name}");
-            let service = name
-                .parse::<ServiceName>()
-                .map_err(|source| CatalogError::Name {
-                    path: PathBuf::from(&place),
-                    source,
-                })?;
-            let (descriptor, note) = parse_descriptor(&files.texts, &place)?;
-            let folder = ServiceFolder {
-                descriptor,
-                origin: place,
-                has_earlier_words: note.is_some(),
-                files,
-            };
-            self.services.insert(service, folder);
-            self.notes.extend(note);
+            let dir = origin.join(name);
+            self.add_service(service_name_of_folder(&dir)?, files, &dir)?;
         }
+        Ok(())
+    }
+
+    /// Adds the service whose files were read from `dir`; fails if its descriptor is not valid.
+    fn add_service(
+        &mut self,
+        service: ServiceName,
+        files: ServiceFiles,
+        dir: &Path,
+    ) -> Result<(), CatalogError> {
+        let place = dir.components().as_path().display().to_string();
+        let (descriptor, note) = parse_descriptor(&files.texts, &place)?;
+        let folder = ServiceFolder {
+            descriptor,
+            origin: place,
+            has_earlier_words: note.is_some(),
+            templates: FolderTemplates::new(files.texts),
+            binary_files: files.binary_files,
+        };
+        self.services.insert(service, folder);
+        self.notes.extend(note);
         Ok(())
     }
 
@@ -268,6 +330,20 @@ impl Catalog {
     }
 }
 
+/// Returns the name of the service in a folder, which is the folder's name; also for a path such as `.`.
+///
+/// # Errors
+/// When that is not a valid name for a service.
+pub fn service_name_of_folder(dir: &Path) -> Result<ServiceName, CatalogError> {
+    let name = file_name(dir).or_else(|| file_name(&dir.canonicalize().ok()?));
+    name.unwrap_or_default()
+        .parse()
+        .map_err(|source| CatalogError::Name {
+            path: dir.to_owned(),
+            source,
+        })
+}
+
 /// Parses the `service.yaml` of a folder, and validates its rules. Also returns a note for the user if it was written
 /// for an earlier version.
 fn parse_descriptor(
@@ -278,9 +354,10 @@ fn parse_descriptor(
     let wrong = |message: String| CatalogError::Descriptor {
         place: place.clone(),
         message,
+        key_path: String::new(),
     };
     let text = files
-        .get("service.yaml")
+        .get(DESCRIPTOR_FILE)
         .ok_or_else(|| wrong("the file does not exist".into()))?;
     let (descriptor, note) = match serde_yaml::from_str::<ServiceDescriptor>(text) {
         Ok(descriptor) => (descriptor, None),
@@ -291,7 +368,11 @@ fn parse_descriptor(
             (earlier.descriptor, Some(note))
         }
     };
-    validate_descriptor(&descriptor).map_err(wrong)?;
+    validate_descriptor(&descriptor).map_err(|(key_path, message)| CatalogError::Descriptor {
+        place,
+        message,
+        key_path,
+    })?;
     Ok((descriptor, note))
 }
 
@@ -304,18 +385,64 @@ fn earlier_keys_note(place: &str, earlier: &EarlierDescriptor) -> String {
     )
 }
 
-/// Fails if a conflict rule or a role of a descriptor contradicts itself, or lacks something.
-fn validate_descriptor(descriptor: &ServiceDescriptor) -> Result<(), String> {
-    for rule in descriptor.refuses.iter().chain(&descriptor.warns) {
-        if let Err(message) = rule.validate() {
-            return Err(format!(
-                "a rule in `refuses` or `warns` is not valid: {message}"
+/// Fails if a conflict rule, a setting or a role of a descriptor contradicts itself, or lacks something.
+/// The error is the path of its key, and a message.
+fn validate_descriptor(descriptor: &ServiceDescriptor) -> Result<(), (String, String)> {
+    for (key, rules) in [
+        ("refuses", &descriptor.refuses),
+        ("warns", &descriptor.warns),
+    ] {
+        for (index, rule) in rules.iter().enumerate() {
+            if let Err(message) = rule.validate() {
+                return Err((
+                    format!("{key}.{index}"),
+                    format!("a rule in `refuses` or `warns` is not valid: {message}"),
+                ));
+            }
+        }
+    }
+    for (name, setting) in &descriptor.settings {
+        if let Err(message) = setting.validate(name) {
+            return Err((
+                format!("settings.{name}"),
+                format!("the setting `{name}` is not valid: {message}"),
             ));
         }
     }
     for (name, role) in &descriptor.roles {
+        if descriptor.has_cache() && role.memory.is_some_and(|memory| memory.heap.is_some()) {
+            return Err((
+                format!("roles.{name}.memory"),
+                "a service can't have both a `heap` and a `cache`".to_owned(),
+            ));
+        }
+        if role
+            .memory
+            .and_then(|memory| memory.size_rule())
+            .is_some_and(|rule| rule.min > rule.max)
+        {
+            return Err((
+                format!("roles.{name}.memory"),
+                format!("`min` is larger than `max` in the memory of the role `{name}`"),
+            ));
+        }
+        for (endpoint, spec) in &role.endpoints {
+            if spec
+                .check
+                .as_ref()
+                .is_some_and(|check| check.port_name().is_none())
+            {
+                let message = format!(
+                    "the `check` of the endpoint `{endpoint}` must be a `tcp`, `http` or `send` probe"
+                );
+                return Err((format!("roles.{name}.endpoints.{endpoint}.check"), message));
+            }
+        }
         if let Err(message) = role.validate() {
-            return Err(format!("the role `{name}` is not valid: {message}"));
+            return Err((
+                format!("roles.{name}"),
+                format!("the role `{name}` is not valid: {message}"),
+            ));
         }
     }
     Ok(())
@@ -342,7 +469,8 @@ fn read_embedded_folders() -> ServiceFolders {
 fn read_service_folders(dir: &Path) -> Result<ServiceFolders, CatalogError> {
     let mut folders = ServiceFolders::new();
     for (path, is_dir) in list_directory(dir)? {
-        if is_dir && let Some(name) = file_name(&path) {
+        // Hidden folders, such as `.git`, are not services.
+        if is_dir && let Some(name) = file_name(&path).filter(|name| !name.starts_with('.')) {
             let mut files = ServiceFiles::default();
             collect_files(&path, "", &mut files)?;
             folders.insert(name, files);

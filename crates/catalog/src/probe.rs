@@ -12,12 +12,15 @@ use sdtd_model::id::RoleName;
 pub enum Probe {
     /// The port of this name accepts connections.
     Tcp(String),
-    /// An HTTP GET request has the expected answer.
+    /// An HTTP request has the expected answer.
     Http {
         /// The port's name.
         port: String,
         /// The path, such as `/status`.
         path: String,
+        /// The request's method, for services that handle a check by another method than GET better.
+        #[serde(default)]
+        method: HttpMethod,
         /// The expected status code.
         #[serde(default = "default_http_status")]
         status: u16,
@@ -26,6 +29,7 @@ pub enum Probe {
         pattern: Option<String>,
     },
     /// A text that is sent to a port has the expected answer, for services with a plain-text protocol for checks.
+    /// The service must close the connection after its answer, so end the text with its command for that.
     Send {
         /// The port's name.
         port: String,
@@ -62,6 +66,41 @@ pub enum Probe {
     },
     /// A driver's own check, for services that only answer in a binary protocol.
     Driver(DriverAction),
+}
+
+impl Probe {
+    /// Returns the name of the port to which a `tcp`, `http` or `send` probe connects; `None` for other probes.
+    #[must_use]
+    pub fn port_name(&self) -> Option<&str> {
+        match self {
+            Self::Tcp(port) | Self::Http { port, .. } | Self::Send { port, .. } => Some(port),
+            _ => None,
+        }
+    }
+}
+
+/// The method of an HTTP probe.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum HttpMethod {
+    /// Asks for the status and the body.
+    #[default]
+    Get,
+    /// Asks for the status only.
+    Head,
+    /// Asks which requests the path allows.
+    Options,
+}
+
+impl std::fmt::Display for HttpMethod {
+    /// Writes the method as a request has it, such as `GET`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Get => "GET",
+            Self::Head => "HEAD",
+            Self::Options => "OPTIONS",
+        })
+    }
 }
 
 /// Returns the HTTP status that a probe expects by default: 200.
@@ -121,8 +160,10 @@ impl std::fmt::Display for Probe {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Tcp(port) => write!(f, "port {port}"),
-            Self::Http { port, path, .. } => write!(f, "GET {path} on {port}"),
-            Self::Send { text, .. } => write!(f, "{text}"),
+            Self::Http {
+                port, path, method, ..
+            } => write!(f, "{method} {path} on {port}"),
+            Self::Send { text, .. } => f.write_str(text.lines().next().unwrap_or_default()),
             Self::Exec { hook, .. } => write!(f, "{}", hook.trim_start_matches("hooks/")),
             Self::Quorum => f.write_str("quorum"),
             Self::QuorumOfOthers => f.write_str("quorum of the other members"),

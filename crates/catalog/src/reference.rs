@@ -20,6 +20,9 @@ const CATALOG_HEAD: &str = "\
 A service is a folder with a `service.yaml` and the files that it names. The folders of `--templates DIR` replace and
 extend the built-in ones. Values marked *template* are rendered by minijinja.
 [Templates and hooks](reference/templates.md) lists what they can use.
+
+Start with [the core keys](extend/core-keys.md), which are a complete example. [Patterns](extend/patterns.md) has examples
+of the others.
 ";
 
 /// The beginning of `docs/reference/templates.md`.
@@ -30,7 +33,8 @@ const TEMPLATES_HEAD: &str = "\
 
 The templates in a service's folder, and the texts of its `service.yaml` that are marked *template*, use the language of
 minijinja. They can read [values](#template-values), and write them with [filters](#filters). It is an error to use an
-undefined value, or to write a null one; `is defined` and `is none` test for them. A template can't include another one.
+undefined value, or to write a null one; `is defined` and `is none` test for them. A file can use another file of the
+folder: `{% include \"common.conf.j2\" %}`, or `import` for its macros.
 Hooks are scripts that run on the hosts, with [variables](#hook-environment) that describe their instance.
 
 For example, these lines of a template list the members of a role:
@@ -63,7 +67,7 @@ const HOOKS_HEAD: &str = "
 ## Hook environment
 
 Hooks get these environment variables. A change of them restarts nothing. For example, this hook fails until all other
-members of the role accept connections:
+members of the role accept connections (`nc` is in the package `netcat-openbsd`):
 
 ```sh
 #!/bin/sh
@@ -79,8 +83,19 @@ done
 /// Returns the text of `docs/catalog.md`: the reference of `service.yaml`.
 #[must_use]
 pub fn catalog_reference() -> String {
-    let schema = schema_for!(ServiceDescriptor).to_value();
-    schema_reference(CATALOG_HEAD, "service.yaml", &schema)
+    schema_reference(CATALOG_HEAD, "service.yaml", &descriptor_schema())
+}
+
+/// Returns the JSON Schema of `service.yaml`.
+#[must_use]
+pub fn descriptor_schema() -> Json {
+    schema_for!(ServiceDescriptor).to_value()
+}
+
+/// Returns the JSON Schema of the values that the templates of an instance can read.
+#[must_use]
+pub fn template_value_schema() -> Json {
+    schema_for!(TemplateValues).to_value()
 }
 
 /// Returns the text of `docs/reference/templates.md`: the values, filters and variables for templates and hooks.

@@ -3,7 +3,9 @@
 //! Undefined names and null values are errors, never empty text in a configuration file. The filters that write
 //! values into the services' file formats are in [`super::filters`].
 
-use std::sync::LazyLock;
+use std::collections::BTreeMap;
+use std::error::Error as _;
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Value;
@@ -32,7 +34,7 @@ pub struct TemplateRenderer {
 }
 
 /// The engine that all renderers share: it compiles each template only once.
-static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(create_engine);
+static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(create_text_engine);
 
 impl Default for TemplateRenderer {
     /// Returns the same renderer as [`Self::new`].
@@ -73,6 +75,18 @@ impl TemplateRenderer {
             .map_err(|error| describe_error(name, text, &error))
     }
 
+    /// Lists the values that a template reads in any of its branches, such as `host.name`, without rendering it.
+    ///
+    /// # Errors
+    /// A [`RenderError`] for a mistake in its syntax.
+    pub fn list_used_values(&self, text: &str) -> Result<Vec<String>, RenderError> {
+        let template = self
+            .env
+            .get_template(text)
+            .map_err(|error| describe_error("", text, &error))?;
+        Ok(template.undeclared_variables(true).into_iter().collect())
+    }
+
     /// Fails if a text is not a valid template expression.
     ///
     /// # Errors
@@ -85,7 +99,52 @@ impl TemplateRenderer {
     }
 }
 
-/// Creates a template engine with sdtd's filters and strict rules, in which a template's name is its text.
+/// Renders the text files of a service's folder as templates, which can include each other.
+#[derive(Debug, Clone)]
+pub(super) struct FolderTemplates {
+    /// The texts by path inside the folder.
+    pub(super) texts: Arc<BTreeMap<String, String>>,
+    engine: Arc<OnceLock<Environment<'static>>>,
+}
+
+impl FolderTemplates {
+    /// Creates the templates from their texts by path. Each is compiled when it is first rendered.
+    pub(super) fn new(texts: BTreeMap<String, String>) -> Self {
+        Self {
+            texts: Arc::new(texts),
+            engine: Arc::default(),
+        }
+    }
+
+    /// Renders the file at `path`. An error names the file that has the mistake, below the folder `origin`.
+    pub(super) fn render(
+        &self,
+        origin: &str,
+        path: &str,
+        values: &Value,
+    ) -> Result<String, RenderError> {
+        let engine = self.engine.get_or_init(|| {
+            let (mut engine, texts) = (create_engine(), Arc::clone(&self.texts));
+            engine.set_loader(move |path| Ok(texts.get(path).cloned()));
+            engine
+        });
+        let rendered = engine
+            .get_template(path)
+            .and_then(|template| template.render(values));
+        rendered.map_err(|error| {
+            // The error of an included file is the source of the error of the file that includes it.
+            let mut error = &error;
+            while let Some(inner) = error.source().and_then(|source| source.downcast_ref()) {
+                error = inner;
+            }
+            let path = error.name().unwrap_or(path);
+            let text = self.texts.get(path).map_or("", String::as_str);
+            describe_error(&format!("{origin}/{path}"), text, error)
+        })
+    }
+}
+
+/// Creates a template engine with sdtd's filters and strict rules, but without templates.
 fn create_engine() -> Environment<'static> {
     let mut env = Environment::new();
     env.set_undefined_behavior(UndefinedBehavior::Strict);
@@ -98,6 +157,12 @@ fn create_engine() -> Environment<'static> {
         minijinja::escape_formatter(out, state, value)
     });
     filters::add_filters(&mut env);
+    env
+}
+
+/// Creates the engine for templates that are not files. A template's name is its text, and it can't include others.
+fn create_text_engine() -> Environment<'static> {
+    let mut env = create_engine();
     env.set_path_join_callback(|name, _| format!("{INCLUDED}{name}").into());
     env.set_loader(|text| match text.strip_prefix(INCLUDED) {
         Some(name) => Err(Error::new(ErrorKind::InvalidOperation, include_error(name))),
@@ -109,12 +174,9 @@ fn create_engine() -> Environment<'static> {
 /// Stands before the name of a template that another one includes; no template's text begins like this.
 const INCLUDED: char = '\0';
 
-/// Returns the error message for a template that includes another one, which is not supported.
+/// Returns the error message for a text of a descriptor that includes a file.
 fn include_error(name: &str) -> String {
-    format!(
-        "a template can't include, import or extend another one, such as `{name}`: copy its text into this template, \
-         or add it as a separate file under `files:`"
-    )
+    format!("a text in service.yaml can't include `{name}`: only the templates under `files:` can")
 }
 
 /// Returns the template syntax: a line that holds only a control tag leaves no line in the output.
@@ -154,7 +216,31 @@ mod tests {
     use minijinja::context;
 
     #[test]
-    fn a_template_that_includes_another_one_is_refused() {
+    fn files_include_each_other_and_errors_name_the_included_file() {
+        let files = [
+            (
+                "main",
+                "a\n{% include 'parts/b' %}\n{% from 'macros' import twice %}{{ twice(n) }}",
+            ),
+            ("parts/b", "b\n{{ n }}\n"),
+            ("macros", "{% macro twice(n) %}{{ 2 * n }}{% endmacro %}"),
+            ("broken", "a\n\n{% include 'x' %}"),
+        ];
+        let templates = FolderTemplates::new(
+            files
+                .map(|(path, text)| (path.to_owned(), text.to_owned()))
+                .into(),
+        );
+        let rendered = templates.render("db", "main", &context! { n => 2 });
+        assert_eq!(rendered.as_deref(), Ok("a\nb\n2\n4"));
+        for (path, place) in [("main", ("db/parts/b", 2)), ("broken", ("db/broken", 3))] {
+            let error = templates.render("db", path, &context! {}).unwrap_err();
+            assert_eq!((error.template.as_str(), error.line), place);
+        }
+    }
+
+    #[test]
+    fn a_text_that_includes_a_file_is_refused() {
         for text in [
             "{% include \"x\" %}",
             "{% include [\"x\", \"y\"] %}",

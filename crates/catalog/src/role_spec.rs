@@ -25,6 +25,10 @@ pub struct RoleSpec {
     pub when: SettingCondition,
     /// The number of instances.
     pub count: CountRule,
+    /// Other roles of the service with which this one never shares a host, for services in which one role is the spare
+    /// of another. It is enough that one of two roles names the other.
+    #[serde(default)]
+    pub never_with: Vec<RoleName>,
     /// The numbers of instances, such as broker IDs, if the service has any. Templates read them as `instance.id`.
     #[serde(default)]
     pub id: Option<InstanceNumberRule>,
@@ -217,20 +221,32 @@ impl InstanceNumberRule {
 pub struct MemorySpec {
     /// The heap: a share of the host's memory within limits; the inventory's `heap:` overrides it.
     #[serde(default)]
-    pub heap: Option<HeapRule>,
-    /// Memory of the process besides its heap, in MiB.
+    pub heap: Option<MemorySizeRule>,
+    /// The same for services without a Java heap that are told how much memory to use. The inventory's `cache:`
+    /// overrides it, and templates read it as `instance.cache_mb`. A service has heaps or caches, not both.
+    #[serde(default)]
+    pub cache: Option<MemorySizeRule>,
+    /// Memory of the process besides its heap or cache, in MiB. sdtd plans with it, but does not enforce it.
     pub overhead: u64,
 }
 
-/// A heap size that depends on the host's memory.
+impl MemorySpec {
+    /// Returns the rule for the size of the heap or cache; `None` if the role has neither.
+    #[must_use]
+    pub fn size_rule(&self) -> Option<MemorySizeRule> {
+        self.heap.or(self.cache)
+    }
+}
+
+/// The size of a heap or cache, which depends on the host's memory.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct HeapRule {
+pub struct MemorySizeRule {
     /// The share of the host's memory, in percent.
     pub percent: u64,
-    /// The smallest heap, in MiB.
+    /// The smallest size, in MiB.
     pub min: u64,
-    /// The largest heap, in MiB.
+    /// The largest size, in MiB.
     pub max: u64,
     /// Whether this rule always applies, and the inventory's `heap:` only sets the heap of the service's other roles.
     #[serde(default)]
@@ -281,7 +297,7 @@ fn default_file_mode() -> String {
 pub enum FileChangeAction {
     /// Nothing: the instance reads the file when it needs it.
     Nothing,
-    /// The role's `reload` command.
+    /// The role's `reload` command, or its `reload_signal`.
     Reload,
     /// A restart.
     #[default]
@@ -348,6 +364,12 @@ pub struct ProcessSpec {
     /// The command that makes it reload its files (*templates*), for `on_change: reload`.
     #[serde(default)]
     pub reload: Vec<String>,
+    /// The signal that replaces the command `reload`, for services that read their files again when they get one.
+    #[serde(default)]
+    pub reload_signal: Option<ReloadSignal>,
+    /// Whether a stop sends SIGTERM only to the main process, for services that end their child processes themselves.
+    #[serde(default)]
+    pub stops_own_children: bool,
     /// Linux capabilities that the process gets although it does not run as root, such as `CAP_NET_BIND_SERVICE` for
     /// ports below 1024.
     #[serde(default)]
@@ -368,6 +390,18 @@ pub struct ProcessSpec {
     /// System units that must start before it, such as `time-sync.target`.
     #[serde(default)]
     pub after_units: Vec<String>,
+}
+
+/// A signal that makes a process read its files again.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum ReloadSignal {
+    /// SIGHUP, which most services use.
+    Hup,
+    /// SIGUSR1.
+    Usr1,
+    /// SIGUSR2.
+    Usr2,
 }
 
 /// Returns the default limit of open files.
@@ -419,7 +453,8 @@ pub struct DrainHooks {
     /// The hook that runs before a stop. Exit code 0 means done; after any other the instance is not stopped.
     pub before_stop: String,
     /// The hook that runs right after a start.
-    pub after_start: String,
+    #[serde(default)]
+    pub after_start: Option<String>,
     /// The hook that runs instead of `before_stop` before an instance is removed; if the instance stays after all,
     /// `after_start` runs.
     #[serde(default)]

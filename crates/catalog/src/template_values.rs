@@ -11,6 +11,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Serialize, Serializer};
 
 use super::load_balancing::{BackendSelection, LoadBalancerMode};
+use super::probe::Probe;
 
 /// The values for the templates of an instance's files, and for all texts marked *template* in its role.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
@@ -106,6 +107,9 @@ pub struct InstanceValues {
     /// Its heap in MiB. Undefined if the role has no `heap`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heap_mb: Option<u64>,
+    /// Its cache in MiB. Undefined if the role has no `cache`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cache_mb: Option<u64>,
 }
 
 /// Files and folders on the host of an instance. Those of its service belong to all its instances there.
@@ -138,9 +142,15 @@ pub struct MemberValues {
     pub id: Option<u32>,
     /// Its ID, such as `db.node@pi1`.
     pub name: String,
-    /// The name of its host.
-    pub host: String,
-    /// The address of its host.
+    /// Its role in `service.yaml`.
+    pub role: String,
+    /// The name of its host in the inventory, such as `pi1`. To connect to it, use `address`.
+    pub host_name: String,
+    /// The earlier name of `host_name`, which was easily taken for the address. Only set for folders with earlier keys.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub host: Option<String>,
+    /// The address at which other hosts reach it, such as `pi1.local`.
     pub address: String,
     /// The rack of its host; empty if the inventory names none.
     pub rack: String,
@@ -169,8 +179,9 @@ pub struct EndpointValues {
     pub mode: LoadBalancerMode,
     /// How the load balancer chooses the instance for a client.
     pub balance: BackendSelection,
-    /// The path that a healthy instance answers with status 200; null if it is enough to accept connections.
-    pub check: Option<String>,
+    /// The probe that holds for the instances that get clients, as `service.yaml` writes it; null if there is none.
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
+    pub check: Option<Probe>,
     /// Seconds that a long-lived connection may be idle; null for the load balancer's own limit.
     pub idle_timeout: Option<u64>,
     /// The instances behind it.
@@ -182,12 +193,14 @@ pub struct EndpointValues {
 pub struct BackendValues {
     /// A name that is unique among the instances of the endpoint, such as `pi1` or `pi1-2`.
     pub name: String,
-    /// The name of its host.
-    pub host: String,
+    /// The name of its host in the inventory.
+    pub host_name: String,
     /// The address of its host.
     pub address: String,
     /// The port on which it listens.
     pub port: Option<u16>,
+    /// The port to which the endpoint's `check` connects.
+    pub check_port: Option<u16>,
 }
 
 /// A service of the cluster. The members of each of its roles are a list with the role's name: `services.db.node` lists
@@ -198,6 +211,8 @@ pub struct OtherServiceValues {
     pub version: String,
     /// The upstream keys of the inventory's `config:`, without those for single hosts.
     pub config: BTreeMap<String, String>,
+    /// The values of its `settings`, secrets included, such as `services.db.settings.password`.
+    pub settings: BTreeMap<String, serde_json::Value>,
     /// The folder of its package on the host of the instance; null if it is not installed there.
     pub home: Option<String>,
     /// The system user that runs it; empty on a host with `connection: local`.
@@ -276,7 +291,9 @@ mod tests {
         let member = MemberValues {
             id: None,
             name: "db.node@pi1".to_owned(),
-            host: "pi1".to_owned(),
+            role: "node".to_owned(),
+            host_name: "pi1".to_owned(),
+            host: None,
             address: "pi1.local".to_owned(),
             rack: String::new(),
             ports: IndexMap::from([("client".to_owned(), 80)]),
@@ -287,6 +304,7 @@ mod tests {
         let service = OtherServiceValues {
             version: "1".to_owned(),
             config: BTreeMap::new(),
+            settings: BTreeMap::new(),
             home: None,
             user: String::new(),
             members: BTreeMap::from([("node".to_owned(), members)]),

@@ -131,7 +131,7 @@ fn remove_entry(
     Ok((path.to_owned(), (range, String::new())))
 }
 
-/// Extends the range of an item between braces or brackets by the comma before or after it.
+/// Extends an item's range by the comma after it, or else before it, if any; `None` if the range is not in the text.
 fn range_with_comma(text: &str, range: Range<usize>) -> Option<Range<usize>> {
     let after = text.get(range.end..)?;
     let blanks = |text: &str| text.len() - text.trim_start().len();

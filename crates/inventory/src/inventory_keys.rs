@@ -219,6 +219,11 @@ pub(super) const FILE: &[InventoryKey] = &[inventory_key(
 pub(super) const OVERRIDE: &[InventoryKey] = &[
     inventory_key("heap", InventoryKeyType::Size, "The heap on this host."),
     inventory_key(
+        "cache",
+        InventoryKeyType::Size,
+        "The cache on this host, for a service that has one instead of a heap.",
+    ),
+    inventory_key(
         "config",
         InventoryKeyType::Config,
         "Upstream settings that override those of the service.",

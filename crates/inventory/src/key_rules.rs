@@ -202,7 +202,7 @@ fn check_key(
     let mut values = values.clone();
     values["key"] = json!(entry.key);
     values["value"] = text_to_json(&scalar.text);
-    let Some(limit) = crossed_limit(rule, &values)? else {
+    let Some(limit) = find_rule_violation(rule, &values)? else {
         return Ok(None);
     };
     // Messages never show what a variable holds.
@@ -217,9 +217,12 @@ fn check_key(
     }))
 }
 
-/// Returns the rule's limit that `value` in `values` is above or below; `None` if that value is allowed.
+/// Evaluates a rule: `None` if it is not violated, else the crossed limit, or an empty text if it has no limit.
 /// For a violated rule without a limit, the result is an empty text.
-fn crossed_limit(rule: &SettingConflict, values: &Json) -> Result<Option<Rendered>, RenderError> {
+fn find_rule_violation(
+    rule: &SettingConflict,
+    values: &Json,
+) -> Result<Option<Rendered>, RenderError> {
     let context = Rendered::from(Serde(values));
     let evaluate = |text: &str| TemplateRenderer::new().evaluate("a rule", text, &context);
     if let Some(condition) = &rule.condition

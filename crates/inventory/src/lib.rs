@@ -61,6 +61,8 @@ pub use reference::inventory_reference;
 pub use role_placement::{placement_problem, suggested_count};
 pub use schema::inventory_schema;
 pub use secrets::{RedactedInventory, redact_inventory};
+pub use service_options::COMMON_SERVICE_KEYS;
 pub use services::sort_by_dependency;
 pub use ssh::is_login_name;
+pub use topics::TOPIC_KEYS_FILE;
 pub use variables::InventoryVariables;

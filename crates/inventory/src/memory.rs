@@ -13,6 +13,8 @@ use super::yaml_tree::{SourceSpan, YamlNode};
 /// The memory that an instance takes on a host: its heap and its overhead, in MiB.
 struct MemoryShare<'a> {
     service: &'a Service,
+    /// The inventory key for `heap`: `heap` or `cache`.
+    key: &'static str,
     heap: u64,
     overhead: u64,
     /// Where the inventory sets the heap, if it does.
@@ -68,7 +70,7 @@ fn memory_shares<'a>(
                 RolePlacement::Hosts(_) => usize::from(most),
                 RolePlacement::Count(n) => usize::from(*n) / cluster.hosts.len().max(1),
             };
-            let share = || memory_share(service, &host.name, needs, root);
+            let share = || memory_share(service, &host.name, needs, (root, catalog));
             shares.extend(std::iter::repeat_with(share).take(there.max(1)));
         }
     }
@@ -96,19 +98,19 @@ fn memory_share<'a>(
     service: &'a Service,
     host: &HostName,
     needs: MemorySpec,
-    root: &YamlNode,
+    (root, catalog): (&YamlNode, &Catalog),
 ) -> MemoryShare<'a> {
+    let key = catalog.memory_key(&service.name);
     let name = service.name.as_str();
     let host_heap = service.hosts.get(host).and_then(|own| own.heap_mb);
     let place = |heap: u64, path: &[&str]| (heap, Some(root.span_to_show(path)));
-    let given =
-        host_heap.map(|heap| place(heap, &["services", name, "hosts", host.as_str(), "heap"]));
+    let given = host_heap.map(|heap| place(heap, &["services", name, "hosts", host.as_str(), key]));
     let given = given.or_else(|| {
         service
             .heap_mb
-            .map(|heap| place(heap, &["services", name, "heap"]))
+            .map(|heap| place(heap, &["services", name, key]))
     });
-    let (heap, given) = match (needs.heap, given) {
+    let (heap, given) = match (needs.size_rule(), given) {
         (Some(rule), Some(given)) if !rule.fixed_rule => given,
         // What the inventory leaves open shrinks until all fit.
         (Some(rule), _) => (rule.min, None),
@@ -116,6 +118,7 @@ fn memory_share<'a>(
     };
     MemoryShare {
         service,
+        key,
         heap,
         overhead: needs.overhead,
         given,
@@ -129,9 +132,9 @@ fn heap_too_large(
     (span, board): (SourceSpan, SourceSpan),
 ) -> Finding {
     let memory = host.memory_mb.unwrap_or_default();
-    let name = &share.service.name;
+    let (name, key) = (&share.service.name, share.key);
     let cause = format!(
-        "a heap of {}M and {}M for the rest of `{name}` do not fit into the {memory}M of host `{}`",
+        "a {key} of {}M and {}M for the rest of `{name}` do not fit into the {memory}M of host `{}`",
         share.heap, share.overhead, host.name
     );
     let most = memory.saturating_sub(share.overhead);
@@ -167,10 +170,12 @@ fn heaps_too_large(
         .iter()
         .filter(|share| share.given.is_some())
         .max_by_key(|share| share.heap);
-    match largest.and_then(|share| share.given) {
-        Some(span) => Finding::error(ErrorCode::HeapTooLarge, span, cause)
+    match largest.and_then(|share| Some((share.given?, share.key))) {
+        Some((span, key)) => Finding::error(ErrorCode::HeapTooLarge, span, cause)
             .with_related(board, "its memory")
-            .with_help("write a smaller `heap:`, or place fewer services on this host"),
+            .with_help(format!(
+                "write a smaller `{key}:`, or place fewer services on this host"
+            )),
         None => Finding::error(ErrorCode::HeapTooLarge, board, cause).with_help(
             "write a smaller `heap:` for the services, or place fewer of them on this host",
         ),
@@ -195,19 +200,21 @@ fn check_chosen_hosts(
             let Some(memory) = host.memory_mb else {
                 return true;
             };
-            let share = memory_share(service, &host.name, needs, root);
+            let share = memory_share(service, &host.name, needs, (root, catalog));
             share.heap + share.overhead <= memory
         };
         let room = cluster.hosts.values().filter(fits).count();
         if room < usize::from(*n) {
-            let span = root.span_to_show(&["services", service.name.as_str(), "heap"]);
+            let key = catalog.memory_key(&service.name);
+            let span = root.span_to_show(&["services", service.name.as_str(), key]);
             let cause = format!(
-                "`{}` needs {n} hosts, but only {room} have enough memory for its heap",
+                "`{}` needs {n} hosts, but only {room} have enough memory for its {key}",
                 service.name
             );
             findings.push(
-                Finding::error(ErrorCode::HeapTooLarge, span, cause)
-                    .with_help("write a smaller `heap:`, or add hosts with more memory"),
+                Finding::error(ErrorCode::HeapTooLarge, span, cause).with_help(format!(
+                    "write a smaller `{key}:`, or add hosts with more memory"
+                )),
             );
         }
     }

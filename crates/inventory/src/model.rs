@@ -156,7 +156,7 @@ pub struct Service {
     pub roles: IndexMap<RoleName, RolePlacement>,
     /// How many instances of a role a host may have, for roles that allow several.
     pub per_host: u16,
-    /// The heap in MiB; by default it is computed from the host's memory.
+    /// The heap or cache in MiB; by default it is computed from the host's memory.
     pub heap_mb: Option<u64>,
     /// Upstream keys.
     pub config: BTreeMap<String, String>,
@@ -212,7 +212,7 @@ pub enum RolePlacement {
 /// Settings of a service for a single host, such as the heap, which override those for all hosts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostOverride {
-    /// The heap in MiB.
+    /// The heap or cache in MiB.
     pub heap_mb: Option<u64>,
     /// Upstream keys, which override those of the service.
     pub config: BTreeMap<String, String>,

@@ -171,6 +171,7 @@ fn describe_option_type(option: &ServiceOption<'_>) -> String {
             SettingKind::Text => "a text",
             SettingKind::Integer => "a whole number",
             SettingKind::Boolean => "`true` or `false`",
+            SettingKind::Secret => "a secret; generated if not given",
             SettingKind::Uuid => "22 letters and digits",
         },
     };

@@ -202,6 +202,10 @@ fn check_ports(
 
 /// Describes a host that may run both roles, with its name if both certainly run there; `None` if there is none.
 fn shared_host(a: &PlacedRole<'_>, b: &PlacedRole<'_>) -> Option<String> {
+    let are_separated = a.role.never_with.contains(b.name) || b.role.never_with.contains(a.name);
+    if are_separated && a.service.name == b.service.name {
+        return None;
+    }
     let host = a
         .possible_hosts
         .iter()

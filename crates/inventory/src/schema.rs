@@ -291,6 +291,7 @@ fn setting_schema(setting: &SettingSpec) -> Json {
     let mut schema = match setting.kind {
         SettingKind::Integer => or_variable(json!({ "type": "integer" })),
         SettingKind::Boolean => or_variable(json!({ "type": "boolean" })),
+        SettingKind::Secret => definition_reference("text"),
         SettingKind::Uuid => {
             or_variable(json!({ "type": "string", "pattern": "^[A-Za-z0-9_][A-Za-z0-9_-]{21}$" }))
         }

@@ -203,7 +203,7 @@ fn read_service_option(
     match takes {
         ServiceOptionType::Package => service.package = reader.read_path(node, "`package`"),
         ServiceOptionType::Count => read_count(reader, owner, entry, service),
-        ServiceOptionType::Heap => service.heap_mb = reader.read_size_mb(node, "heap"),
+        ServiceOptionType::Heap => service.heap_mb = reader.read_size_mb(node, &entry.key),
         ServiceOptionType::Config => {
             let options = service_options(owner.descriptor());
             let keys = owner.upstream_keys(options.iter().map(|word| word.name));
@@ -533,7 +533,9 @@ fn read_host_overrides(
             &known,
         ) {
             match word.key.as_str() {
-                "heap" => host_override.heap_mb = reader.read_size_mb(&word.node, "heap"),
+                "heap" | "cache" => {
+                    host_override.heap_mb = reader.read_size_mb(&word.node, &word.key)
+                }
                 "config" => {
                     let keys = owner.upstream_keys(known.iter().map(|word| word.name));
                     host_override.config = config::read_config(reader, &word.node, &keys);
@@ -551,6 +553,9 @@ fn read_host_overrides(
     overrides
 }
 
+/// The fewest characters of a secret. A shorter one may be an ordinary word, which would be masked in all output.
+const SHORTEST_SECRET: usize = 12;
+
 /// Reads the value of a setting, and reports one of the wrong type or that is not allowed.
 fn read_setting(
     reader: &mut InventoryReader<'_>,
@@ -565,6 +570,18 @@ fn read_setting(
             .map(Json::from),
         SettingKind::Boolean => reader.read_boolean(node, &what).map(Json::from),
         SettingKind::Uuid => reader.read_uuid(node, &what).map(Json::from),
+        SettingKind::Secret => {
+            let text = reader.read_text(node, &what)?;
+            if text.chars().count() < SHORTEST_SECRET {
+                let cause = format!("{what} has fewer than {SHORTEST_SECRET} characters");
+                let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);
+                reader.add_finding(
+                    finding.with_help("write a longer one, or remove it: sdtd then generates one"),
+                );
+                return None;
+            }
+            Some(Json::from(text))
+        }
         SettingKind::Text => {
             let text = reader.read_text(node, &what)?;
             let allowed = || setting.one_of.iter().map(String::as_str);

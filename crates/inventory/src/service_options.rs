@@ -45,6 +45,12 @@ pub(super) enum ServiceOptionType<'a> {
 pub(super) const PER_HOST: &str = "per_host";
 pub(super) const MOST_PER_HOST: u16 = 16;
 
+/// The keys under a service in an inventory that mean the same for all services.
+pub const COMMON_SERVICE_KEYS: &[&str] = &[
+    "version", "package", "on", PER_HOST, "heap", "cache", "config", "ports", "data", JVM.name,
+    ENV.name, FILES.name, "roles", "hosts",
+];
+
 /// An inventory key of a service, with the type of its value and its help text.
 #[derive(Debug, Clone)]
 pub(super) struct ServiceOption<'a> {
@@ -74,10 +80,13 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
         );
     }
     if heap {
+        let key = descriptor.memory_key();
         add(
-            "heap",
+            key,
             ServiceOptionType::Heap,
-            "The heap, such as `256M`; if not given, a share of the host's memory, reduced if the host's services would not fit.",
+            &format!(
+                "The {key}, such as `256M`; if not given, a share of the host's memory, reduced if the host's services would not fit."
+            ),
         );
     }
     if descriptor.config.is_some() {
@@ -194,7 +203,7 @@ fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceO
 pub(super) fn override_keys(descriptor: &ServiceDescriptor) -> Vec<InventoryKey> {
     let data = has_data(descriptor);
     let given = |word: &&InventoryKey| match word.takes {
-        InventoryKeyType::Size => accepts_heap(descriptor),
+        InventoryKeyType::Size => accepts_heap(descriptor) && word.name == descriptor.memory_key(),
         InventoryKeyType::Config => descriptor.config.is_some(),
         InventoryKeyType::Folders => data,
         _ => has_process_key(descriptor, word),
@@ -228,11 +237,11 @@ pub(super) fn takes_jvm_options(descriptor: &ServiceDescriptor) -> bool {
     roles.any(|role| role.run.jvm_options_before.is_some())
 }
 
-/// Whether any role has a heap that the inventory can set.
+/// Whether any role has a heap or cache that the inventory can set.
 pub(super) fn accepts_heap(descriptor: &ServiceDescriptor) -> bool {
     descriptor.roles.values().any(|role| {
         role.memory
-            .is_some_and(|m| m.heap.is_some_and(|heap| !heap.fixed_rule))
+            .is_some_and(|m| m.size_rule().is_some_and(|heap| !heap.fixed_rule))
     })
 }
 

@@ -16,7 +16,7 @@ use super::services::ServiceMap;
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 
 /// The file of a service's folder that lists the settings a topic may have, one a line.
-const KNOWN: &str = "topic-config.txt";
+pub const TOPIC_KEYS_FILE: &str = "topic-config.txt";
 /// The copies of a topic that says nothing, if there are enough servers.
 const COPIES: u16 = 3;
 /// The topic setting that says how many copies must be in sync for a write to be taken.
@@ -195,7 +195,7 @@ fn read_topic(
                     "a topic of `{}`",
                     keeper.map_or("…", |keeper| keeper.name.as_str())
                 );
-                let known = keeper.and_then(|keeper| keeper.folder.text_file(KNOWN));
+                let known = keeper.and_then(|keeper| keeper.folder.text_file(TOPIC_KEYS_FILE));
                 topic.config = config::read_config(
                     reader,
                     node,

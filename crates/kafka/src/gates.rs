@@ -123,7 +123,7 @@ pub async fn probe_min_isr(
     )
 }
 
-/// Probes whether an unhealthy broker can be stopped without harm: no partition that another broker leads may need it.
+/// Probes whether an unhealthy broker may stop: where it follows in sync, all replicas must be in sync and answer.
 /// Where its replica is in sync and another broker leads, all other replicas must be in sync as well, and their brokers
 /// must answer.
 pub async fn probe_stop_of_unhealthy_broker(

@@ -230,6 +230,41 @@ error_codes! {
         cause: "A descriptor, a template or a lock file of a service is wrong. With `--templates` it may be one of yours.",
         remedy: "Correct the file at the line that the message names. `docs/catalog.md` describes the format.",
     }
+    DescriptorKeyInvalid "SDTD-CATALOG-02" {
+        title: "A key or value of `service.yaml` is wrong",
+        cause: "The key is unknown or missing, or its value is not allowed there.",
+        remedy: "Correct it as the message says. `docs/catalog.md` lists all keys.",
+    }
+    DescriptorNameUnknown "SDTD-CATALOG-03" {
+        title: "`service.yaml` names something that does not exist",
+        cause: "There is no port, role, setting, version, service or file of this name.",
+        remedy: "Correct the name, or add what it names.",
+    }
+    TemplateInvalid "SDTD-CATALOG-04" {
+        title: "A template is wrong",
+        cause: "It has a mistake in its syntax, or uses a value or filter that does not exist.",
+        remedy: "Correct the line. `docs/reference/templates.md` lists all values and filters.",
+    }
+    ScriptInvalid "SDTD-CATALOG-05" {
+        title: "A hook or shell script is wrong",
+        cause: "The shell can't parse it, it lacks its `#!` line, it reads a variable that hooks don't get, or ShellCheck warns of it.",
+        remedy: "Correct the line. `docs/reference/templates.md` lists the variables of hooks.",
+    }
+    ServiceFileUnused "SDTD-CATALOG-06" {
+        title: "A file in a service's folder is not used",
+        cause: "Neither `service.yaml` nor a template or hook names it.",
+        remedy: "Name it in `service.yaml`, or delete it.",
+    }
+    ServiceCaseFailed "SDTD-CATALOG-07" {
+        title: "A test case of a service is missing or fails",
+        cause: "No file in `cases/` has one of the roles, a case can't be planned, or a file lacks a line that the case expects.",
+        remedy: "Add or correct the case, or correct the template. `docs/extend/test-your-service.md` describes cases.",
+    }
+    SecretExposed "SDTD-CATALOG-08" {
+        title: "All users of a host could read a secret",
+        cause: "A service writes a secret into a file that everybody may read, or into its command line or environment.",
+        remedy: "Write it into a file with the mode 0600.",
+    }
 
     HostUnreachable "SDTD-SSH-01" {
         title: "A host can't be reached",
@@ -440,6 +475,16 @@ error_codes! {
         title: "A host is no longer in the inventory",
         cause: "The cluster still has something on a host that was removed from the inventory, or the host can't be reached to find out.",
         remedy: "`sdtd deploy` cleans the host once it can be reached.",
+    }
+    RolesShareHost "SDTD-PLAN-14" {
+        title: "Two roles must not share a host",
+        cause: "The service keeps these roles apart (`never_with`), and the inventory names the same host for both, or has too few hosts.",
+        remedy: "Name other hosts for one of the roles, add a host, or write fewer members.",
+    }
+    SecretMissing "SDTD-PLAN-15" {
+        title: "No host has a secret of a service",
+        cause: "The service is not deployed yet, or the hosts have lost `/var/lib/sdtd/CLUSTER/secrets.json`.",
+        remedy: "Deploy the service. If it is deployed, copy the value from its configuration files into the inventory.",
     }
 
     DataMissing "SDTD-DATA-01" {

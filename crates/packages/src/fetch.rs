@@ -59,7 +59,7 @@ impl PackageCache {
         }
     }
 
-    /// Downloads an upstream archive, checks its checksum and layout, and stores it in the cache.
+    /// Downloads an upstream archive into the cache; checks its layout, and its checksum if one is known.
     async fn fetch_archive(
         &self,
         source: &PackageSource,

@@ -70,7 +70,7 @@ impl MavenClient {
         Ok(packed.await?)
     }
 
-    /// Runs Maven to download the jars of a lock file, and reports the progress.
+    /// Runs Maven on the `pom.xml` that is in `work` already, and reports its progress through the jars of `lock`.
     async fn run_maven(
         &self,
         lock: &JarLockFile,

@@ -11,6 +11,8 @@ use crate::model::{FolderClaim, InstanceView};
 /// A file that an instance should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredFile {
+    /// The template in the service's folder from which it was rendered; `None` for units and other files.
+    pub template: Option<String>,
     /// Its path on the host.
     pub path: String,
     /// Its text.
@@ -128,6 +130,7 @@ mod tests {
 
     fn print(text: &str) -> String {
         let file = |text: &str, member_list: Option<&str>| DesiredFile {
+            template: None,
             path: "/f".to_owned(),
             text: text.to_owned(),
             mode: String::new(),

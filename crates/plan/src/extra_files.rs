@@ -103,6 +103,7 @@ impl ExtraFiles {
 /// Describes an added text file: the service's user owns it, and a change restarts the instance.
 fn added_text_file(path: String, text: String) -> DesiredFile {
     DesiredFile {
+        template: None,
         path,
         text,
         mode: "0640".to_owned(),

@@ -11,9 +11,11 @@ use sdtd_inventory::{Cluster, Service};
 use sdtd_model::digest::uuid_from_text;
 use sdtd_model::id::{HostName, ServiceName, is_name_suffix};
 
-/// Returns the cluster with values for its generated settings, such as cluster IDs.
-/// A recorded value comes first, then that of the inventory, else a new one is derived from `seed`, which is unique to
-/// the cluster.
+use crate::secret_settings::{fixed_secret_entries, secret_settings};
+
+/// Returns the cluster with values for its generated settings, such as cluster IDs and secrets.
+/// Of an ID, a recorded value comes first, then that of the inventory, else a new one is derived from `seed`, which is
+/// unique to the cluster.
 #[must_use]
 pub fn with_generated_values(
     cluster: &Cluster,
@@ -21,8 +23,13 @@ pub fn with_generated_values(
     facts: &BTreeMap<HostName, HostFacts>,
     seed: &str,
 ) -> Cluster {
-    let mut cluster = cluster.clone();
-    for (name, service) in &mut cluster.services {
+    let mut completed = cluster.clone();
+    for secret in secret_settings(cluster, catalog) {
+        let value = secret.effective_value(cluster, facts, seed);
+        let settings = &mut completed.services[secret.service].settings;
+        settings.insert(secret.name.to_owned(), Json::from(value));
+    }
+    for (name, service) in &mut completed.services {
         let roles = catalog
             .service_folder(name)
             .map(|folder| folder.descriptor.roles.keys());
@@ -46,15 +53,17 @@ pub fn with_generated_values(
             }
         }
     }
-    cluster
+    completed
 }
 
 /// Returns the values of the settings that can't change after the first deploy, by `<service>.<setting>`.
+/// Of secrets it only says that they exist.
 #[must_use]
 pub fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<String, String> {
-    let mut fixed = BTreeMap::new();
+    let mut fixed = fixed_secret_entries(cluster, catalog);
     for (name, service) in &cluster.services {
-        for (word, _) in applicable_settings(catalog, service).filter(|(_, setting)| setting.fixed)
+        for (word, _) in applicable_settings(catalog, service)
+            .filter(|(_, setting)| setting.fixed && setting.kind != SettingKind::Secret)
         {
             let value = service.settings.get(word).filter(|value| !value.is_null());
             fixed.extend(value.map(|value| (setting_key(name, word), json_to_text(value))));

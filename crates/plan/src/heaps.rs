@@ -6,6 +6,7 @@
 //! 3. What needs too much even so is refused by the memory check ([`crate::check`]).
 //!
 //! So a heap changes, and an instance restarts, only where its host has no room for it.
+//! The cache of a service without Java is sized by the same rules, and counts as its heap here.
 
 use std::collections::BTreeMap;
 
@@ -140,7 +141,7 @@ impl HeapInput<'_> {
         let service = self.cluster.services.get(&id.service)?;
         let memory = self.catalog.role_spec(&id.service, &id.role)?.memory?;
         let overhead = memory.overhead;
-        let Some(rule) = memory.heap else {
+        let Some(rule) = memory.size_rule() else {
             return Some(HeapDemand {
                 usual: 0,
                 least: 0,

@@ -5,6 +5,8 @@ use sdtd_model::id::{ClusterName, InstanceId, ServiceName};
 
 /// The end of the path of a host's record.
 pub(super) const RECORD: &str = "/record.json";
+/// The end of the path of a host's secrets.
+pub(super) const SECRETS: &str = "/secrets.json";
 
 /// The end of the path of a host's ledger.
 pub(super) const LEDGER: &str = "/ledger";
@@ -64,6 +66,12 @@ impl HostPaths {
     #[must_use]
     pub fn record_file(&self) -> String {
         format!("{}{RECORD}", self.state_folder())
+    }
+
+    /// Returns the path of the file in which the host keeps the values of secret settings.
+    #[must_use]
+    pub fn secrets_file(&self) -> String {
+        format!("{}{SECRETS}", self.state_folder())
     }
 
     /// Returns the path of the host's ledger, which lists everything that sdtd created there.

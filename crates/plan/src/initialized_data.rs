@@ -29,7 +29,7 @@ impl InitializedData {
         Self(text.lines().map(str::to_owned).collect())
     }
 
-    /// Merges the lists of all hosts. Instances of renamed or replaced hosts get their present host.
+    /// Merges all hosts' lists of folders that have held data; renamed or replaced hosts get their present name.
     #[must_use]
     pub fn from_hosts(cluster: &Cluster, facts: &BTreeMap<HostName, HostFacts>) -> Self {
         let mut lines = BTreeSet::new();

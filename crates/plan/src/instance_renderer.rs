@@ -96,27 +96,19 @@ impl RenderContext<'_> {
         spec: &RoleFileSpec,
         values: &Value,
     ) -> Result<Option<DesiredFile>, RenderError> {
-        let name = format!("{}/{}", service_context.folder.origin, spec.template);
-        let place = format!("{name} (path)");
+        let place = format!("{}/service.yaml (files)", service_context.folder.origin);
         let path = self.renderer.render(&place, &spec.path, values)?;
         if path.is_empty() {
             return Ok(None);
         }
-        let Some(text) = service_context.folder.text_file(&spec.template) else {
-            return Err(RenderError {
-                template: format!("{}/service.yaml", service_context.folder.origin),
-                line: 1,
-                cause: format!("the template `{}` does not exist", spec.template),
-                source_line: None,
-            });
-        };
         let dynamic_keys = match &spec.dynamic_keys {
             Some(keys) => self.dynamic_keys(service_context, keys)?,
             None => DynamicKeys::default(),
         };
         Ok(Some(DesiredFile {
+            template: Some(spec.template.clone()),
             path,
-            text: self.renderer.render(&name, text, values)?,
+            text: service_context.folder.render_file(&spec.template, values)?,
             mode: spec.mode.clone(),
             on_change: spec.on_change,
             owned: true,
@@ -191,6 +183,7 @@ impl RenderContext<'_> {
             "title": service_context.folder.descriptor.title, "member": member.id.to_string(),
             "user": member.user.clone().unwrap_or_default(), "env": line.env,
             "command": line.command, "reload": words_of(&role.run.reload)?,
+            "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
             "nofile": role.run.open_files, "stop_within": role.run.stop_within,
             "capabilities": role.run.capabilities, "after": role.run.after_units,
             "data": data, "guards": guards, "writable": writable,
@@ -213,6 +206,7 @@ impl RenderContext<'_> {
         };
         let text = self.catalog.shared_template(template).unwrap_or_default();
         Ok(DesiredFile {
+            template: None,
             path,
             text: self.renderer.render(
                 &format!("_lib/{template}"),

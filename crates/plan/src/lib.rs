@@ -56,6 +56,7 @@ mod render_context;
 pub mod role_moves;
 pub mod roll_options;
 mod scaling_stages;
+pub mod secret_settings;
 pub mod service_change;
 mod shared_values;
 mod shell_profile;

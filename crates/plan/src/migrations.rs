@@ -295,7 +295,7 @@ fn recorded_hosts_of_role<'a>(
 /// Converts a recorded text into the value of a setting: a text, a number or a boolean.
 fn setting_from_text(setting: &SettingSpec, text: &str) -> Json {
     match setting.kind {
-        SettingKind::Text | SettingKind::Uuid => Json::from(text),
+        SettingKind::Text | SettingKind::Uuid | SettingKind::Secret => Json::from(text),
         SettingKind::Integer | SettingKind::Boolean => {
             serde_json::from_str(text).unwrap_or_default()
         }

@@ -107,6 +107,7 @@ pub fn place_instances(
     }
     let mut placer = InstancePlacer {
         cluster,
+        catalog,
         recorded,
         initialized_data,
         done: Placement {
@@ -126,7 +127,8 @@ pub fn place_instances(
             }
         }
     }
-    placer.mark_obsolete_roles_leaving(catalog);
+    placer.mark_obsolete_roles_leaving();
+    placer.refuse_shared_hosts();
     placer.refuse_removed_hosts();
     placer.refuse_removed_services();
     placer.done
@@ -155,6 +157,7 @@ fn describe_slots(slots: &[InstanceSlot]) -> String {
 /// Builds a [`Placement`] role by role, from the inventory and the recorded instances.
 struct InstancePlacer<'a> {
     cluster: &'a Cluster,
+    catalog: &'a Catalog,
     recorded: BTreeMap<InstanceId, Option<u32>>,
     initialized_data: &'a InitializedData,
     done: Placement,
@@ -183,7 +186,10 @@ impl InstancePlacer<'_> {
         let most = role.max_per_host(self.cluster.services[service].per_host);
         let wanted = match amount {
             RolePlacement::Hosts(hosts) => slots_on_hosts(hosts, most),
-            RolePlacement::Count(n) => self.choose_slots(&existing, (usize::from(*n), most)),
+            RolePlacement::Count(n) => {
+                let avoided = self.hosts_to_avoid(service, role_name);
+                self.choose_slots(&existing, (usize::from(*n), most), &avoided)
+            }
         };
         let resized = self.check_resize((service, role_name, role), &existing, &wanted);
         let slots = if resized || existing.is_empty() {
@@ -242,6 +248,62 @@ impl InstancePlacer<'_> {
         self.done.instances.extend(placed);
     }
 
+    /// Returns the hosts that have, or are named for, a role with which this one must not share a host.
+    fn hosts_to_avoid(&self, service: &ServiceName, role: &RoleName) -> BTreeSet<&HostName> {
+        let mut hosts = BTreeSet::new();
+        let Some(folder) = self.catalog.service_folder(service) else {
+            return hosts;
+        };
+        let descriptor = &folder.descriptor;
+        for other in descriptor
+            .roles
+            .keys()
+            .filter(|other| descriptor.separates_roles(role, other))
+        {
+            if let Some(RolePlacement::Hosts(named)) =
+                self.cluster.services[service].roles.get(other)
+            {
+                hosts.extend(named);
+            }
+            let placed = self.done.instances.iter().map(|(id, _)| id);
+            let members = placed
+                .chain(self.recorded.keys())
+                .filter(|id| &id.service == service && &id.role == other);
+            hosts.extend(members.map(|id| &id.host));
+        }
+        hosts
+    }
+
+    /// Refuses hosts that would have two roles which must not share one, even if only until one of them has left.
+    fn refuse_shared_hosts(&mut self) {
+        let staying = self.done.instances.iter().map(|(id, _)| (id, false));
+        let all = staying.chain(self.done.leaving.iter().map(|(id, _)| (id, true)));
+        for (id, leaves) in all.clone() {
+            let role_spec = self.catalog.role_spec(&id.service, &id.role);
+            for role in role_spec.into_iter().flat_map(|spec| &spec.never_with) {
+                let neighbor = all.clone().find(|(other, _)| {
+                    other.service == id.service && &other.role == role && other.host == id.host
+                });
+                let Some((other, other_leaves)) = neighbor else {
+                    continue;
+                };
+                let both_exist =
+                    self.recorded.contains_key(id) && self.recorded.contains_key(other);
+                // This change separates them.
+                if both_exist && (leaves || other_leaves) {
+                    continue;
+                }
+                let problem = Problem::new(
+                    ErrorCode::RolesShareHost,
+                    format!("{id} and {other} must not share a host"),
+                );
+                self.done.refused.push(problem.with_help(
+                    "name other hosts for one of the roles, add a host, or write fewer members",
+                ));
+            }
+        }
+    }
+
     /// Returns the hosts of the role beside whose instances this one must run; `None` if it is placed by itself.
     fn placement_beside(&self, service: &ServiceName, role: &RoleSpec) -> Option<RolePlacement> {
         let CountRule::SameHostsAs(other) = &role.count else {
@@ -254,9 +316,9 @@ impl InstancePlacer<'_> {
     }
 
     /// Marks the instances as leaving whose roles no longer exist with the inventory's settings.
-    fn mark_obsolete_roles_leaving(&mut self, catalog: &Catalog) {
+    fn mark_obsolete_roles_leaving(&mut self) {
         let is_member = |id: &InstanceId| {
-            let role_spec = catalog.role_spec(&id.service, &id.role);
+            let role_spec = self.catalog.role_spec(&id.service, &id.role);
             let service = self.cluster.services.get(&id.service);
             role_spec
                 .zip(service)
@@ -267,13 +329,14 @@ impl InstancePlacer<'_> {
         self.done.leaving.extend(gone);
     }
 
-    /// Chooses places for `n` instances of a role, with at most `most` on a host.
+    /// Chooses places for `n` instances of a role, with at most `most` on a host, and `avoided` hosts last.
     /// Existing instances stay, new ones go to the hosts with the fewest instances, and a host gets a second one when
     /// all have a first. If there are too many, those with the highest numbers leave.
     fn choose_slots(
         &self,
         existing: &[InstanceSlot],
         (n, most): (usize, u16),
+        avoided: &BTreeSet<&HostName>,
     ) -> Vec<InstanceSlot> {
         let fits = |(host, copy): &&InstanceSlot| *copy <= most && self.cluster.is_listed(host);
         let stay = existing.iter().filter(fits);
@@ -282,7 +345,13 @@ impl InstancePlacer<'_> {
         let hosts: Vec<HostName> = hosts.collect();
         let mut free: Vec<InstanceSlot> = slots_on_hosts(&hosts, most);
         free.retain(|slot| !existing.contains(slot));
-        free.sort_by_key(|(host, copy)| (*copy, self.done.instances_on(host).count()));
+        free.sort_by_key(|(host, copy)| {
+            (
+                avoided.contains(host),
+                *copy,
+                self.done.instances_on(host).count(),
+            )
+        });
         chosen.extend(free.into_iter().take(n.saturating_sub(chosen.len())));
         chosen.sort_by_key(|(host, copy)| (*copy, self.cluster.hosts.get_index_of(host)));
         chosen

@@ -43,7 +43,33 @@ pub struct PlanInput<'a> {
     pub heaps: Option<&'a HeapSizes>,
 }
 
-impl PlanInput<'_> {
+static NO_MOVES: MovesByRole = MovesByRole::new();
+static NO_PACKAGES: PackageOffers = PackageOffers::new();
+static NO_DRIFT: DriftByInstance = DriftByInstance::new();
+
+impl<'a> PlanInput<'a> {
+    /// Creates the input for a plan that follows the inventory, without packages, answers of drivers or a random seed.
+    #[must_use]
+    pub fn of_facts(
+        cluster: &'a Cluster,
+        catalog: &'a Catalog,
+        facts: &'a BTreeMap<HostName, HostFacts>,
+    ) -> Self {
+        Self {
+            cluster,
+            catalog,
+            facts,
+            packages: &NO_PACKAGES,
+            resources: &[],
+            moves: &NO_MOVES,
+            options: PlanOptions::FOLLOW_INVENTORY,
+            seed: "",
+            transition: None,
+            live: &NO_DRIFT,
+            heaps: None,
+        }
+    }
+
     /// Returns the input for the time after this migration phase, when no member has the previous value any more.
     pub(super) fn after_transition(self) -> Self {
         Self {

@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use sdtd_catalog::Catalog;
-use sdtd_facts::Facts;
+use sdtd_facts::{Facts, HostFacts};
 use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::{InstanceId, ServiceName};
+use sdtd_model::id::{CpuArchitecture, InstanceId, ServiceName};
 
 use crate::check;
 use crate::check::HostCheck;
@@ -24,21 +24,20 @@ use crate::migrations;
 use crate::migrations::MigrationPhase;
 use crate::missing_data;
 use crate::model::{FORMAT, Plan, ResourceChange};
-use crate::packages::PackageOffers;
 use crate::placement_conflicts::placement_conflicts;
 use crate::plan_basis::plan_basis;
 use crate::plan_input::{PackageTrees, PlanError, PlanInput};
-use crate::plan_options::PlanOptions;
 use crate::planner;
 use crate::planning_context::{
     desired_instances, planned_placement, render_context, with_final_phase, with_render_context,
 };
 use crate::predicted_facts::facts_after_waves;
-use crate::records::fixed_value_refusals as refused_changes;
+use crate::records::fixed_value_refusals;
 use crate::renamed_hosts;
 use crate::role_moves::MovesByRole;
 use crate::roll_options;
 use crate::scaling_stages::scaling_stages;
+use crate::secret_settings::fixed_secret_refusals;
 use crate::stage_planner::{
     append_waves, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
@@ -96,19 +95,22 @@ pub fn plan_of_facts(
     catalog: &Catalog,
     facts: &Facts,
 ) -> Result<Plan, PlanError> {
-    plan(PlanInput {
-        cluster,
-        catalog,
-        facts,
-        packages: &PackageOffers::new(),
-        resources: &[],
-        moves: &MovesByRole::new(),
-        options: PlanOptions::FOLLOW_INVENTORY,
-        seed: "",
-        transition: None,
-        live: &DriftByInstance::new(),
-        heaps: None,
-    })
+    plan(PlanInput::of_facts(cluster, catalog, facts))
+}
+
+/// Returns made-up facts for plans without hosts: each host is empty, and has the inventory's memory or else 4 GiB.
+#[must_use]
+pub fn assumed_facts(cluster: &Cluster) -> Facts {
+    let arch = CpuArchitecture::current().unwrap_or(CpuArchitecture::Aarch64);
+    let mut all = Facts::new();
+    for (name, host) in &cluster.hosts {
+        let mut facts = HostFacts::bare(name.as_str(), arch, host.memory_mb.unwrap_or(4096));
+        facts
+            .resolves
+            .insert(name.to_string(), host.address.clone());
+        all.insert(name.clone(), facts);
+    }
+    all
 }
 
 /// Creates a plan without waves, but with the warnings, notes and memory budgets for its end.
@@ -169,7 +171,8 @@ fn add_phase(
         return Err(PlanError::Refused(refused));
     }
     let mut refused = versions::version_refusals(input, &placement);
-    refused.extend(refused_changes(input, &placement));
+    refused.extend(fixed_value_refusals(input, &placement));
+    refused.extend(fixed_secret_refusals(input));
     if refused.is_empty() {
         refused.extend(premature_finalization_refusals(input)?);
     }

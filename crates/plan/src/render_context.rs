@@ -48,6 +48,16 @@ pub(super) struct ServiceContext<'a> {
 }
 
 impl<'a> ServiceContext<'a> {
+    /// Returns an instance's ports by name: the inventory's or else the role's, one higher for each further instance.
+    pub(super) fn instance_ports(&self, id: &InstanceId, role: &RoleSpec) -> IndexMap<String, u16> {
+        let mut ports = role.ports.clone();
+        for (name, port) in &mut ports {
+            let first = self.service.ports.get(name).copied().unwrap_or(*port);
+            *port = first.saturating_add(id.copy - 1);
+        }
+        ports
+    }
+
     /// Returns the name of the service's folders on hosts, such as that in `/etc`.
     pub(super) fn host_folder_name(&self) -> &'a str {
         let given = self.folder.descriptor.folder_name.as_deref();
@@ -106,16 +116,7 @@ impl<'a> RenderContext<'a> {
     ) -> InstanceView {
         let paths = HostPaths::new(self.cluster, host);
         let number = self.instance_number(id);
-        let mut ports = role.ports.clone();
-        for (name, port) in &mut ports {
-            let first = service_context
-                .service
-                .ports
-                .get(name)
-                .copied()
-                .unwrap_or(*port);
-            *port = first.saturating_add(id.copy - 1);
-        }
+        let mut ports = service_context.instance_ports(id, role);
         let outside = outside_endpoint(host, role, &ports, id.copy);
         if let (None, Some(access)) = (&outside, &role.outside) {
             ports.shift_remove(&access.port);
@@ -172,6 +173,7 @@ impl<'a> RenderContext<'a> {
         ];
         let own_values = own_values.map(|(name, value)| (name.to_owned(), value));
         let mut env = BTreeMap::from(own_values);
+        env.extend(self.member_variables(service_context));
         for (name, port) in &member.ports {
             env.insert(hook_environment::port_variable(name), port.to_string());
         }
@@ -193,13 +195,13 @@ impl<'a> RenderContext<'a> {
         let Some(data) = role.and_then(|role| role.data.as_ref()) else {
             return Vec::new();
         };
-        let system_user = service_context
+        let host_folders = service_context
             .service
             .hosts
             .get(&id.host)
             .map(|o| &o.data)
             .filter(|d| !d.is_empty());
-        let given = system_user.unwrap_or(&service_context.service.data);
+        let given = host_folders.unwrap_or(&service_context.service.data);
         if given.is_empty() {
             let (folder, suffix) = (
                 paths.data_folder(service_context.host_folder_name()),

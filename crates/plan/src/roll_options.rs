@@ -30,7 +30,7 @@ impl RollOptions {
         own_width.or(self.width).unwrap_or(1).max(1)
     }
 
-    /// Returns the probes that must hold before an instance restarts, by its role's descriptor.
+    /// Returns the probes that must hold before a restart; with `--min-isr-only` the role's weaker ones, if it has any.
     #[must_use]
     pub fn probes_before_restart<'a>(&self, role_spec: &'a RoleSpec) -> &'a [Probe] {
         let if_writable = role_spec.lifecycle.before_if_writable();

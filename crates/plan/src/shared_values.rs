@@ -1,11 +1,13 @@
 //! Template values that all instances of a plan share, such as the members of each role.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 
 use minijinja::value::{Serde, Value};
 use serde_json::json;
 
-use sdtd_catalog::descriptor::BackendSelection;
+use sdtd_catalog::descriptor::{BackendSelection, Probe};
+use sdtd_catalog::hook_environment::members_variable;
 use sdtd_catalog::template_values::{
     BackendValues, EndpointValues, MemberList, MemberValues, OtherServiceValues, SharedValue,
 };
@@ -38,6 +40,42 @@ impl RenderContext<'_> {
             PeerAddresses::new(members)
         });
         addresses.peers_of(id)
+    }
+
+    /// Returns the environment variables of hooks that list the members of each role of a service.
+    pub(super) fn member_variables(
+        &self,
+        service_context: &ServiceContext<'_>,
+    ) -> BTreeMap<String, String> {
+        let Ok(variables) =
+            self.shared
+                .member_variables
+                .get_or_make(service_context.name.clone(), || {
+                    let mut variables: BTreeMap<String, String> = BTreeMap::new();
+                    for (id, _) in &self.placement.instances {
+                        let role_spec = service_context.folder.descriptor.roles.get(&id.role);
+                        let role_spec = role_spec.filter(|_| &id.service == service_context.name);
+                        let Some((role_spec, host)) =
+                            role_spec.zip(self.cluster.hosts.get(&id.host))
+                        else {
+                            continue;
+                        };
+                        let members = variables
+                            .entry(members_variable(id.role.as_str()))
+                            .or_default();
+                        if !members.is_empty() {
+                            members.push(' ');
+                        }
+                        members.push_str(&host.address);
+                        if let Some((_, port)) =
+                            service_context.instance_ports(id, role_spec).first()
+                        {
+                            members.push_str(&format!(":{port}"));
+                        }
+                    }
+                    Ok::<_, Infallible>(variables)
+                });
+        variables
     }
 
     /// Returns the members of a role as templates read them (`members`).
@@ -94,7 +132,12 @@ impl RenderContext<'_> {
         MemberValues {
             id: m.number,
             name: m.id.to_string(),
-            host: m.id.host.to_string(),
+            role: m.id.role.to_string(),
+            host_name: m.id.host.to_string(),
+            host: self
+                .catalog
+                .has_earlier_words()
+                .then(|| m.id.host.to_string()),
             address: m.address.clone(),
             rack: rack.unwrap_or_default(),
             ports: m.ports.clone(),
@@ -149,6 +192,7 @@ impl RenderContext<'_> {
         Some(OtherServiceValues {
             version: service.version.clone(),
             config: service.config.clone(),
+            settings: service.settings.clone(),
             home: self.homes.get(&(host.name.clone(), name.clone())).cloned(),
             user: self.system_user(host, name).unwrap_or_default(),
             members: roles
@@ -161,13 +205,15 @@ impl RenderContext<'_> {
 /// Returns a load-balanced endpoint with its instances, as templates read it.
 fn endpoint_values(endpoint: &PlacedEndpoint<'_>, instances: &[InstanceView]) -> EndpointValues {
     let spec = endpoint.spec;
+    let check_port = spec.check.as_ref().and_then(Probe::port_name);
     let is_behind =
         |m: &&InstanceView| m.id.service == endpoint.service.name && &m.id.role == endpoint.role;
     let backend = |m: &InstanceView| BackendValues {
         name: format!("{}{}", m.id.host, m.id.name_suffix()),
-        host: m.id.host.to_string(),
+        host_name: m.id.host.to_string(),
         address: m.address.clone(),
         port: m.ports.get(&spec.port).copied(),
+        check_port: m.ports.get(check_port.unwrap_or(&spec.port)).copied(),
     };
     EndpointValues {
         title: endpoint.title(),
@@ -190,9 +236,14 @@ fn earlier_endpoint_value(endpoint: &EndpointValues) -> serde_json::Value {
         BackendSelection::Sticky => "same",
         BackendSelection::Single => "one",
     };
+    let check = match &endpoint.check {
+        Some(Probe::Http { path, .. }) => Some(path),
+        _ => None,
+    };
+    let members: Vec<_> = endpoint.members.iter().map(|m| json!({ "name": m.name, "host": m.host_name, "address": m.address, "port": m.port })).collect();
     json!({
-        "title": endpoint.title, "name": endpoint.name, "members": endpoint.members,
+        "title": endpoint.title, "name": endpoint.name, "members": members,
         "service": endpoint.service, "role": endpoint.role, "at": endpoint.listen_port,
-        "mode": endpoint.mode, "to": balance, "check": endpoint.check, "tunnel": endpoint.idle_timeout,
+        "mode": endpoint.mode, "to": balance, "check": check, "tunnel": endpoint.idle_timeout,
     })
 }

@@ -99,6 +99,8 @@ impl RenderContext<'_> {
         member: &InstanceView,
     ) -> InstanceValues {
         let id = &member.id;
+        let size_mb = self.heap_size(id).map(|size| size.mb);
+        let has_cache = service_context.folder.descriptor.has_cache();
         InstanceValues {
             name: id.to_string(),
             id: member.number,
@@ -108,7 +110,8 @@ impl RenderContext<'_> {
             ports: member.ports.clone(),
             outside: member.outside.clone().unwrap_or_default(),
             data: self.data_folders(service_context, id, paths),
-            heap_mb: self.heap_size(id).map(|heap| heap.mb),
+            heap_mb: size_mb.filter(|_| !has_cache),
+            cache_mb: size_mb.filter(|_| has_cache),
         }
     }
 

@@ -21,9 +21,9 @@ roles:
     count: everywhere
     ports: { http: 8099 }
     endpoints:
-      page: { port: http, balancer_port: 8091, balance: sticky, check: / }
-      chief: { port: http, balancer_port: 8092, balance: single, check: /, idle_timeout: 60 }
-      wire: { port: http, balancer_port: 8093, mode: tcp, check: / }
+      page: { port: http, balancer_port: 8091, balance: sticky, check: { http: { port: http, path: / } } }
+      chief: { port: http, balancer_port: 8092, balance: single, check: { http: { port: http, path: / } }, idle_timeout: 60 }
+      wire: { port: http, balancer_port: 8093, mode: tcp, check: { http: { port: http, path: / } } }
     memory: { overhead: 16 }
     files:
       - { template: lamp.conf.j2, path: "{{ paths.config }}/lamp.conf" }

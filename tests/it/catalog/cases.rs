@@ -2,10 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use sdtd::authoring::ServiceCase;
+
 use crate::golden::{agree, difference, files, project};
 use crate::setup::{catalog, cluster};
 
-use super::render::{Case, Rendered, local, local_difference};
+use super::render::{Rendered, local, local_difference};
 
 /// The folders of services with cases: the built-in ones and the odd ones of the tests.
 pub fn services() -> Vec<PathBuf> {
@@ -21,13 +23,13 @@ pub fn services() -> Vec<PathBuf> {
 
 /// A case, read.
 #[track_caller]
-pub fn read(path: &Path) -> Case {
+pub fn read(path: &Path) -> ServiceCase {
     let text = std::fs::read_to_string(path).expect("readable");
     serde_yaml::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
 /// Renders a case: as a real host, and how a local one differs.
-fn render(case: &Case) -> String {
+fn render(case: &ServiceCase) -> String {
     let catalog = catalog();
     let cluster = cluster(&case.inventory, &catalog);
     let real = Rendered::new(&cluster, &catalog, &case.host, &case.memory);

@@ -1,12 +1,11 @@
-//! Every service: its files are there, are used and render, and its words hold together.
+//! Rules for every service besides those of `sdtd service check`: all its versions render, and hooks get their variables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_catalog::descriptor::{FileChangeAction, PackageSourceSpec, SettingMigration};
-use sdtd_catalog::hook_environment::{self, HOOK_VARIABLES, HookVariable};
+use sdtd_catalog::descriptor::PackageSourceSpec;
+use sdtd_catalog::hook_environment::{HOOK_VARIABLES, HookVariable};
 use sdtd_catalog::{Catalog, Probe, RoleSpec, ServiceDescriptor, ServiceFolder, TemplateRenderer};
 use sdtd_inventory::Cluster;
-use sdtd_model::id::RoleName;
 use sdtd_plan::{Plan, Step, packages};
 
 use crate::golden::{files, project};
@@ -51,65 +50,6 @@ pub(super) fn probes(role: &RoleSpec) -> Vec<&Probe> {
     all
 }
 
-/// The port that is asked for, and of which role; none where it is no port.
-fn port<'a>(
-    probe: &'a Probe,
-    (name, role): (&'a str, &'a RoleSpec),
-    of: &'a ServiceDescriptor,
-) -> Option<(&'a str, &'a str)> {
-    match probe {
-        Probe::Tcp(port) | Probe::Http { port, .. } | Probe::Send { port, .. } => {
-            Some((name, port))
-        }
-        Probe::Quorum | Probe::QuorumOfOthers | Probe::QuorumLeader => {
-            assert!(
-                role.lifecycle.static_quorum.is_some(),
-                "{name} asks for a quorum and has none"
-            );
-            None
-        }
-        Probe::Others(inner) => port(inner, (name, role), of),
-        Probe::AnyOfRole { role, probe } => {
-            let other = of.roles.get(role);
-            let other = other.unwrap_or_else(|| panic!("{name} asks any of {role}"));
-            port(probe, (role.as_str(), other), of)
-        }
-        Probe::Driver(_) | Probe::Exec { .. } | Probe::AnyOf(_) => None,
-    }
-}
-
-/// The files that a descriptor names, but for those of its package.
-fn named(descriptor: &ServiceDescriptor) -> BTreeSet<String> {
-    let mut names: BTreeSet<String> = BTreeSet::new();
-    let config = descriptor.config.iter();
-    names.extend(config.map(|config| config.known_keys.clone()));
-    let migrations = descriptor.settings.values().flat_map(|s| &s.migrations);
-    let hooks_of_migrations = migrations.flat_map(SettingMigration::hooks);
-    names.extend(hooks_of_migrations.map(str::to_owned));
-    for role in descriptor.roles.values() {
-        names.extend(role.files.iter().map(|file| file.template.clone()));
-        names.extend(role.init.iter().map(|step| step.hook.clone()));
-        let drain = role.restart.drain.iter();
-        names.extend(drain.flat_map(|drain| {
-            let both = [&drain.before_stop, &drain.after_start];
-            both.into_iter().chain(&drain.before_removal).cloned()
-        }));
-        let all = probes(role).into_iter().chain(&descriptor.verify);
-        names.extend(all.flat_map(hooks));
-    }
-    names
-}
-
-/// The hooks of a question.
-fn hooks(probe: &Probe) -> Vec<String> {
-    match probe {
-        Probe::Exec { hook, .. } => vec![hook.clone()],
-        Probe::AnyOf(any) => any.iter().flat_map(hooks).collect(),
-        Probe::Others(probe) | Probe::AnyOfRole { probe, .. } => hooks(probe),
-        _ => Vec::new(),
-    }
-}
-
 /// The lock files and folders of a package, by version.
 fn package_files(descriptor: &ServiceDescriptor) -> BTreeSet<String> {
     let sources = descriptor
@@ -148,111 +88,13 @@ fn no_service_has_words_of_an_earlier_version() {
 }
 
 #[test]
-fn every_file_that_a_service_names_is_there() {
+fn the_package_files_of_every_version_are_there() {
     each(|name, folder| {
-        for file in named(&folder.descriptor) {
-            assert!(folder.text_file(&file).is_some(), "{name} names `{file}`");
-        }
         for file in package_files(&folder.descriptor) {
             let there = folder
                 .text_files()
                 .any(|(p, _)| p == file || file.ends_with('/') && p.starts_with(&file));
             assert!(there, "the package of {name} names `{file}`");
-        }
-    });
-}
-
-#[test]
-fn every_template_and_hook_of_a_service_is_used() {
-    each(|name, folder| {
-        let named = named(&folder.descriptor);
-        let (tree, package) = (|p: &str| p.contains('/'), package_files(&folder.descriptor));
-        for (path, _) in folder.text_files() {
-            let template = path.ends_with(".j2")
-                && !(tree(path) && package.iter().any(|f| path.starts_with(f)));
-            if template || path.starts_with("hooks/") {
-                assert!(named.contains(path), "{name} does not use `{path}`");
-            }
-        }
-    });
-}
-
-#[test]
-fn the_words_of_every_service_hold_together() {
-    each(|name, folder| {
-        let descriptor = &folder.descriptor;
-        assert!(
-            descriptor.default_version().is_some(),
-            "{name} has no version"
-        );
-        for (role_name, role) in &descriptor.roles {
-            let who = format!("{name}.{role_name}");
-            let reloads = role
-                .files
-                .iter()
-                .any(|file| file.on_change == FileChangeAction::Reload);
-            assert!(
-                !reloads || !role.run.reload.is_empty(),
-                "{who} reloads without a command"
-            );
-            for probe in probes(role) {
-                if let Some((of, port)) = port(probe, (role_name.as_str(), role), descriptor) {
-                    let of: RoleName = of.parse().expect("a role");
-                    let there = descriptor.roles[&of].ports.contains_key(port);
-                    assert!(there, "{who} asks port `{port}` of {of}");
-                }
-            }
-        }
-        for need in &descriptor.needs {
-            let need = need.service();
-            assert!(
-                catalog().service_folder(need).is_some(),
-                "{name} needs {need}"
-            );
-        }
-    });
-}
-
-#[test]
-fn who_is_told_comes_before_and_who_makes_data_after() {
-    each(|name, folder| {
-        let roles = &folder.descriptor.roles;
-        for (n, (role_name, role)) in roles.iter().enumerate() {
-            let who = format!("{name}.{role_name}");
-            for told in role.roles_told_of_leavers() {
-                let there = roles.get_index_of(told);
-                assert!(there.is_some_and(|at| at < n), "{who} tells {told}");
-            }
-            let data = role.data.as_ref();
-            let creator = data.and_then(|data| data.created_by.as_ref());
-            let later = creator.map(|creator| roles.get_index_of(creator));
-            assert!(later.is_none_or(|at| at > Some(n)), "{who}: {creator:?}");
-        }
-    });
-}
-
-#[test]
-fn endpoints_lead_to_ports_and_have_names_of_their_own() {
-    each(|name, folder| {
-        let roles = || folder.descriptor.roles.iter();
-        let ports = roles().flat_map(|(_, role)| role.ports.keys());
-        let ports: BTreeSet<_> = ports.collect();
-        for (role_name, role) in roles() {
-            for (endpoint, spec) in &role.endpoints {
-                let who = format!("{name}.{role_name}: {endpoint}");
-                assert!(role.ports.contains_key(&spec.port), "{who}");
-                // `ports:` of the inventory names both.
-                assert!(!ports.contains(endpoint), "{who}");
-                let path = spec.check.as_deref().unwrap_or("/");
-                assert!(path.starts_with('/') && !path.contains(' '), "{who}");
-            }
-            if let Some(access) = &role.outside {
-                let own = role.ports.get_index_of(&access.port);
-                assert!(own.is_some_and(|n| n > 0), "{name}.{role_name}: {access:?}");
-            }
-            let rights = &role.run.capabilities;
-            let known = |right: &String| right.starts_with("CAP_");
-            assert!(rights.iter().all(known), "{name}: {rights:?}");
         }
     });
 }
@@ -323,9 +165,12 @@ fn every_role_renders_strictly_on_every_host_and_in_every_version() {
 
 /// Whether the reference has a variable of hooks.
 fn is_documented(name: &str) -> bool {
-    let (ports, _) = hook_environment::PORT.split_once('<').expect("a pattern");
-    let mut all = HOOK_VARIABLES.iter();
-    name.starts_with(ports) || all.any(|variable| variable.name == name)
+    HOOK_VARIABLES
+        .iter()
+        .any(|variable| match variable.name.split_once('<') {
+            Some((prefix, _)) => name.starts_with(prefix),
+            None => variable.name == name,
+        })
 }
 
 /// What the hooks of a plan get: those of its steps, and those that probes run.
@@ -354,20 +199,6 @@ fn hooks_get_the_variables_of_the_reference() {
             assert!(missing.is_none(), "{missing:?}");
         }
     }
-}
-
-#[test]
-fn hooks_read_only_variables_of_the_reference() {
-    each(|service, folder| {
-        let hooks = folder.text_files();
-        for (path, text) in hooks.filter(|(path, _)| path.starts_with("hooks/")) {
-            for rest in text.split("SDTD_").skip(1) {
-                let end = rest.find(|c: char| !c.is_ascii_uppercase() && c != '_');
-                let name = format!("SDTD_{}", &rest[..end.unwrap_or(rest.len())]);
-                assert!(is_documented(&name), "{service}/{path}: {name}");
-            }
-        }
-    });
 }
 
 /// Renders with every version that each service supports.

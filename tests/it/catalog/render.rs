@@ -13,22 +13,6 @@ use sdtd_plan::{Plan, Step};
 
 use crate::setup::bare_plan;
 
-/// A case: an inventory, and the host whose files are looked at.
-#[derive(Debug, Clone, serde::Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Case {
-    /// What it shows.
-    #[allow(dead_code, reason = "for who reads the case")]
-    pub about: String,
-    /// The inventory's text.
-    pub inventory: String,
-    /// The host.
-    pub host: HostName,
-    /// Memory in MiB, by host; 4096 where none is given.
-    #[serde(default)]
-    pub memory: BTreeMap<HostName, u64>,
-}
-
 /// What a host gets.
 pub struct Rendered {
     steps: Vec<Step>,

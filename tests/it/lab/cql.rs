@@ -215,7 +215,7 @@ fn lock(record: &Mutex<WriteRecord>) -> MutexGuard<'_, WriteRecord> {
     record.lock().expect("no thread panicked with the record")
 }
 
-/// Writes rows with the numbers from 0 on, until `stop` is set.
+/// Writes rows with the numbers from 0 on and reads each back, until `stop` is set.
 fn write_rows(client: &mut Client, record: &Mutex<WriteRecord>, stop: &AtomicBool) {
     for n in 0_u64.. {
         if stop.load(Ordering::SeqCst) {
@@ -226,7 +226,16 @@ fn write_rows(client: &mut Client, record: &Mutex<WriteRecord>, stop: &AtomicBoo
         let result = client.execute(&format!(
             "insert into lab.rows (part, n) values ({part}, {n})"
         ));
+        let read = client.execute(&format!(
+            "select n from lab.rows where part = {part} and n = {n}"
+        ));
         let mut record = lock(record);
+        if !read
+            .as_ref()
+            .is_ok_and(|rows| rows.ends_with(&n.to_be_bytes()))
+        {
+            record.failures.push(format!("reading row {n}: {read:?}"));
+        }
         record.longest = record.longest.max(began.elapsed());
         match result {
             Ok(_) => _ = record.acknowledged.insert(n),

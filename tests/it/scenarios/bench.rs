@@ -190,6 +190,7 @@ impl Bench {
             patience: 1,
             relay_policy: RelayPolicy::Always,
             stop: self.watch.lock().expect("whole").stop.clone(),
+            hide_secrets: drop,
             seed: self.seed.clone(),
         };
         (flow, collected)

@@ -50,7 +50,7 @@ pub(super) fn throttle_for_moves(rate: u64, moves: &[MovedPartition]) -> Replica
     throttle
 }
 
-/// Sets the throttle's rate on its brokers, and adds its replicas to the topics' lists of throttled replicas.
+/// Sets the throttle's rate on its brokers that have none yet, and adds its replicas to the topics' throttle lists.
 /// A rate that somebody else has set is kept. Rates come first, since a listed replica is not limited without one.
 ///
 /// # Errors

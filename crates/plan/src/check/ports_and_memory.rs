@@ -79,7 +79,8 @@ pub(super) fn memory_check(
     let budget = memory_budget(context, host, here.filter(|id| &id.host == host));
     let part = |part: &MemoryDemand| {
         let (id, heap, more) = (&part.instance, part.heap_mb, part.overhead_mb);
-        format!("{}.{}: heap {heap}M + {more}M", id.service, id.role)
+        let key = context.catalog.memory_key(&id.service);
+        format!("{}.{}: {key} {heap}M + {more}M", id.service, id.role)
     };
     let parts: Vec<String> = budget.parts.iter().map(part).collect();
     let list = match parts.is_empty() {
@@ -98,7 +99,7 @@ pub(super) fn memory_check(
     if sum > room {
         return check.fail(
             ErrorCode::MemoryTooSmall,
-            "write a smaller `heap:`, place a service on fewer hosts, or use a larger host",
+            "write a smaller `heap:` or `cache:`, place a service on fewer hosts, or use a larger host",
         );
     }
     check

@@ -80,8 +80,12 @@ impl<'a> InstanceDrain<'a> {
     pub fn refill_steps(&self) -> Vec<Step> {
         let [drained, begun, filled] = drain_markers(&self.state);
         let forget = [filled, begun, drained].map(|path| Step::Remove { path, data: false });
-        let fill = self.hook_step(FILL, &self.hooks.after_start);
-        [fill].into_iter().chain(forget).collect()
+        let fill = self
+            .hooks
+            .after_start
+            .iter()
+            .map(|hook| self.hook_step(FILL, hook));
+        fill.chain(forget).collect()
     }
 
     /// Whether the instance was drained, maybe only in part, and has not been refilled since.

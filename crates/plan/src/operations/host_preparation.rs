@@ -14,6 +14,7 @@ use crate::model::{FolderClaim, Step};
 use crate::parallel;
 use crate::plan_input::PlanError;
 use crate::role_moves;
+use crate::secret_settings::{secret_settings, secrets_file_text};
 
 use super::stage_context::StageContext;
 use super::{FoundOperations, Operation, OperationKind};
@@ -33,6 +34,7 @@ pub fn push_host_preparation(
 ) -> Result<(), PlanError> {
     let cluster = stage.context.cluster;
     let moves = role_moves::format_move_records(stage.input.moves);
+    let secrets = secret_settings(cluster, stage.context.catalog);
     let mut batches = Vec::new();
     for (name, host) in cluster.listed_hosts() {
         let Some(facts) = stage.context.facts.get(name) else {
@@ -52,6 +54,14 @@ pub fn push_host_preparation(
             let file = DesiredFile {
                 is_internal: false,
                 ..sdtd_file(paths.ledger_file(), ledger.to_text())
+            };
+            steps.add_file(facts, &file, root.as_ref());
+        }
+        // Before the record, which says that the secrets exist.
+        if let Some(text) = secrets_file_text(&secrets, &paths, facts) {
+            let file = DesiredFile {
+                mode: "0600".to_owned(),
+                ..sdtd_file(paths.secrets_file(), text)
             };
             steps.add_file(facts, &file, root.as_ref());
         }
@@ -149,6 +159,7 @@ pub(super) fn sdtd_folder(path: String) -> DesiredFolder {
 pub(super) fn sdtd_file(path: String, text: String) -> DesiredFile {
     DesiredFile {
         path,
+        template: None,
         text,
         mode: "0644".to_owned(),
         on_change: FileChangeAction::Nothing,

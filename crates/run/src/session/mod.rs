@@ -54,23 +54,17 @@ use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
 use sdtd_packages::PackageCache;
 use sdtd_plan::cluster_view::cluster_view;
-use sdtd_plan::dynamic_config::DriftByInstance;
 use sdtd_plan::facts_requests;
 use sdtd_plan::host_paths::HostPaths;
 use sdtd_plan::ownership::derive_missing_ledgers;
-use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::placement::Placement;
-use sdtd_plan::role_moves::MovesByRole;
-use sdtd_plan::{ClusterView, Plan, PlanError, PlanInput, PlanOptions, planning_context};
+use sdtd_plan::secret_settings::secrets_to_mask;
+use sdtd_plan::{ClusterView, Plan, PlanError, PlanInput, planning_context};
 
 use crate::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
 use crate::verify::Prober;
 
 pub use sdtd_facts::Facts;
-
-static NO_MOVES: MovesByRole = MovesByRole::new();
-static NO_PACKAGES: PackageOffers = PackageOffers::new();
-static NO_DRIFT: DriftByInstance = DriftByInstance::new();
 
 /// A cluster with the connections to its hosts, its catalog, its packages and the event sink.
 #[derive(Clone)]
@@ -103,6 +97,8 @@ pub struct Session {
     pub stop: StopSignal,
     /// A text that no other cluster has. Generated values are derived from it at the first deploy.
     pub seed: String,
+    /// Gets the values of secret settings as soon as they are known, so that no output shows them.
+    pub hide_secrets: fn(Vec<String>),
 }
 
 impl Session {
@@ -135,6 +131,7 @@ impl Session {
         self.add_leaving_hosts(&mut facts).await;
         self.fetch_migration_facts(&mut facts, &mut failed).await;
         derive_missing_ledgers((&self.cluster, &self.catalog), &mut facts);
+        (self.hide_secrets)(secrets_to_mask(self.plan_input(&facts)));
         failed.extend(self.missing.iter().cloned());
         failed.sort_by(|a, b| a.0.cmp(&b.0));
         (facts, failed)
@@ -242,17 +239,8 @@ impl Session {
     /// Returns the input of the pure planner, without packages and the services' answers.
     pub fn plan_input<'a>(&'a self, facts: &'a Facts) -> PlanInput<'a> {
         PlanInput {
-            cluster: &self.cluster,
-            catalog: &self.catalog,
-            facts,
-            packages: &NO_PACKAGES,
-            resources: &[],
-            moves: &NO_MOVES,
-            options: PlanOptions::FOLLOW_INVENTORY,
             seed: &self.seed,
-            transition: None,
-            live: &NO_DRIFT,
-            heaps: None,
+            ..PlanInput::of_facts(&self.cluster, &self.catalog, facts)
         }
     }
 

@@ -9,6 +9,7 @@ use regex_lite::Regex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use sdtd_catalog::Probe;
+use sdtd_catalog::descriptor::HttpMethod;
 use sdtd_driver::{AnswerCache, DriverRegistry, DriverRequest, ProbeAnswer};
 use sdtd_host::{BoxedStream, ConnectedHosts, Dialer};
 use sdtd_model::id::{RoleName, ServiceName};
@@ -83,10 +84,11 @@ impl Prober {
             Probe::Http {
                 port,
                 path,
+                method,
                 status,
                 pattern,
             } => {
-                let answer = self.request_http(member, port, path).await;
+                let answer = self.request_http(member, port, *method, path).await;
                 answer.map_or_else(ProbeAnswer::NotYet, |text| {
                     check_http_response(&text, *status, pattern.as_deref())
                 })
@@ -100,7 +102,7 @@ impl Prober {
                 let judge = |text: String| {
                     match_pattern(&text, pattern).unwrap_or_else(|| {
                         let said = text.lines().next().unwrap_or("nothing").to_owned();
-                        ProbeAnswer::NotYet(format!("`{sent}` answers `{said}`"))
+                        ProbeAnswer::NotYet(format!("`{probe}` answers `{said}`"))
                     })
                 };
                 answer.map_or_else(ProbeAnswer::NotYet, judge)
@@ -308,10 +310,12 @@ impl Prober {
         &self,
         member: &InstanceView,
         port: &str,
+        method: HttpMethod,
         path: &str,
     ) -> Result<String, String> {
         let host = &member.address;
-        let request = format!("GET {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n");
+        let request =
+            format!("{method} {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n");
         self.send_and_read(member, port, request.as_bytes()).await
     }
 

@@ -1,5 +1,5 @@
-//! Cassandra on real hosts: a server dies, all restart, and servers join and leave, while a client writes rows. No write
-//! fails, and no row is lost.
+//! Cassandra on real hosts: servers die, restart, join, leave and are replaced, while a client writes and reads rows.
+//! No request fails, and no row is lost.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -31,9 +31,12 @@ pub fn cassandra(lab: &mut Lab) -> Done {
     laptop.expect_settled(&inventory);
 
     let writer = RowWriter::start();
-    lab.on("pi2", &format!("systemctl kill --signal=KILL {UNIT}"));
-    wait_until_healthy(&laptop, &inventory);
-    writer.expect_all_rows("a server was killed");
+    for host in &HOSTS[..3] {
+        lab.on(host, &format!("systemctl kill --signal=KILL {UNIT}"));
+        wait_until_healthy(&laptop, &inventory);
+        lab.on(host, "for i in $(seq 20); do [ \"$(/opt/cassandra/bin/nodetool status | grep -c '^UN ')\" != 3 ] || exit 0; done; exit 1");
+        writer.expect_all_rows(&format!("the server on {host} was killed"));
+    }
 
     run(&laptop, &inventory, &["restart", "--only", "cassandra"]);
     writer.expect_all_rows("all servers restarted");
@@ -44,6 +47,9 @@ pub fn cassandra(lab: &mut Lab) -> Done {
         laptop.expect_settled(&inventory);
         assert_eq!(hosts_with_server(lab).len().to_string(), servers);
     }
+    lab.run(&["kill", "pi3"]);
+    run(&laptop, &inventory, &["replace", "pi3", "--with", "pi5"]);
+    writer.expect_all_rows("a dead host was replaced");
     if crate::full() {
         lose_disk(lab, &laptop, &inventory);
         writer.expect_all_rows("a server lost its disk");

@@ -6,7 +6,7 @@ use crate::lab::laptop::{Laptop, text};
 
 use super::Done;
 
-/// What the guide's files do on real hosts.
+/// Deploys and changes the guide's service, and the one that `sdtd service new` writes.
 pub fn guide(lab: &mut Lab) -> Done {
     lab.bare();
     lab.spoiled();
@@ -14,10 +14,24 @@ pub fn guide(lab: &mut Lab) -> Done {
     let folder = tempfile::tempdir().expect("a folder");
     let written = crate::guide::written(folder.path());
     let guide = std::fs::read_to_string(&written).expect("the guide's inventory");
-    let services = &guide[guide.find("services:").expect("services")..];
+    let services = &format!(
+        "{}  hello: {{ servers: [pi1], greeting: hi }}\n",
+        &guide[guide.find("services:").expect("services")..]
+    );
     let inventory = |services: &str| laptop.inventory(&Inventory::new().with_services(services));
     let path = inventory(services);
     let my = folder.path().join("my");
+    laptop
+        .run(&[
+            "service",
+            "new",
+            "hello",
+            "--data",
+            "yes",
+            "--dir",
+            text(&my),
+        ])
+        .expect(0);
     let words = |command: &'static str| {
         [command, text(&path), "--templates", text(&my), "--yes"].map(str::to_owned)
     };
@@ -29,10 +43,17 @@ pub fn guide(lab: &mut Lab) -> Done {
     };
     run("deploy");
     run("deploy").says(&["no change"]);
-    inventory(&services.replace("64mb", "65mb"));
+    inventory(&services.replace("64mb", "65mb").replace(": hi", ": salut"));
     run("deploy").says(&["restart redis.store"]);
     let host = lab.on("pi1", "grep -h '^maxmemory ' /etc/sdtd-redis/redis.conf");
     assert_eq!(host.trim(), "maxmemory 65mb");
+    let greeting = "python3 -c 'import urllib.request as r; print(r.urlopen(\"http://127.0.0.1:8000\").read().decode())'";
+    assert_eq!(lab.on("pi1", greeting).trim(), "salut from pi1");
+    assert_eq!(
+        lab.on("pi1", "cat /var/lib/hello/server/starts.log").trim(),
+        "started",
+        "it was reloaded"
+    );
     run("destroy");
     lab.on("pi1", "! pgrep redis-server");
     Done::Passed

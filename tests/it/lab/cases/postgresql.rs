@@ -1,5 +1,6 @@
 //! PostgreSQL with a primary and standbys. A client writes while the primary crashes, while its host is off, while
-//! settings change and while a standby joins: it can always go on soon, and no acknowledged commit is lost.
+//! settings change and while servers join, leave and are replaced: it can always go on soon, and no
+//! acknowledged commit is lost.
 
 use std::time::{Duration, Instant};
 
@@ -69,7 +70,14 @@ pub fn postgresql(lab: &mut Lab) -> Done {
         wait_for_setting(lab, primary, "max_connections", "60");
     });
     cluster.write_during(lab, "a standby joins", |_, _| cluster.scale("4"));
-    cluster.scale("3");
+    cluster.write_during(lab, "a server leaves", |_, _| cluster.scale("3"));
+    cluster.write_during(lab, "a dead host is replaced", |lab, _| {
+        lab.run(&["kill", "pi4"]);
+        laptop
+            .run(&["replace", "pi4", "--with", "pi5", path, "--yes"])
+            .expect(0);
+        cluster.wait_for_standby("pi5");
+    });
     laptop.expect_settled(&inventory);
     laptop.run(&["verify", path]).expect(0);
     Done::Passed

@@ -1,0 +1,108 @@
+//! Tools for the authors of services: a first folder, and the checks of `sdtd service check`.
+//!
+//! A folder is checked in three rounds, each only if the one before found no error:
+//!
+//! 1. `descriptor_shape`: the keys and values of `service.yaml`, against the schema of its types.
+//! 2. `descriptor_rules`, `template_checks`, `script_checks`: the names in it, and the other files.
+//! 3. `service_case`: each inventory in `cases/` is planned, and the files that hosts would get are examined.
+//!
+//! `docs/extend/test-your-service.md` describes them for users.
+
+mod descriptor_rules;
+mod descriptor_shape;
+mod folder_check;
+mod script_checks;
+mod service_case;
+mod skeleton;
+mod template_checks;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+
+use sdtd_catalog::{Catalog, DESCRIPTOR_FILE, service_name_of_folder};
+use sdtd_driver::DriverRegistry;
+use sdtd_inventory::yaml_tree::parse_yaml;
+use sdtd_inventory::{Finding, Findings};
+use sdtd_model::error_code::ErrorCode;
+
+pub use descriptor_shape::{DescriptorEntry, DescriptorShape};
+use folder_check::{FolderCheck, span_in_line};
+pub use service_case::ServiceCase;
+pub use skeleton::ServiceSkeleton;
+
+/// Returns `dir` if it is the folder of a service, or else its subfolders that are, sorted by name.
+#[must_use]
+pub fn find_service_folders(dir: &Path) -> Vec<PathBuf> {
+    if dir.join(DESCRIPTOR_FILE).is_file() {
+        return vec![dir.to_owned()];
+    }
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let mut folders: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    folders.retain(|folder| folder.join(DESCRIPTOR_FILE).is_file());
+    folders.sort();
+    folders
+}
+
+/// Checks the folder of a service, and returns the errors and warnings of each file that has any.
+/// `catalog` has the services that it may need.
+///
+/// # Errors
+/// When its `service.yaml` can't be read.
+pub fn check_service_folder(
+    dir: &Path,
+    catalog: &Catalog,
+    drivers: &DriverRegistry,
+) -> anyhow::Result<Vec<Findings>> {
+    let path = dir.join(DESCRIPTOR_FILE);
+    let text =
+        std::fs::read_to_string(&path).with_context(|| format!("can't read {}", path.display()))?;
+    let (root, mut findings) = match parse_yaml(&text) {
+        Ok(parsed) => parsed,
+        Err(finding) => return Ok(vec![Findings::new(&path, &text, vec![*finding])]),
+    };
+    let shape = DescriptorShape::check(&root);
+    findings.extend(shape.findings);
+
+    let mut catalog = catalog.clone();
+    let loaded = catalog
+        .add_directory(dir)
+        .and_then(|()| service_name_of_folder(dir));
+    let service = loaded
+        .as_ref()
+        .ok()
+        .and_then(|name| Some((name, catalog.service_folder(name)?)));
+    let first_line = span_in_line(&text, 1, "");
+    if service.is_some_and(|(_, folder)| folder.has_earlier_words) {
+        let cause =
+            "the folder has keys of an earlier version: sdtd deploys it, but can't check it";
+        let finding = Finding::error(ErrorCode::CatalogInvalid, first_line, cause);
+        findings.push(finding.with_help("docs/renamed-service-keys.md says what to write instead"));
+    }
+    if let (Err(error), true) = (&loaded, findings.is_empty()) {
+        findings.push(descriptor_rules::locate_load_error(
+            error,
+            &shape.entries,
+            &text,
+        ));
+    }
+    let Some((name, folder)) = service.filter(|_| findings.is_empty()) else {
+        return Ok(vec![Findings::new(&path, &text, findings)]);
+    };
+
+    let mut check = FolderCheck {
+        name,
+        folder,
+        catalog: &catalog,
+        entries: &shape.entries,
+        findings: [].into(),
+    };
+    descriptor_rules::check_descriptor(&mut check, drivers);
+    template_checks::check_templates(&mut check);
+    script_checks::check_hooks(&mut check);
+    descriptor_rules::report_unused_files(&mut check);
+    if !check.has_errors() {
+        service_case::check_cases(&mut check, dir);
+    }
+    Ok(check.into_findings(dir))
+}

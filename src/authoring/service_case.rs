@@ -1,0 +1,300 @@
+//! The test cases of a service, in `cases/*.yaml`: inventories that must plan, and lines that files must have.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use serde::Deserialize;
+
+use sdtd_catalog::DESCRIPTOR_FILE;
+use sdtd_inventory::nearest::{find_nearest, quote_list};
+use sdtd_inventory::{Cluster, Finding, InventoryVariables, ReadContext, check_inventory};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::format::list_written_forms;
+use sdtd_model::id::{CpuArchitecture, HostName, InstanceId, RoleName};
+use sdtd_packages::PackageSource;
+use sdtd_plan::desired::DesiredFile;
+use sdtd_plan::packages::package_request;
+use sdtd_plan::planner::{assumed_facts, rendered_files};
+use sdtd_plan::secret_settings::secrets_to_mask;
+use sdtd_plan::{PlanError, PlanInput, plan};
+
+use super::folder_check::{FolderCheck, span_in_line, span_of_text};
+use super::script_checks::find_shell_mistakes;
+use super::template_checks::report_render_error;
+
+/// A test case of a service: an inventory, one of its hosts, and lines that the files of that host must have.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ServiceCase {
+    /// What the case shows.
+    pub about: String,
+    /// The inventory's text.
+    pub inventory: String,
+    /// The host whose files are examined.
+    pub host: HostName,
+    /// The memory that hosts report, in MiB; 4096 for those that are not named.
+    #[serde(default)]
+    pub memory: BTreeMap<HostName, u64>,
+    /// The lines that files must have, by the end of their path.
+    #[serde(default)]
+    pub expect: BTreeMap<String, Vec<String>>,
+}
+
+/// The files that each instance gets.
+type FilesByInstance = Vec<(InstanceId, Vec<DesiredFile>)>;
+
+/// Plans each case of the service in `dir` and reports its mistakes; warns of roles that no case has.
+pub(super) fn check_cases(check: &mut FolderCheck<'_>, dir: &Path) {
+    let mut tested_roles = BTreeSet::new();
+    for (path, text) in check.folder.text_files() {
+        if path.starts_with("cases/") && path.ends_with(".yaml") {
+            let mut case_check = CaseCheck { check, path, text };
+            tested_roles.extend(case_check.run(dir).unwrap_or_default());
+        }
+    }
+    if check.has_errors() {
+        return;
+    }
+    for role in check
+        .folder
+        .descriptor
+        .roles
+        .keys()
+        .filter(|role| !tested_roles.contains(*role))
+    {
+        let cause = format!("no case has the role `{role}`, so its templates were not rendered");
+        let finding = Finding::warning(
+            ErrorCode::ServiceCaseFailed,
+            check.key_span(&format!("roles.{role}")),
+            cause,
+        );
+        check.report(
+            DESCRIPTOR_FILE,
+            finding.with_help(
+                "add a file `cases/NAME.yaml`, as docs/extend/test-your-service.md shows",
+            ),
+        );
+    }
+}
+
+/// The check of one case: its file, and the check of the folder that gets its findings.
+struct CaseCheck<'a, 'f> {
+    check: &'a mut FolderCheck<'f>,
+    path: &'a str,
+    text: &'a str,
+}
+
+impl CaseCheck<'_, '_> {
+    /// Plans the case and reports its mistakes. Returns the service's roles that it has; `None` without a plan.
+    fn run(&mut self, dir: &Path) -> Option<Vec<RoleName>> {
+        let (case, cluster) = self.read_case(dir)?;
+        let mut facts = assumed_facts(&cluster);
+        for (host, facts) in &mut facts {
+            facts.memory_mb = case.memory.get(host).copied().unwrap_or(facts.memory_mb);
+        }
+        let input = PlanInput::of_facts(&cluster, self.check.catalog, &facts);
+        let mut instances = self
+            .plan_files(input)
+            .map_err(|error| self.report_plan_error(error))
+            .ok()?;
+        self.check_expected_lines(&case, &instances);
+        instances.retain(|(id, _)| &id.service == self.check.name);
+        let secrets = secrets_to_mask(input);
+        for (id, files) in &instances {
+            for file in files {
+                self.check_secrets(id, file, &secrets);
+                if id.host == case.host {
+                    self.check_script(file);
+                }
+            }
+        }
+        Some(instances.into_iter().map(|(id, _)| id.role).collect())
+    }
+
+    /// Parses the case and checks its inventory; reports the errors and returns `None` if one of them is wrong.
+    fn read_case(&mut self, dir: &Path) -> Option<(ServiceCase, Cluster)> {
+        let case: ServiceCase = match serde_yaml::from_str(self.text) {
+            Ok(case) => case,
+            Err(error) => {
+                let line = error
+                    .location()
+                    .and_then(|at| usize::try_from(at.line()).ok());
+                let span = span_in_line(self.text, line.unwrap_or(1), "");
+                let finding = Finding::error(
+                    ErrorCode::ServiceCaseFailed,
+                    span,
+                    error.without_snippet().to_string(),
+                );
+                self.check.report(self.path, finding.with_help("a case has `about`, `host` and `inventory: |`, and may have `memory` and `expect`"));
+                return None;
+            }
+        };
+        let variables = InventoryVariables::from([("HOME".to_owned(), "/home/user".to_owned())]);
+        let context = ReadContext {
+            catalog: self.check.catalog,
+            variables: &variables,
+            folder: &dir.join("cases"),
+        };
+        match check_inventory(&case.inventory, &context) {
+            Ok((cluster, _)) if cluster.hosts.contains_key(&case.host) => {
+                return Some((case, cluster));
+            }
+            Ok(_) => self.report_at(
+                "host:",
+                format!("the case's inventory has no host `{}`", case.host),
+                "name one of its hosts".to_owned(),
+            ),
+            Err(findings) => {
+                let key_line = span_of_text(self.text, "inventory:").line;
+                for finding in findings {
+                    let part = case.inventory.get(finding.span.start..finding.span.end);
+                    let span = span_in_line(
+                        self.text,
+                        key_line + finding.span.line,
+                        part.unwrap_or_default(),
+                    );
+                    self.check.report(
+                        self.path,
+                        Finding {
+                            span,
+                            also: Vec::new(),
+                            ..finding
+                        },
+                    );
+                }
+            }
+        }
+        None
+    }
+
+    /// Plans a first deploy and returns the files of all instances; reports a package folder that has no files.
+    fn plan_files(&mut self, input: PlanInput<'_>) -> Result<FilesByInstance, PlanError> {
+        let service = input.cluster.services.get(self.check.name);
+        if let Some(service) = service.filter(|_| self.check.folder.descriptor.package.is_some()) {
+            let request = package_request(input.catalog, service, CpuArchitecture::Aarch64)?;
+            if request.sources.iter().any(|source| matches!(source, PackageSource::Files { texts, others } if texts.is_empty() && others.is_empty())) {
+                let finding = Finding::error(ErrorCode::DescriptorNameUnknown, self.check.key_span("package.sources"), "the folder of the package is missing or empty");
+                self.check.report(DESCRIPTOR_FILE, finding.with_help("`path` names a folder beside service.yaml"));
+            }
+        }
+        plan(input)?;
+        rendered_files(input)
+    }
+
+    /// Reports why the case can't be planned: at the template that is wrong, or else at its inventory.
+    fn report_plan_error(&mut self, error: PlanError) {
+        match error {
+            PlanError::Render(error) => report_render_error(self.check, &error, self.path),
+            PlanError::Refused(problems) | PlanError::Blocked(problems) => {
+                for problem in problems {
+                    self.report_at(
+                        "inventory:",
+                        problem.cause,
+                        problem
+                            .help
+                            .unwrap_or_else(|| "change the inventory".to_owned()),
+                    );
+                }
+            }
+        }
+    }
+
+    /// Reports the files and lines that the case expects on its host, and that are not there.
+    fn check_expected_lines(&mut self, case: &ServiceCase, instances: &FilesByInstance) {
+        let on_host = instances.iter().filter(|(id, _)| id.host == case.host);
+        let files: Vec<&DesiredFile> = on_host.flat_map(|(_, files)| files).collect();
+        for (name, expected_lines) in &case.expect {
+            let Some(file) = files
+                .iter()
+                .find(|file| Path::new(&file.path).ends_with(name))
+            else {
+                let paths = quote_list(files.iter().map(|file| file.path.as_str()));
+                self.report_at(
+                    name,
+                    format!("{} gets no file `{name}`", case.host),
+                    format!("it gets {paths}"),
+                );
+                continue;
+            };
+            let lines: Vec<&str> = file.text.lines().map(str::trim).collect();
+            for missing in expected_lines
+                .iter()
+                .filter(|line| !lines.contains(&line.trim()))
+            {
+                let help = match find_nearest(missing, lines.iter().copied()) {
+                    Some(line) => format!("it has the line `{line}`"),
+                    None => "`sdtd service render` shows the whole file".to_owned(),
+                };
+                self.report_at(
+                    missing,
+                    format!("{} lacks this line on {}", file.path, case.host),
+                    help,
+                );
+            }
+        }
+    }
+
+    /// Reports a file that contains one of these secrets although every user of its host can read it.
+    fn check_secrets(&mut self, id: &InstanceId, file: &DesiredFile, secrets: &[String]) {
+        let mut forms = secrets
+            .iter()
+            .flat_map(|secret| list_written_forms(secret))
+            .chain(secrets.iter().cloned());
+        if !file.mode.ends_with(['4', '5', '6', '7'])
+            || !forms.any(|secret| file.text.contains(&secret))
+        {
+            return;
+        }
+        let role_files = &self.check.folder.descriptor.roles[&id.role].files;
+        let (key, help) = match role_files
+            .iter()
+            .position(|spec| Some(&spec.template) == file.template.as_ref())
+        {
+            Some(index) => (format!("files.{index}"), "add `mode: \"0600\"`"),
+            None => (
+                "run".to_owned(),
+                "write the secret into a file with `mode: \"0600\"`, and let the program or a start script read that",
+            ),
+        };
+        let cause = format!(
+            "{} contains a secret, and every user of the host can read it",
+            file.path
+        );
+        let span = self.check.key_span(&format!("roles.{}.{key}", id.role));
+        self.check.report(
+            DESCRIPTOR_FILE,
+            Finding::error(ErrorCode::SecretExposed, span, cause).with_help(help),
+        );
+    }
+
+    /// Reports the shell errors of a rendered script: at the same text in its template, or else the same line number.
+    fn check_script(&mut self, file: &DesiredFile) {
+        let Some(template) = &file.template else {
+            return;
+        };
+        let source = self.check.folder.text_file(template).unwrap_or_default();
+        for finding in find_shell_mistakes(&file.text) {
+            let rendered = &file.text[finding.span.start..finding.span.end];
+            let same_lines = (1..)
+                .zip(source.lines())
+                .filter(|(_, line)| line.trim() == rendered);
+            let nearest = same_lines
+                .map(|(number, _)| number)
+                .min_by_key(|number| finding.span.line.abs_diff(*number));
+            let span = span_in_line(source, nearest.unwrap_or(finding.span.line), "");
+            let label = format!("line {} of {}", finding.span.line, file.path);
+            self.check
+                .report(template, Finding { span, ..finding }.with_label(label));
+        }
+    }
+
+    /// Adds an error at the first place where the case's file has this text.
+    fn report_at(&mut self, text: &str, cause: String, help: String) {
+        let finding = Finding::error(
+            ErrorCode::ServiceCaseFailed,
+            span_of_text(self.text, text),
+            cause,
+        );
+        self.check.report(self.path, finding.with_help(help));
+    }
+}

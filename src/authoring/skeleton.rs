@@ -1,0 +1,62 @@
+//! The first files of a new service, which work as they are.
+
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::{Serde, Value};
+use minijinja::{AutoEscape, Environment};
+use serde::Serialize;
+
+use sdtd_model::id::ServiceName;
+
+/// The answers from which `sdtd service new` writes the folder of a service.
+#[derive(Debug, Serialize)]
+pub struct ServiceSkeleton {
+    /// The service's name.
+    pub name: ServiceName,
+    /// The Debian package with its program.
+    pub package: String,
+    /// The command and its arguments; empty for a sample web server in Python, which the folder then has.
+    pub command: Vec<String>,
+    /// The port for clients.
+    pub port: u16,
+    /// Whether instances have a data folder.
+    pub has_data: bool,
+}
+
+impl ServiceSkeleton {
+    /// Returns the path and the text of each file of the new folder.
+    ///
+    /// # Errors
+    /// When a built-in template is wrong.
+    pub fn render_files(&self) -> Result<Vec<(&'static str, String)>, minijinja::Error> {
+        let mut templates = vec![
+            ("service.yaml", include_str!("skeleton/service.yaml")),
+            (
+                "cases/two-hosts.yaml",
+                include_str!("skeleton/two-hosts.yaml"),
+            ),
+        ];
+        if self.command.is_empty() {
+            templates.push(("server.py", include_str!("skeleton/server.py")));
+            templates.push((
+                "settings.json.j2",
+                include_str!("skeleton/settings.json.j2"),
+            ));
+        }
+        // The results are templates too, so these have other delimiters.
+        let mut engine = Environment::new();
+        engine.set_auto_escape_callback(|_| AutoEscape::None);
+        engine.set_syntax(
+            SyntaxConfig::builder()
+                .block_delimiters("<%", "%>")
+                .variable_delimiters("<<", ">>")
+                .keep_trailing_newline(true)
+                .trim_blocks(true)
+                .build()?,
+        );
+        let values = Value::from(Serde(self));
+        let files = templates.into_iter();
+        files
+            .map(|(path, text)| Ok((path, engine.render_str(text, &values)?)))
+            .collect()
+    }
+}

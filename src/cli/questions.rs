@@ -1,0 +1,76 @@
+//! Questions that an option, the user at a terminal, or a default answers.
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+
+use crate::report;
+
+use super::GlobalArgs;
+
+/// Whether the user is asked. Otherwise only options and defaults give answers.
+#[derive(Clone, Copy)]
+pub struct QuestionMode(pub bool);
+
+/// A question to the user: a list of choices, its text, the option that answers it, and its default.
+pub struct OptionQuestion<'a> {
+    pub list: String,
+    pub text: String,
+    pub flag: &'a str,
+    pub default: Option<String>,
+}
+
+impl<'a> OptionQuestion<'a> {
+    /// Creates a question without a list of choices, which the option `flag` answers too.
+    pub fn new(text: &str, flag: &'a str, default: Option<&str>) -> Self {
+        Self {
+            list: String::new(),
+            text: text.to_owned(),
+            flag,
+            default: default.map(str::to_owned),
+        }
+    }
+}
+
+impl QuestionMode {
+    /// Returns the mode of a command: it asks if there is a terminal, unless `--yes` is given.
+    pub fn new(global: &GlobalArgs) -> Self {
+        Self(!global.yes && report::can_ask())
+    }
+
+    /// Returns the parsed answer: from the option if given, else from the user or the default.
+    pub fn answer_for<T>(
+        self,
+        given: Option<&str>,
+        question: &OptionQuestion<'_>,
+        read: impl Fn(&str) -> Result<T, CommandFailure>,
+    ) -> Result<T, CommandFailure> {
+        let default = question.default.as_deref();
+        match (given, default) {
+            (Some(given), _) => read(given),
+            (None, _) if self.0 => {
+                let text = format!("{}{}", question.list, question.text);
+                report::ask_until_valid(&text, default, read)
+                    .map_err(|e| usage_error(format!("{e}: nothing was written"), ""))
+            }
+            (None, Some(default)) => read(default),
+            (None, None) => {
+                let (list, flag) = (&question.list, question.flag);
+                let help = format!("add {flag}, or run the command on a terminal\n{list}");
+                let cause = format!("missing: {}", question.text);
+                Err(usage_error(cause, help.trim_end()))
+            }
+        }
+    }
+}
+
+/// Creates a usage error with a remedy, which may be empty.
+pub fn usage_error(cause: impl Into<String>, help: &str) -> CommandFailure {
+    let problem = Problem::new(ErrorCode::InvalidArgument, cause);
+    let problem = if help.is_empty() {
+        problem
+    } else {
+        problem.with_help(help)
+    };
+    CommandFailure::new(FailureKind::Usage, problem)
+}

@@ -1,0 +1,105 @@
+//! `sdtd secret`: the only command that shows the value of a secret setting.
+
+use clap::Args;
+use serde_json::json;
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_plan::secret_settings::{SecretSetting, secret_settings};
+
+use crate::report::standard_output;
+
+use super::inventory_arg::InventoryOption;
+use super::setup::{self, UnreachablePolicy};
+use super::{GlobalArgs, output_error};
+
+/// Arguments of `sdtd secret`.
+#[derive(Debug, Args)]
+pub struct SecretArgs {
+    /// The service; without it, the names of all secrets are listed.
+    #[arg(requires = "setting")]
+    service: Option<String>,
+    /// The secret setting, such as `password`.
+    setting: Option<String>,
+    #[command(flatten)]
+    inventory: InventoryOption,
+}
+
+/// Runs `sdtd secret`: prints the value of a secret that the hosts keep, or lists the names of all secrets.
+///
+/// # Errors
+/// When the cluster has no such secret, or no reachable host keeps it.
+pub async fn run(global: &GlobalArgs, args: &SecretArgs) -> Result<(), CommandFailure> {
+    let opened = setup::open_inventory(global, &args.inventory.clone().into())?;
+    let (cluster, catalog) = (opened.loaded.cluster.clone(), opened.catalog.clone());
+    let secrets = secret_settings(&cluster, &catalog);
+    let (Some(service), Some(name)) = (&args.service, &args.setting) else {
+        return print_secret_names(global, &secrets).map_err(output_error);
+    };
+    let Some(secret) = secrets
+        .iter()
+        .find(|secret| secret.service.as_str() == service && secret.name == name)
+    else {
+        let problem = Problem::new(
+            ErrorCode::InvalidArgument,
+            format!("the cluster has no secret `{service} {name}`"),
+        );
+        return Err(CommandFailure::new(
+            FailureKind::Usage,
+            problem.with_help("`sdtd secret` lists all secrets"),
+        ));
+    };
+    let mut run = setup::begin_run(
+        &global.without_screen(),
+        opened,
+        "secret",
+        UnreachablePolicy::Tolerated,
+    )
+    .await?;
+    let (facts, failed) = run.session.fetch_reachable_facts().await;
+    run.close().await;
+    let Some(value) = secret.stored_value(&cluster, &facts) else {
+        setup::fail_if_unreachable(&global.without_screen(), &failed)?;
+        let problem = Problem::new(
+            ErrorCode::SecretMissing,
+            format!("no host has the secret `{service} {name}`"),
+        );
+        return Err(CommandFailure::new(
+            FailureKind::Failed,
+            problem.with_help("run `sdtd deploy` first"),
+        ));
+    };
+    let line = match global.json {
+        true => {
+            json!({ "v": SCHEMA, "service": service, "setting": name, "value": value }).to_string()
+        }
+        false => value,
+    };
+    standard_output()
+        .write_raw(&format!("{line}\n"))
+        .map_err(output_error)
+}
+
+/// Prints the service, name and meaning of each secret, without its value.
+fn print_secret_names(global: &GlobalArgs, secrets: &[SecretSetting<'_>]) -> std::io::Result<()> {
+    let mut out = standard_output();
+    if global.json {
+        let entries = secrets.iter().map(|secret| json!({ "service": secret.service, "setting": secret.name, "help": secret.spec.help }));
+        return out.write_json(&json!({ "v": SCHEMA, "secrets": entries.collect::<Vec<_>>() }));
+    }
+    if secrets.is_empty() {
+        return out.write_line("The services of this cluster have no secrets.");
+    }
+    let rows = secrets.iter().map(|secret| {
+        vec![
+            secret.service.to_string(),
+            secret.name.to_owned(),
+            secret.spec.help.clone(),
+        ]
+    });
+    out.write_table(
+        &["Service", "Setting", "Meaning"],
+        &rows.collect::<Vec<_>>(),
+    )
+}

@@ -1,0 +1,5 @@
+#!/bin/sh
+# Holds if the store has its present configuration. Its answer contains the password.
+cd "$SDTD_CONFIG" || exit 2
+cmp -s store.conf ../../var/lib/store/tmp/loaded || exit 1
+echo "primary $SDTD_MEMBERS_PRIMARY, $(head -n 1 store.conf)"

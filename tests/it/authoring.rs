@@ -1,0 +1,218 @@
+//! The tools and the language for authors of services: `sdtd service new`, `check` and `render`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value as Json;
+
+use sdtd::authoring::DescriptorShape;
+use sdtd_catalog::{Catalog, DESCRIPTOR_FILE};
+use sdtd_inventory::yaml_tree::parse_yaml;
+
+use crate::golden::{below, project};
+use crate::lab::laptop::{Laptop, text};
+
+/// Returns a new operator's machine with a copy of the service `store`.
+pub fn laptop_with_store() -> Laptop {
+    let (laptop, source) = (Laptop::new(), project("tests/authoring"));
+    for file in below(&source.join("store")) {
+        let copy = laptop.path(text(file.strip_prefix(&source).unwrap()));
+        std::fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        std::fs::copy(&file, copy).unwrap();
+    }
+    laptop
+}
+
+/// Checks a folder, and returns each finding as `FILE:LINE CODE CAUSE`. The exit code must say whether one is an error.
+fn check_folder(laptop: &Laptop, folder: &str) -> Vec<String> {
+    let ran = laptop.run(&["service", "check", folder, "--json"]);
+    let document: Json =
+        serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{}", ran.all()));
+    let (mut lines, mut has_error) = (Vec::new(), false);
+    for file in document["files"].as_array().unwrap() {
+        for finding in file["findings"].as_array().unwrap() {
+            assert!(finding["help"].is_string(), "{finding}");
+            has_error |= finding["severity"] == "error";
+            let line = format!(
+                "{}:{} {} {}",
+                file["path"], finding["span"]["line"], finding["code"], finding["cause"]
+            );
+            lines.push(line.replace('"', ""));
+        }
+    }
+    ran.expect(if has_error { 2 } else { 0 });
+    lines
+}
+
+#[test]
+fn correct_services_have_no_findings() {
+    let laptop = laptop_with_store();
+    crate::guide::written(&laptop.path(""));
+    for folder in [
+        text(&project("templates")),
+        text(&project("tests/catalog")),
+        "store/",
+        "my",
+    ] {
+        let findings = check_folder(&laptop, folder);
+        assert!(findings.is_empty(), "{findings:#?}");
+    }
+}
+
+#[test]
+fn each_planted_mistake_is_found_at_its_line() {
+    let table = std::fs::read_to_string(project("tests/authoring/mistakes.txt")).unwrap();
+    let (mut planted, mut missed) = (0, Vec::new());
+    for section in table.split("\n== ").skip(1) {
+        let (file, rows) = section.split_once('\n').unwrap();
+        let file = format!("store/{file}");
+        for row in rows.lines() {
+            let columns: Vec<&str> = row.split('§').map(str::trim).collect();
+            let laptop = laptop_with_store();
+            let original = std::fs::read_to_string(laptop.path(&file)).unwrap_or_default();
+            laptop.write(&file, &original.replacen(columns[1], columns[2], 1));
+            let position = original
+                .find(columns.get(3).unwrap_or(&columns[1]))
+                .expect(row);
+            let line = original[..position].matches('\n').count() + 1;
+            let expected = format!("{file}:{line} SDTD-{}", columns[0]);
+            let findings = check_folder(&laptop, "store");
+            if !findings
+                .iter()
+                .any(|finding| finding.starts_with(&expected))
+            {
+                missed.push(format!("{row}: expected {expected}, found {findings:?}"));
+            }
+            planted += 1;
+        }
+    }
+    assert!(planted >= 40 && missed.is_empty(), "{}", missed.join("\n"));
+}
+
+#[test]
+fn roles_without_a_case_get_a_warning() {
+    let laptop = laptop_with_store();
+    std::fs::remove_dir_all(laptop.path("store/cases")).unwrap();
+    let ran = laptop.run(&["service", "check", "store"]).expect(0);
+    ran.says(&["SDTD-CATALOG-07", "`primary`", "`replica`"]);
+}
+
+#[test]
+fn new_services_pass_the_check_and_overwrite_nothing() {
+    let laptop = Laptop::new();
+    let command = "/usr/bin/thing --listen {address}:{port} {data}";
+    for options in [
+        &["hello"][..],
+        &["diary", "--data", "yes"],
+        &["thing", "--package", "thing", "--command", command],
+    ] {
+        laptop
+            .run(&[&["service", "new"], options].concat())
+            .expect(0);
+    }
+    assert_eq!(check_folder(&laptop, "services"), [""; 0]);
+    for options in [
+        &["hello"][..],
+        &["kafka"],
+        &["a", "--port", "80"],
+        &["a", "--package", "thing"],
+    ] {
+        laptop
+            .run(&[&["service", "new"], options].concat())
+            .expect(2);
+    }
+    assert_eq!(
+        std::fs::read_dir(laptop.path("services")).unwrap().count(),
+        3
+    );
+}
+
+#[test]
+fn roles_that_never_share_a_host_are_rendered_on_different_ones() {
+    let laptop = laptop_with_store();
+    let head = "cluster: c\nhosts: { a: a.local, b: b.local, c: c.local }\nservices:\n  store:";
+    laptop.inventory(&format!("{head} {{ replicas: [a, b] }}\n"));
+    let ran = laptop
+        .run(&["service", "render", "store", "--only", "a"])
+        .expect(0);
+    assert!(!ran.stdout.contains("@b"));
+    ran.says(&[
+        "store.replica@a: /etc/store/store.conf (0600)",
+        "follow c.local",
+        "login ••••",
+        "cache 204",
+    ]);
+    laptop.inventory(&format!("{head} {{ primaries: [a], replicas: [a, b] }}\n"));
+    laptop
+        .run(&["service", "render", "store"])
+        .expect(6)
+        .says(&["SDTD-PLAN-14"]);
+}
+
+/// Returns the YAML examples of a document.
+fn yaml_examples(document: &str) -> Vec<String> {
+    let text = std::fs::read_to_string(project(document)).unwrap();
+    let blocks = text.split("```yaml\n").skip(1);
+    blocks
+        .map(|block| block.split("```").next().unwrap().to_owned())
+        .collect()
+}
+
+#[test]
+fn the_examples_of_the_documents_have_only_known_keys() {
+    let patterns =
+        yaml_examples("docs/extend/patterns.md")
+            .into_iter()
+            .map(|example| match example.starts_with("settings:") {
+                true => example,
+                false => format!("roles:\n  thing:\n    {}", example.replace('\n', "\n    ")),
+            });
+    for example in patterns.chain(yaml_examples("docs/extend/core-keys.md")) {
+        let (root, _) = parse_yaml(&example).unwrap();
+        let mut findings = DescriptorShape::check(&root).findings;
+        // A pattern is only a part of a descriptor, or of its role.
+        findings.retain(|finding| finding.span.line > 2 || example.starts_with("title:"));
+        assert!(findings.is_empty(), "{example}\n{findings:#?}");
+    }
+}
+
+#[test]
+fn a_key_that_only_one_service_uses_says_for_whom_it_is() {
+    let catalog = Catalog::load(&[]).unwrap();
+    let core = yaml_examples("docs/extend/core-keys.md").remove(0);
+    let descriptors = catalog
+        .iter()
+        .map(|(_, folder)| folder.text_file(DESCRIPTOR_FILE).unwrap());
+    let trees: Vec<_> = descriptors
+        .map(|text| parse_yaml(text).unwrap().0)
+        .collect();
+    let shapes: Vec<_> = trees.iter().map(DescriptorShape::check).collect();
+    let mut users: BTreeMap<&str, BTreeSet<usize>> = BTreeMap::new();
+    for (service, shape) in shapes.iter().enumerate() {
+        for entry in &shape.entries {
+            users.entry(&entry.field).or_default().insert(service);
+        }
+    }
+    users.retain(|_, services| services.len() == 1);
+    for entry in DescriptorShape::check(&parse_yaml(&core).unwrap().0).entries {
+        users.remove(entry.field.as_str());
+    }
+    let reason = regex_lite::Regex::new("[Ff]or (services|roles|processes|packages) ").unwrap();
+    let mut without_reason = BTreeSet::new();
+    for shape in &shapes {
+        // The reason of a key also counts for the keys inside it, which follow it.
+        let mut outer_path = "-".to_owned();
+        for entry in shape
+            .entries
+            .iter()
+            .filter(|entry| users.contains_key(entry.field.as_str()))
+        {
+            if !entry.path.starts_with(&outer_path) {
+                outer_path = format!("{}.", entry.path);
+                if !reason.is_match(&entry.description) {
+                    without_reason.insert(format!("{}: {}", entry.field, entry.description));
+                }
+            }
+        }
+    }
+    assert!(without_reason.is_empty(), "{without_reason:#?}");
+}
