@@ -48,7 +48,7 @@ pub async fn run(global: &GlobalArgs, args: &BundleArgs) -> Result<(), CommandFa
     let out = args.out.clone().unwrap_or_else(usual);
     let folder = out.parent().filter(|path| !path.as_os_str().is_empty());
     if let Some(folder) = folder.filter(|path| !path.is_dir()) {
-        // Told before an hour of downloads, not after it.
+        // Report this before the downloads, which may take an hour.
         let why = format!("the folder {} does not exist", folder.display());
         return Err(CommandFailure::from_cause(
             FailureKind::Usage,
@@ -57,7 +57,7 @@ pub async fn run(global: &GlobalArgs, args: &BundleArgs) -> Result<(), CommandFa
         ));
     }
     let requests = package_requests(&opened, &archs)?;
-    let shelf = Arc::new(setup::package_cache(global, &opened.dirs));
+    let cache = Arc::new(setup::package_cache(global, &opened.dirs));
     let reporters = setup::start_reporting(
         global,
         &opened,
@@ -74,11 +74,11 @@ pub async fn run(global: &GlobalArgs, args: &BundleArgs) -> Result<(), CommandFa
         let problem = Problem::new(ErrorCode::WrongArchitecture, text);
         reporters.events.emit_warning(problem.with_help(help));
     }
-    let result = create_bundle(&reporters, &shelf, requests, &out).await;
+    let result = create_bundle(&reporters, &cache, requests, &out).await;
     let summary = run_summary(&result, &out, &archs);
     let kind = result.err().map(|_| FailureKind::Failed);
     reporters.finish_with_summary(summary).await;
-    // Its problems were told of with the sum.
+    // The summary has reported the problems already.
     kind.map_or(Ok(()), |kind| {
         let problems = Vec::new();
         Err(CommandFailure { kind, problems })
@@ -117,7 +117,7 @@ fn has_remote_hosts(opened: &OpenedInventory) -> bool {
     hosts.any(|host| !matches!(host.connection, HostConnection::Local { .. }))
 }
 
-/// Lists the packages that empty hosts of these architectures need; fails if a bundle can't contain one.
+/// Lists the packages to deploy on empty hosts of `archs`; fails if one comes only from the Linux distribution.
 fn package_requests(
     opened: &OpenedInventory,
     archs: &BTreeSet<CpuArchitecture>,

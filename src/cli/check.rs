@@ -1,4 +1,4 @@
-//! `sdtd check`: whether the hosts can take the cluster, looked at before anything changes.
+//! `sdtd check`: checks whether the hosts are suitable for the cluster, before anything changes.
 
 use clap::Args;
 use serde::Serialize;
@@ -41,14 +41,14 @@ struct CheckDocument<'a> {
 /// Runs `sdtd check`: prints the results of all checks. With `--apply` it asks, fixes what it can, and checks again.
 ///
 /// # Errors
-/// 1 when a check failed, 6 when something else is where the cluster would be, 3 when a host can't be reached.
+/// 1 when a check failed, 6 when something on a host conflicts with the cluster, 3 when a host can't be reached.
 pub async fn run(global: &GlobalArgs, args: &CheckArgs) -> Result<(), CommandFailure> {
     let found = check_hosts(global, args).await?;
     if !args.apply || !found.can_fix {
         return found.result;
     }
     apply_fixes(global, args).await?;
-    // What was put right is looked at again, and what could not be decides how it ends.
+    // Check again: the problems that remain decide the exit code.
     check_hosts(global, args).await?.result
 }
 
@@ -132,7 +132,7 @@ async fn apply_fixes(global: &GlobalArgs, args: &CheckArgs) -> Result<(), Comman
     }
 }
 
-/// Prints the results grouped by check, or as JSON. Each failed check is followed by its remedy.
+/// Prints the results by check with remedies, or as JSON. `apply` only adds a note to those that sdtd can't fix.
 fn print_checks(
     global: &GlobalArgs,
     apply: bool,

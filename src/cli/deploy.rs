@@ -32,7 +32,7 @@ use super::{GlobalArgs, InventoryArg};
 const REFUSED: &str = "the plan was refused; nothing was changed";
 /// The headline of a run that the user declined, or that could not begin.
 const UNCHANGED: &str = "nothing was changed";
-/// How a run ends without a plan.
+/// The headline of a run for which no plan could be made.
 pub(super) const NO_PLAN: &str = "no plan could be made; nothing was changed";
 
 /// How often a run plans again because the hosts changed. One more change ends it.
@@ -173,7 +173,7 @@ impl FollowUpAction {
     }
 }
 
-/// Shows a plan, asks the user, takes the lock, edits the inventory, applies and verifies the plan, and ends the run.
+/// Shows a plan, asks the user, writes `edit` and applies the plan under the lock, verifies if needed, ends the run.
 /// Starts, restarts, stops, removals and preflight fixes are not verified.
 ///
 /// # Errors
@@ -184,8 +184,8 @@ pub async fn confirm_and_apply(
     planned: PreparedPlan,
     edit: Option<InventoryEdit>,
 ) -> Result<(), CommandFailure> {
-    let goal = FollowUpAction::of_request(&planned.request);
-    if goal == FollowUpAction::VerifyAndPlan {
+    let follow_up = FollowUpAction::of_request(&planned.request);
+    if follow_up == FollowUpAction::VerifyAndPlan {
         setup::remember_inventory(&run.dirs, &run.path);
     }
     let (planned, lock) =
@@ -202,53 +202,54 @@ pub async fn confirm_and_apply(
         lost,
         ..
     } = planned;
-    let away = SkippedHosts {
+    let skipped = SkippedHosts {
         hosts: host_problems(&missing),
         lost,
     };
     let Some(lock) = lock else {
-        return finish_unchanged(run, plan, (goal, away)).await;
+        return finish_unchanged(run, plan, (follow_up, skipped)).await;
     };
     let (view, left) = (plan.view.clone(), plan.left.clone());
-    if goal.requires_verification() {
+    if follow_up.requires_verification() {
         run.verification_state().set_pending();
     }
     let mut applied = run.session.execute_plan(plan, files).await;
     applied.general.extend(lock.loss_reason());
     lock.release().await;
     if !applied.is_complete() {
-        return Err(fail_run(run, applied, away).await);
+        return Err(fail_run(run, applied, skipped).await);
     }
     let mut summary = RunSummary {
         hosts: host_summaries(&applied),
         ..RunSummary::default()
     };
-    if goal.requires_verification() {
-        match verify_despite_skipped_hosts(&run, (&view, goal), &away).await {
+    if follow_up.requires_verification() {
+        match verify_despite_skipped_hosts(&run, (&view, follow_up), &skipped).await {
             Ok(instances) => summary.instances = instances,
             Err((failure, headline)) => {
                 return Err(run.end_with_failure(Some(failure), headline).await);
             }
         }
-        let (headline, next) = match goal {
+        let (headline, next) = match follow_up {
             FollowUpAction::Verify => ("rolled back and verified", "sdtd plan"),
             _ => ("deployed and verified", "sdtd status"),
         };
         headline.clone_into(&mut summary.headline);
-        summary.next = next_steps(goal, left);
+        summary.next = next_steps(follow_up, left);
         summary.next.push(format!("{next} {}", run.path.display()));
     } else {
         "done".clone_into(&mut summary.headline);
     }
-    if goal == FollowUpAction::ShowInstances {
+    if follow_up == FollowUpAction::ShowInstances {
         summary.instances =
             super::status::instance_summaries(&run.session.create_prober(view)).await;
     }
-    away.finish_run(run, summary).await
+    skipped.finish_run(run, summary).await
 }
 
-/// Checks a plan for outages, shows it, asks the user, acquires the cluster's lock, and writes the edited inventory.
-/// If the hosts have changed, it does the same with the new plan. Without anything to do, it returns no lock.
+/// Has the user confirm a plan, locks, writes `edit`; returns the final plan and the lock (`None` if nothing to do).
+/// Checks the plan for outages first. If the hosts have changed meanwhile, it plans and asks again.
+/// An error comes with the headline for the run's summary.
 async fn confirm_plan_and_lock(
     global: &GlobalArgs,
     run: &mut CommandRun,
@@ -332,22 +333,22 @@ async fn ask_and_lock(
     run.acquire_lock(global).await
 }
 
-/// Ends a run whose plan is empty. If the last change was never verified, it verifies the cluster first.
+/// Ends a run whose plan is empty. With `VerifyAndPlan`, it first verifies the cluster if that is still pending.
 async fn finish_unchanged(
     run: CommandRun,
     plan: Plan,
-    (goal, away): (FollowUpAction, SkippedHosts),
+    (follow_up, skipped): (FollowUpAction, SkippedHosts),
 ) -> Result<(), CommandFailure> {
     let things = format!("{} items are up to date", plan.unchanged);
     let mut summary = RunSummary {
         headline: format!("no changes: {things}"),
         ..RunSummary::default()
     };
-    if goal == FollowUpAction::VerifyAndPlan && run.verification_state().is_pending() {
+    if follow_up == FollowUpAction::VerifyAndPlan && run.verification_state().is_pending() {
         let why = "the last change was not verified; verifying it now";
         run.events
             .emit_warning(Problem::new(ErrorCode::VerificationPending, why));
-        match verify_despite_skipped_hosts(&run, (&plan.view, goal), &away).await {
+        match verify_despite_skipped_hosts(&run, (&plan.view, follow_up), &skipped).await {
             Ok(instances) => summary.instances = instances,
             Err((failure, _)) => {
                 let headline = "no changes, but the verification failed";
@@ -358,10 +359,10 @@ async fn finish_unchanged(
             summary.headline = format!("no changes, verified: {things}");
         }
     }
-    away.finish_run(run, summary).await
+    skipped.finish_run(run, summary).await
 }
 
-/// Returns warnings of what a plan's restarts make unavailable; fails if that is forbidden or nobody can agree to it.
+/// Returns warnings about outages that a plan causes; fails if one is forbidden, or neither accepted nor asked about.
 async fn warn_or_refuse_outage(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -455,8 +456,8 @@ impl SkippedHosts {
     }
 }
 
-/// Verifies the cluster, records a success, and returns the instances; none if it fails while hosts are skipped.
-/// The verification stays pending then.
+/// Verifies the cluster and returns the instances' states; an empty list if checks fail while hosts are skipped.
+/// Only a success clears the pending verification. An error comes with the headline for the run's summary.
 async fn verify_despite_skipped_hosts(
     run: &CommandRun,
     what: (&ClusterView, FollowUpAction),
@@ -474,17 +475,18 @@ async fn verify_despite_skipped_hosts(
     }
 }
 
-/// Verifies the cluster, and checks that a new plan is empty. Returns the state of the instances.
+/// Verifies the cluster and, except after a rollback, that a new plan is empty; returns the instances' states.
+/// An error comes with the headline for the run's summary.
 async fn verify_result(
     run: &CommandRun,
-    (view, goal): (&ClusterView, FollowUpAction),
+    (view, follow_up): (&ClusterView, FollowUpAction),
 ) -> Result<Vec<InstanceSummary>, (CommandFailure, &'static str)> {
     run.events.emit_phase("verify");
     let prober = run.session.create_prober(view.clone());
     let verified = super::verify::verify_cluster(&prober, &run.events);
     let instances = super::status::instance_summaries(&prober);
     let (is_verified, left, instances) =
-        tokio::join!(verified, find_remaining_changes(run, goal), instances);
+        tokio::join!(verified, find_remaining_changes(run, follow_up), instances);
     if !is_verified {
         let failure = CommandFailure {
             kind: FailureKind::Unverified,
@@ -560,26 +562,26 @@ pub async fn ask_to_continue(global: &GlobalArgs, run: &CommandRun) -> Result<()
 }
 
 /// Asks the user to type the cluster's name, and fails if the answer differs. With `--yes` it does not ask.
-/// `nobody` is the error without a terminal; `what` says what will happen.
+/// `no_terminal_error` is the error's text if there is no terminal; `consequence` says what will happen.
 ///
 /// # Errors
 /// When another name is typed, or nobody is there to answer.
 pub(super) async fn confirm_by_name(
     global: &GlobalArgs,
     run: &CommandRun,
-    (nobody, what): (&str, &str),
+    (no_terminal_error, consequence): (&str, &str),
 ) -> Result<(), CommandFailure> {
     if global.yes {
         return Ok(());
     }
     run.events.flush().await;
     if !report::can_ask() {
-        let problem = Problem::new(ErrorCode::NotConfirmed, nobody)
+        let problem = Problem::new(ErrorCode::NotConfirmed, no_terminal_error)
             .with_help("add `--yes` to confirm it in advance");
         return Err(CommandFailure::new(FailureKind::Usage, problem));
     }
     let name = run.session.cluster.name.to_string();
-    let question = format!("{what} Type the cluster's name to confirm ({name}): ");
+    let question = format!("{consequence} Type the cluster's name to confirm ({name}): ");
     let answer = run
         .screen
         .suspend(|| report::ask_line(&question))

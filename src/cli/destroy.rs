@@ -1,4 +1,4 @@
-//! `sdtd destroy`: takes the cluster off the hosts.
+//! `sdtd destroy`: removes the cluster from the hosts.
 
 use clap::Args;
 
@@ -52,18 +52,18 @@ pub async fn run(global: &GlobalArgs, args: &DestroyArgs) -> Result<(), CommandF
 
 /// Warns about hosts that the inventory no longer lists: which are cleaned too, and which keep their files.
 fn report_removed_hosts(run: &CommandRun, facts: &Facts) {
-    let flow = &run.session;
-    for (host, words) in flow.cluster.leaving_hosts() {
-        let address = &words.address;
+    let session = &run.session;
+    for (host, host_spec) in session.cluster.leaving_hosts() {
+        let address = &host_spec.address;
         let text = format!("{host} ({address}) is no longer in the inventory; it is cleaned too");
         run.events
             .emit_warning(Problem::new(ErrorCode::HostRemoved, text));
     }
-    let mut placement = flow.planned_placement(facts);
-    let lost = |host: &HostName| flow.lost.iter().any(|(name, _)| name == host);
+    let mut placement = session.planned_placement(facts);
+    let lost = |host: &HostName| session.lost.iter().any(|(name, _)| name == host);
     placement
         .removed
-        .retain(|host, _| !flow.cluster.hosts.contains_key(host) && !lost(host));
+        .retain(|host, _| !session.cluster.hosts.contains_key(host) && !lost(host));
     for what in placement.describe_removed_hosts() {
         let help = "to clean it too, put it back into the inventory and run the same command again";
         let problem = Problem::new(

@@ -1,4 +1,4 @@
-//! `sdtd disconnect`: ends the connections that runs have kept.
+//! `sdtd disconnect`: closes the persistent SSH connections of earlier runs.
 
 use anyhow::Context;
 use clap::Args;
@@ -48,7 +48,7 @@ pub async fn run(global: &GlobalArgs, args: &DisconnectArgs) -> Result<(), Comma
     })
 }
 
-/// Returns the names of the persistent connections to an inventory's hosts.
+/// Reads the inventory, and returns the persistent connection's name for each SSH host, whether it is open or not.
 fn connection_names(
     global: &GlobalArgs,
     inventory: &InventoryArg,

@@ -1,4 +1,4 @@
-//! `sdtd drill`: a load whose every acknowledgement is kept, the verdict on it, and faults between the two.
+//! `sdtd drill`: runs a load that records every acknowledgement, causes faults, and checks that no message is lost.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -134,7 +134,7 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> Result<(), CommandFai
     )
     .await?;
     let ready = prepare_load(&mut run, args).await;
-    // From here on only the service is needed: no fault of a host shall reach the load by another way.
+    // The load needs only the service. Close the SSH connections, so that a fault can't affect it through them.
     run.close().await;
     let loader = ready?;
     let begun = loader.started_event();
@@ -149,7 +149,7 @@ async fn prepare_load(
     run: &mut CommandRun,
     args: &LoadArgs,
 ) -> Result<Box<dyn PreparedLoad>, CommandFailure> {
-    let keeper = find_drill_service(run).await?;
+    let service = find_drill_service(run).await?;
     let load = LoadSpec {
         topic: args.topic.clone(),
         partitions: args.partitions,
@@ -161,8 +161,10 @@ async fn prepare_load(
         timeout: Duration::from_secs(args.timeout),
         may_lose: args.may_lose,
     };
-    let load_test = keeper.driver.require_load_test().map_err(drill_failure)?;
-    let ready = load_test.prepare_load(keeper.driver_request(), &load).await;
+    let load_test = service.driver.require_load_test().map_err(drill_failure)?;
+    let ready = load_test
+        .prepare_load(service.driver_request(), &load)
+        .await;
     ready.map_err(drill_failure)
 }
 
@@ -210,7 +212,7 @@ fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
             stop.request();
         });
     }
-    // Only a pipe has somebody at its other end; /dev/null is at its end from the first.
+    // Only a pipe or socket has a writer that can close it; /dev/null is at its end at once.
     use std::os::unix::fs::FileTypeExt as _;
     let input = std::fs::metadata("/dev/stdin");
     if input.is_ok_and(|m| m.file_type().is_fifo() || m.file_type().is_socket()) {
@@ -224,7 +226,7 @@ fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Runs `sdtd drill check`: prints whether all acknowledged messages of a load are stored and the cluster is healthy.
+/// Runs `sdtd drill check`: prints the verdict on a load; fails if messages are lost or the cluster is unhealthy.
 async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> Result<(), CommandFailure> {
     let opened = open_for_drills(global, &args.inventory)?;
     let mut run = setup::begin_run(
@@ -251,14 +253,13 @@ async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> Result<(), Comm
     if verdict.good { Ok(()) } else { Err(bad) }
 }
 
-/// Checks under the cluster's lock that no acknowledged message of a finished load is lost, and returns the verdict.
-/// Leaders are moved and restored meanwhile.
+/// Checks a finished load for lost messages, moving and restoring leaders under the lock; a bad verdict is `Ok` too.
 async fn judge_load(
     global: &GlobalArgs,
     args: &LoadCheckArgs,
     run: &mut CommandRun,
 ) -> Result<LoadVerdict, CommandFailure> {
-    let keeper = find_drill_service(run).await?;
+    let service = find_drill_service(run).await?;
     let window = args.from.zip(args.to);
     let ask = LoadCheck {
         record: args.record.clone(),
@@ -267,9 +268,9 @@ async fn judge_load(
         stalls: args.stalls,
         within: Duration::from_secs(args.within),
     };
-    let load_test = keeper.driver.require_load_test().map_err(drill_failure)?;
+    let load_test = service.driver.require_load_test().map_err(drill_failure)?;
     let lock = run.acquire_lock(global).await?;
-    let verdict = load_test.judge_load(keeper.driver_request(), &ask).await;
+    let verdict = load_test.judge_load(service.driver_request(), &ask).await;
     lock.release().await;
     verdict.map_err(drill_failure)
 }

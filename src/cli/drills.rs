@@ -25,7 +25,7 @@ use super::drill_setup::{find_drill_service, open_for_drills};
 use super::setup::{self, CommandRun, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Where a host keeps a fault while it lasts: gone with a restart of the host, as the fault is.
+/// The folder in which a host records an active fault. A reboot removes it, as it does the fault.
 const KEPT: &str = "/run/sdtd-drill";
 
 /// The option `--slack`, which lets writes pause longer than a drill allows.
@@ -144,7 +144,7 @@ fn without_data_loss(mut drills: Vec<DrillSpec>) -> Vec<DrillSpec> {
     drills
 }
 
-/// Finds a drill of the catalog by name, or reads it from a YAML file, and checks it.
+/// Loads and checks a drill: from the file `what` if that ends in `.yaml` or `.yml`, else from the catalog by name.
 fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure> {
     let path = Path::new(what);
     let is_file = path.extension().is_some_and(|e| e == "yaml" || e == "yml");
@@ -192,7 +192,8 @@ fn check_drill_name(drill: &DrillSpec) -> Result<(), Problem> {
         .with_help("rename its file: use up to 60 letters, digits and `-`"))
 }
 
-/// Runs drills one after another until one leaves the cluster unhealthy, and prints the results.
+/// Runs drills until one leaves the cluster unhealthy, and prints the results; fails if one failed or none applied.
+/// `slack` multiplies the time for which writes may pause.
 async fn run_drills(
     global: &GlobalArgs,
     opened: OpenedInventory,
@@ -208,7 +209,7 @@ async fn run_drills(
     let cluster = opened.loaded.cluster.name.to_string();
     let mut run = setup::begin_run(global, opened, "drill", UnreachablePolicy::Fatal).await?;
     let context = match drill_context(global, &mut run).await {
-        Ok(ground) => DrillContext { slack, ..ground },
+        Ok(context) => DrillContext { slack, ..context },
         Err(failure) => {
             return Err(run
                 .end_with_failure(Some(failure), "no drill was started")
@@ -220,7 +221,7 @@ async fn run_drills(
         run.events
             .emit_phase(format!("drill {}: {}", drill.name, drill.title));
         reports.push(run_drill(&context, drill).await);
-        // A cluster that is not whole after one is no place for the next.
+        // The next drill must not run on a cluster that has not become healthy again.
         let broken = reports
             .last()
             .is_some_and(|r| r.ended == DrillOutcome::Bad && r.whole_ms.is_none());
@@ -260,7 +261,7 @@ async fn run_drills(
     kind.map_or(Ok(()), |kind| Err(failed(kind)))
 }
 
-/// Returns the kind of error for the results; `None` if at least one drill ran and none failed.
+/// Returns the kind of error for the results; `None` if a drill ran, none failed, and the run was not interrupted.
 fn failure_kind(reports: &[DrillReport], interrupted: bool) -> Option<FailureKind> {
     let bad = reports.iter().any(|r| r.ended == DrillOutcome::Bad);
     let any_made = reports.iter().any(|r| r.ended != DrillOutcome::NotHere);
@@ -273,7 +274,7 @@ fn failure_kind(reports: &[DrillReport], interrupted: bool) -> Option<FailureKin
     }
 }
 
-/// Sums up the results in a single line, such as `3 drills: 2 passed, 1 failed`.
+/// Sums up the results of `all` requested drills in a line, such as `3 drills: 1 passed, 1 failed, 1 not started`.
 fn headline(reports: &[DrillReport], all: usize) -> String {
     let of = |ended: DrillOutcome| reports.iter().filter(|r| r.ended == ended).count();
     let (passed, bad, not_here) = (
@@ -295,12 +296,12 @@ fn headline(reports: &[DrillReport], all: usize) -> String {
     text
 }
 
-/// Creates the context that all drills of this run share: the service to test, its hosts, and a local folder.
+/// Reads the hosts' state, creates the local folder for records, and returns the context that this run's drills share.
 async fn drill_context(
     global: &GlobalArgs,
     run: &mut CommandRun,
 ) -> Result<DrillContext, CommandFailure> {
-    let keeper = find_drill_service(run).await?;
+    let handle = find_drill_service(run).await?;
     let program = std::env::current_exe().map_err(|e| {
         CommandFailure::from_cause(
             FailureKind::Failed,
@@ -325,10 +326,10 @@ async fn drill_context(
         });
     let (fault_folders, ssh_ports) = (fault_folders.collect(), ssh_ports.collect());
     Ok(DrillContext {
-        prober: keeper.prober,
-        service: keeper.service,
-        action: keeper.action,
-        driver: keeper.driver,
+        prober: handle.prober,
+        service: handle.service,
+        action: handle.action,
+        driver: handle.driver,
         places: run.session.host_state_paths(),
         fault_folders,
         ssh_ports,
@@ -344,15 +345,15 @@ async fn drill_context(
 
 /// Returns the program, inventory and options with which drills start sdtd again.
 fn self_invocation(global: &GlobalArgs, program: PathBuf, inventory: &Path) -> SelfInvocation {
-    let word = |word: &str, value: &Path| [OsString::from(word), value.into()];
+    let option = |option: &str, value: &Path| [OsString::from(option), value.into()];
     let templates = global
         .templates
         .iter()
-        .flat_map(|dir| word("--templates", dir));
+        .flat_map(|dir| option("--templates", dir));
     let packages = global
         .packages
         .iter()
-        .flat_map(|place| word("--packages", place));
+        .flat_map(|place| option("--packages", place));
     SelfInvocation {
         program,
         inventory: inventory.to_owned(),

@@ -1,4 +1,4 @@
-//! `sdtd topics elect`: partitions that nobody leads go on from a copy that may lack the end of them.
+//! `sdtd topics elect`: unclean leader election, from a replica that may lack a partition's last messages.
 
 use clap::Args;
 
@@ -48,8 +48,7 @@ fn parse_scope(text: &str) -> Result<ElectionScope, String> {
     Ok(ElectionScope { topic, partition })
 }
 
-/// Runs `sdtd topics elect`: asks, then elects leaders for partitions that have none. Fails without `--unclean`.
-/// Messages may be lost.
+/// Runs `sdtd topics elect`: asks, then elects missing leaders, which may lose messages. Fails without `--unclean`.
 ///
 /// # Errors
 /// As the exit codes tell.
@@ -79,21 +78,24 @@ pub async fn run(
     result
 }
 
-/// Finds the partitions without a leader, asks the user, and elects leaders under the cluster's lock.
+/// Asks the user, then runs unclean elections for leaderless partitions under the lock; fails if there are none.
 async fn elect_leaders(
     global: &GlobalArgs,
     what: &ElectionScope,
     run: &mut CommandRun,
 ) -> Result<(), CommandFailure> {
     let (facts, _) = run.session.fetch_facts_within_reach().await?;
-    let keeper =
+    let service =
         ServiceHandle::find_with_facts(run, &facts, |d| d.topics.as_ref(), "supports topics")?;
     let ElectionScope { topic, partition } = what;
-    keeper.find_topic(topic).await?;
+    service.find_topic(topic).await?;
     let refused = |problem| CommandFailure::new(FailureKind::Refused, problem);
-    let elections = keeper.driver.require_unclean_elections().map_err(refused)?;
+    let elections = service
+        .driver
+        .require_unclean_elections()
+        .map_err(refused)?;
     let found = elections
-        .leaderless_partitions(keeper.driver_request(), topic, *partition)
+        .leaderless_partitions(service.driver_request(), topic, *partition)
         .await
         .map_err(refused)?;
     if found.is_empty() {
@@ -105,17 +107,17 @@ async fn elect_leaders(
         ));
     }
     let partitions: Vec<i32> = found.iter().map(|one| one.index).collect();
-    let change = elections.unclean_election_change(keeper.driver_request(), topic, &partitions);
+    let change = elections.unclean_election_change(service.driver_request(), topic, &partitions);
     print_planned_leaders(global, &found)?;
     confirm_losses(global, run, topic).await?;
     let lock = run.acquire_lock(global).await?;
-    let done = keeper
+    let done = service
         .driver
-        .apply_change(keeper.driver_request(), &change)
+        .apply_change(service.driver_request(), &change)
         .await;
     lock.release().await;
     done.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
-    print_new_leaders(global, &keeper, (topic, &partitions)).await
+    print_new_leaders(global, &service, (topic, &partitions)).await
 }
 
 /// Prints which replica will lead each partition and where each replica's log ends, and warns of lost messages.

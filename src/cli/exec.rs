@@ -1,4 +1,4 @@
-//! `sdtd exec` and `sdtd logs`: lines from many hosts, as they come.
+//! `sdtd exec` and `sdtd logs`: run scripts on many hosts at once, and print their output.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -92,8 +92,8 @@ struct LineFilter {
 /// How many times more lines of a log are read than are shown: most of them may be left by probes.
 const READ_MORE: usize = 20;
 
-/// A line that a followed log prints regularly. Once nobody reads it, the script ends, and `tail` and `journalctl` with
-/// it.
+/// The keep-alive line that the script for following a log prints regularly.
+/// Once nobody reads it, the script ends, and `tail` and `journalctl` with it.
 const ALIVE: &str = "@sdtd-alive";
 /// The longest that a log is followed.
 const A_DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -206,8 +206,8 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
     }
 }
 
-/// Runs scripts on their hosts at once, and prints their output; returns the results of the connected hosts.
-/// They are in the order in which the scripts ended. If interrupted, it returns none.
+/// Runs scripts at once on the connected hosts and prints their output; returns their results, none if interrupted.
+/// The results are in the order in which the scripts ended.
 async fn run_jobs(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -217,9 +217,9 @@ async fn run_jobs(
     let mut tasks = JoinSet::new();
     let width = jobs.iter().map(|job| job.who.len()).max().unwrap_or(0);
     for job in jobs {
-        let (fleet, sender) = (Arc::clone(&run.session.connected_hosts), sender.clone());
+        let (hosts, sender) = (Arc::clone(&run.session.connected_hosts), sender.clone());
         tasks.spawn(async move {
-            let remote = fleet.get(&job.host)?;
+            let remote = hosts.get(&job.host)?;
             let who = job.who.clone();
             let (shown, mut last) = (&job.shown, VecDeque::new());
             let mut report = |line: &str| {
@@ -248,7 +248,7 @@ async fn run_jobs(
         }
     };
     let printed = tokio::select! {
-        told = print_lines(global, lines, width) => told,
+        result = print_lines(global, lines, width) => result,
         () = stop => Ok(()),
     };
     printed.map_err(output_error)?;
@@ -288,7 +288,7 @@ async fn print_lines(
     Ok(())
 }
 
-/// Ends the run. Returns an error that names each unreachable host and each failed script.
+/// Ends the run. If hosts were unreachable or scripts failed, returns an error that names each of them.
 async fn finish_run(
     run: CommandRun,
     mut unreachable: Vec<(HostName, HostError)>,

@@ -1,4 +1,4 @@
-//! `sdtd history`: earlier runs of this machine, and each one's screen again from its log.
+//! `sdtd history`: lists earlier runs from this machine, and replays their output from their logs.
 
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -79,7 +79,7 @@ pub fn run(global: &GlobalArgs, args: &HistoryArgs) -> Result<(), CommandFailure
     }
 }
 
-/// Reads the logs of earlier runs, oldest first, of one cluster or of all. Leaves out runs of `sdtd plan`.
+/// Lists earlier runs, oldest first, of one cluster or of all. Skips unreadable logs and runs of `sdtd plan`.
 fn list_runs(state: &Path, cluster: Option<&str>) -> anyhow::Result<Vec<PastRun>> {
     let context = || format!("can't read {}", state.display());
     let mut all = Vec::new();
@@ -95,7 +95,7 @@ fn list_runs(state: &Path, cluster: Option<&str>) -> anyhow::Result<Vec<PastRun>
             summarize_run(&events, log)
         }));
     }
-    // To plan is to look: it has no end of its own.
+    // `sdtd plan` only reads, and a successful one logs no summary.
     all.retain(|run| run.command != "plan" && cluster.is_none_or(|name| run.cluster == name));
     all.sort_by(|a, b| (a.time, &a.run).cmp(&(b.time, &b.run)));
     Ok(all)

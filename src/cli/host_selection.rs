@@ -1,4 +1,4 @@
-//! Where new members go when `--on` says so.
+//! Places new members on the hosts named with `sdtd scale --on`.
 
 use sdtd_inventory::Cluster;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -40,7 +40,7 @@ fn find_hosts(known: &[&HostName], on: &[String]) -> Result<Vec<HostName>, Comma
     Ok(hosts)
 }
 
-/// Reads the state of all hosts, and returns those of a role scaled to `n` members: its present hosts, then `on`.
+/// Reads the hosts' state, and returns a role's present hosts followed by `on`; fails unless these are `n` hosts.
 /// `role` is the service, and the inventory key for the number of members.
 ///
 /// # Errors

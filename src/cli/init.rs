@@ -245,9 +245,9 @@ fn ask_for_services(
         default,
     };
     let read = |text: &str| {
-        let names = text.split([',', ' ']).filter(|word| !word.is_empty());
+        let names = text.split([',', ' ']).filter(|entry| !entry.is_empty());
         let names: Vec<ServiceName> = names
-            .map(|word| parse_service(word, &known))
+            .map(|entry| parse_service(entry, &known))
             .collect::<Result<_, _>>()?;
         match catalog.with_dependencies(&names) {
             all if all.is_empty() => Err(usage_error(
@@ -263,18 +263,18 @@ fn ask_for_services(
 
 /// Finds a service by name; the error for an unknown one lists all.
 fn parse_service(
-    word: &str,
+    entry: &str,
     known: &[(&ServiceName, &ServiceFolder)],
 ) -> Result<ServiceName, CommandFailure> {
-    let found = known.iter().find(|(name, _)| name.as_str() == word);
+    let found = known.iter().find(|(name, _)| name.as_str() == entry);
     found.map(|(name, _)| (*name).clone()).ok_or_else(|| {
         let names = known.iter().map(|(name, _)| name.as_str());
         let help = format!("known: {}", quote_list(names));
-        usage_error(format!("there is no service `{word}`"), &help)
+        usage_error(format!("there is no service `{entry}`"), &help)
     })
 }
 
-/// Returns the number of instances of each role of the chosen services, from options, answers or defaults.
+/// Returns the numbers of instances by service and inventory key, from options, the user's answers or defaults.
 fn ask_for_counts(
     asking: QuestionMode,
     args: &InitArgs,
@@ -340,7 +340,7 @@ fn parse_given_counts(arguments: &[String]) -> Result<IndexMap<String, String>, 
     arguments.iter().map(pair).collect()
 }
 
-/// Parses the number of a role's instances, and checks that the role and the hosts allow it.
+/// Parses the number of a role's instances, and checks it against the rule `count` and the number of `hosts`.
 fn parse_count(
     text: &str,
     (key, count, hosts): (&str, &CountRule, usize),
@@ -422,7 +422,7 @@ fn print_result(
     for (name, counts) in &draft.services {
         let counts: Vec<String> = counts
             .iter()
-            .map(|(word, n)| format!("{n} {word}"))
+            .map(|(entry, n)| format!("{n} {entry}"))
             .collect();
         parts.push(
             format!("{name} {}", counts.join(", "))

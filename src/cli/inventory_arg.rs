@@ -43,7 +43,7 @@ impl InventoryArg {
         self.option.file.as_deref().or(self.positional.as_deref())
     }
 
-    /// Corrects the order of inventory and subject, such as a topic. Fails if only an inventory was given.
+    /// Swaps inventory and `subject` (a `noun` such as "topic") if reversed; fails if only an inventory is given.
     ///
     /// # Errors
     /// When only an inventory was named.
@@ -85,7 +85,7 @@ impl From<InventoryOption> for InventoryArg {
 }
 
 impl InventoryOption {
-    /// Returns the inventory, and removes it from `names` if it was given there instead of with `-i`.
+    /// Returns the inventory of `-i`, or else takes it out of `names` if exactly one of them is an existing YAML file.
     pub fn take_from(&self, names: &mut Vec<String>) -> InventoryArg {
         let mut positional = None;
         if self.file.is_none() {
@@ -106,7 +106,7 @@ impl InventoryOption {
             let last = arguments.len() - 1;
             let file = arguments
                 .iter()
-                .rposition(|word| is_readable_file(Path::new(word)));
+                .rposition(|arg| is_readable_file(Path::new(arg)));
             positional = Some(arguments.remove(file.unwrap_or(last)).into());
         }
         let option = self.clone();
@@ -114,14 +114,14 @@ impl InventoryOption {
     }
 }
 
-/// Whether a path exists and is not a folder; pipes count as files.
+/// Whether a path exists and is not a folder; pipes count as files, and permissions are not checked.
 fn is_readable_file(path: &Path) -> bool {
     path.exists() && !path.is_dir()
 }
 
 /// Whether an argument is the path of an existing YAML file, and so neither a host nor a topic.
-pub fn looks_like_inventory(word: &str) -> bool {
-    let path = Path::new(word);
+pub fn looks_like_inventory(arg: &str) -> bool {
+    let path = Path::new(arg);
     let ending = path.extension().and_then(|ending| ending.to_str());
     matches!(ending, Some("yaml" | "yml")) && is_readable_file(path)
 }

@@ -44,8 +44,7 @@ impl InventoryEdit {
     }
 }
 
-/// Opens the inventory with its text changed in memory, and returns the edit of its file; `None` if nothing changes.
-/// The file stays as it is.
+/// Opens the inventory with its text changed in memory; also returns the unwritten edit, `None` if nothing changes.
 ///
 /// # Errors
 /// As [`setup::open_edited_inventory`] tells.

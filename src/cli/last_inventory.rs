@@ -1,4 +1,4 @@
-//! Which inventory a command is about, where none is named.
+//! Finds a command's inventory, also if the user names none.
 
 use std::path::{Path, PathBuf};
 

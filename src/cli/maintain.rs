@@ -117,7 +117,7 @@ fn selected_hosts(cluster: &Cluster, names: &[String]) -> Result<Vec<HostName>, 
     Ok(hosts)
 }
 
-/// Fails if the command could reboot this machine, because one of the hosts is local.
+/// Fails if one of `hosts` is this machine and the command names a program that can reboot it, such as `systemctl`.
 fn refuse_local_reboot(
     cluster: &Cluster,
     hosts: &[HostName],
@@ -129,7 +129,7 @@ fn refuse_local_reboot(
     };
     let mut programs = command
         .split([' ', ';', '&', '|', '\n', '\''])
-        .map(|word| word.rsplit('/').next().unwrap_or_default());
+        .map(|path| path.rsplit('/').next().unwrap_or_default());
     match hosts.iter().find(local) {
         Some(host) if programs.any(|program| REBOOT_PROGRAMS.contains(&program)) => {
             let cause = format!(
@@ -145,7 +145,7 @@ fn refuse_local_reboot(
     }
 }
 
-/// Shows what will happen, asks the user, and acquires the cluster's lock.
+/// Checks the maintenance for outages, shows what will happen, asks the user, and acquires the cluster's lock.
 async fn confirm_and_lock(
     global: &GlobalArgs,
     run: &mut CommandRun,
@@ -162,7 +162,7 @@ async fn confirm_and_lock(
     run.acquire_lock(global).await
 }
 
-/// Asks the user, runs the command on each host under the cluster's lock, and ends the run.
+/// Asks the user; under the lock, host by host, stops the instances, runs the command and starts them; ends the run.
 async fn maintain_hosts(
     global: &GlobalArgs,
     mut run: CommandRun,

@@ -1,5 +1,4 @@
-//! `sdtd migrate`: a setting that is fixed gets another value while the cluster runs, in steps that can be undone up to
-//! the last.
+//! `sdtd migrate`: changes a fixed setting of a running cluster in phases, which can be undone until it is finalized.
 
 use clap::Args;
 
@@ -84,8 +83,7 @@ pub async fn run(global: &GlobalArgs, args: &MigrateArgs) -> Result<(), CommandF
     apply_request(global, run, (request, edit), &args.timings).await
 }
 
-/// Opens the inventory with the migrated value of the setting, or with the old one for `--undo`.
-/// The file stays as it is. Returns the migration too.
+/// Opens the inventory with the setting's new value (old for `--undo`); also returns the unwritten edit and migration.
 fn open_with_migration(
     global: &GlobalArgs,
     args: &MigrateArgs,
@@ -150,12 +148,12 @@ fn find_migration(catalog: &Catalog, name: &str) -> Result<AvailableMigration, C
 /// Returns the inventory's text with another value for a setting.
 fn set_setting(
     text: &str,
-    (service, word): (&str, &str),
+    (service, key): (&str, &str),
     value: &str,
 ) -> Result<String, CommandFailure> {
-    set_scalar(text, &["services", service, word], value).map_err(|error| {
+    set_scalar(text, &["services", service, key], value).map_err(|error| {
         let help = format!(
-            "write `services: {{ {service}: {{ {word}: {value} }} }}`; then run `sdtd deploy`"
+            "write `services: {{ {service}: {{ {key}: {value} }} }}`; then run `sdtd deploy`"
         );
         CommandFailure::new(
             FailureKind::Usage,

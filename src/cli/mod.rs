@@ -1,4 +1,4 @@
-//! The command line: words in, exit code out. Every command goes the one flow.
+//! The command line: parses the arguments, runs the command, and returns its exit code.
 
 mod bundle;
 mod check;
@@ -221,7 +221,7 @@ enum Command {
 /// Parses the command line, runs the command, and returns its exit code.
 #[must_use]
 pub fn main() -> ExitCode {
-    // What runs on behind sdtd, such as services of this machine, must not hold a file or a lock of its caller.
+    // Processes that outlive sdtd, such as local services, must not inherit a file or a lock of its caller.
     close_fds::set_fds_cloexec(3, &[]);
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,

@@ -107,7 +107,7 @@ pub async fn run(global: &GlobalArgs, args: &PlanArgs) -> Result<(), CommandFail
                 .await);
         }
     };
-    // What the services say of it belongs to this moment: it is shown, not saved.
+    // Outage warnings are only valid now, so they are shown but not saved.
     let notes = run
         .session
         .check_outage(&planned.plan, &planned.facts, OutagePolicy::Warn)
@@ -133,7 +133,7 @@ pub async fn run(global: &GlobalArgs, args: &PlanArgs) -> Result<(), CommandFail
     if missing.is_empty() {
         return print_plan(global, args, &plan);
     }
-    // Pending changes are no news beside a host that is out of reach.
+    // The exit code for unreachable hosts takes precedence over the one for pending changes.
     let printed = print_plan(global, args, &plan);
     printed.or_else(|failure| match failure.kind {
         FailureKind::Pending => Ok(()),
@@ -169,7 +169,7 @@ fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> Result<(), C
     Ok(())
 }
 
-/// Writes a plan to a file that only its owner can read, since it contains configuration files with secrets.
+/// Writes a plan as JSON, with its secrets unmasked. A new file is readable by its owner only.
 fn save_plan(path: &std::path::Path, saved: &SavedPlan) -> anyhow::Result<()> {
     let text = serde_json::to_string_pretty(saved).unwrap_or_default();
     let written = std::fs::OpenOptions::new()
@@ -192,7 +192,7 @@ pub fn plan_offline(opened: &OpenedInventory) -> Result<Plan, CommandFailure> {
     plan_of_facts(cluster, &opened.catalog, &facts).map_err(plan_failure)
 }
 
-/// Reads a saved plan from its file, and fails if it has another format version.
+/// Reads a saved plan, and masks its secrets in all later output. Fails if it has another format version.
 ///
 /// # Errors
 /// When it can't be read or is of another format.

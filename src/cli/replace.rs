@@ -1,5 +1,4 @@
-//! `sdtd replace`: a board or a card is dead, and what was there comes back under the same numbers: on the host that
-//! has its name by now, or on another one.
+//! `sdtd replace`: restores the instances of a dead host or disk with the same node IDs, on that host or another one.
 
 use clap::Args;
 

@@ -1,4 +1,4 @@
-//! `sdtd rollback`: each host has again what it had before its last change.
+//! `sdtd rollback`: undoes the last change on each host.
 
 use clap::Args;
 

@@ -1,5 +1,5 @@
-//! `sdtd scale`: another number of members, written into the user's inventory and brought about; `sdtd
-//! rebalance`: what members hold, evened out.
+//! `sdtd scale` changes the number of a role's members in the inventory and in the cluster.
+//! `sdtd rebalance` distributes data evenly among the members.
 
 use clap::{Arg, ArgMatches, Args, FromArgMatches, value_parser};
 
@@ -21,8 +21,8 @@ use super::{GlobalArgs, InventoryArg, host_selection};
 
 /// Prefix of the argument IDs of `--brokers` and other flags that service descriptors define.
 const COUNT_FLAG_PREFIX: &str = "scale ";
-/// How many bytes a second a member sends, and receives, for moves if nothing is said: a board's link still
-/// serves its clients beside it.
+/// The default limit of bytes per second that a member sends and receives while data move.
+/// It leaves bandwidth for clients on the network link of a small host.
 const THROTTLE: &str = "10M";
 
 /// Arguments of `sdtd scale`.
@@ -173,8 +173,8 @@ impl FromArgMatches for RoleCounts {
 fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
     let mut flags: Vec<(String, String)> = Vec::new();
     for (service, folder) in catalog.iter() {
-        for (role, words) in &folder.descriptor.roles {
-            let flag = words.scale.as_ref().map(|scale| scale.option.clone());
+        for (role, spec) in &folder.descriptor.roles {
+            let flag = spec.scale.as_ref().map(|scale| scale.option.clone());
             let new = flag.filter(|flag| !flags.iter().any(|(other, _)| other == flag));
             flags.extend(new.map(|flag| (flag, format!("{service}.{role}"))));
         }
@@ -202,7 +202,7 @@ pub async fn run(global: &GlobalArgs, args: &ScaleArgs) -> Result<(), CommandFai
     apply_request(global, run, (scale_request(args), edit), &args.timings).await
 }
 
-/// Runs `sdtd scale --on`: adds members on the named hosts, and lists all hosts of the role in the inventory.
+/// Runs `sdtd scale --on`: grows the role `what` to `n` members on the named hosts; writes its hosts to the inventory.
 async fn run_with_hosts(
     global: &GlobalArgs,
     args: &ScaleArgs,
@@ -299,7 +299,7 @@ fn usage_error(cause: String) -> CommandFailure {
     CommandFailure::from_cause(FailureKind::Usage, ErrorCode::InvalidArgument, cause)
 }
 
-/// Returns the inventory's text with these numbers of members.
+/// Returns the inventory's text with new numbers of members; `counts` names each role by its flag or `SERVICE.ROLE`.
 fn set_counts(
     catalog: &Catalog,
     text: &str,
@@ -332,10 +332,10 @@ fn edit_by_hand_error(error: EditError) -> CommandFailure {
 /// Finds the role that a flag or `SERVICE.ROLE` means; returns its service and the inventory key of its count.
 fn find_count_key(catalog: &Catalog, what: &str) -> Option<(String, String)> {
     for (service, folder) in catalog.iter() {
-        for (role, words) in &folder.descriptor.roles {
-            let flag = words.scale.as_ref().map(|scale| scale.option.as_str());
+        for (role, spec) in &folder.descriptor.roles {
+            let flag = spec.scale.as_ref().map(|scale| scale.option.as_str());
             let named = what == format!("{service}.{role}");
-            if let (true, CountRule::Key { name, .. }) = (named || flag == Some(what), &words.count)
+            if let (true, CountRule::Key { name, .. }) = (named || flag == Some(what), &spec.count)
             {
                 return Some((service.to_string(), name.clone()));
             }

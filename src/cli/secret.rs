@@ -26,7 +26,7 @@ pub struct SecretArgs {
     inventory: InventoryOption,
 }
 
-/// Runs `sdtd secret`: prints the value of a secret that the hosts keep, or lists the names of all secrets.
+/// Runs `sdtd secret`: prints a secret that the hosts store, unmasked, or lists the names of all secrets.
 ///
 /// # Errors
 /// When the cluster has no such secret, or no reachable host keeps it.

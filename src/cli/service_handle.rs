@@ -1,4 +1,4 @@
-//! The service whose descriptor names a driver for what a command does, and that driver.
+//! Finds the service that supports a command, and its driver.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ impl ServiceHandle {
     /// Reads the state of all hosts, and finds the first service whose descriptor has the wanted driver action.
     ///
     /// # Errors
-    /// When no service `does` this, or a host can't be asked.
+    /// When a host can't be asked, or there is no such service; `does` is for that message, as in "supports topics".
     pub async fn find_with_action(
         run: &mut CommandRun,
         select_action: impl Fn(&ServiceDescriptor) -> Option<&DriverAction>,
@@ -42,7 +42,7 @@ impl ServiceHandle {
     /// Finds the first service whose descriptor has the wanted driver action. Facts of some hosts may be missing.
     ///
     /// # Errors
-    /// When no service `does` this.
+    /// When there is no such service; `does` is for that message, as in "supports topics".
     pub fn find_with_facts(
         run: &CommandRun,
         facts: &Facts,

@@ -64,7 +64,7 @@ pub struct OpenedInventory {
     pub dirs: UserFolders,
 }
 
-/// Finds, reads and checks the inventory. Contacts no host.
+/// Finds, reads and checks the inventory, and masks its secrets in all later output. Contacts no host.
 ///
 /// # Errors
 /// When there is none, or anything in it is wrong.
@@ -78,8 +78,7 @@ pub fn open_inventory(
 /// Opens the inventory with its text edited in memory. The file stays as it is.
 ///
 /// # Errors
-/// When there is none, it can't be edited so, or anything in it is wrong; what was right before the edit is
-/// refused as unsafe.
+/// When there is no inventory, it is invalid, or `edit` fails. An edit that makes it invalid is refused as unsafe.
 pub fn open_edited_inventory(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -282,12 +281,12 @@ pub async fn begin_run(
     let hosts = loaded.cluster.hosts.values().cloned().collect();
     let connected = joiner.connect(hosts).await;
     let knows = (loaded.cluster, catalog, package_cache(global, &dirs));
-    let flow = create_session(global, knows, (joiner, connected), events.clone());
+    let session = create_session(global, knows, (joiner, connected), events.clone());
     let questions = (unreachable_policy != UnreachablePolicy::Tolerated).then(|| events.clone());
-    let interrupts = handle_interrupts(&flow.stop, questions);
+    let interrupts = handle_interrupts(&session.stop, questions);
     let path = loaded.path;
     let run = CommandRun {
-        session: flow,
+        session,
         events,
         reporters,
         interrupts,
@@ -315,20 +314,20 @@ pub async fn begin_run(
 /// Creates the session of a command from its inventory, catalog, package cache and connections.
 fn create_session(
     global: &GlobalArgs,
-    (cluster, catalog, shelf): (Cluster, Catalog, PackageCache),
-    (joiner, (fleet, missing)): (HostConnector, ConnectResult),
+    (cluster, catalog, cache): (Cluster, Catalog, PackageCache),
+    (joiner, (connected, missing)): (HostConnector, ConnectResult),
     events: EventSink,
 ) -> Session {
     Session {
         cluster,
         catalog,
-        connected_hosts: Arc::new(fleet),
+        connected_hosts: Arc::new(connected),
         missing,
         host_connector: joiner,
         lost: Vec::new(),
         drivers: create_drivers(),
         events,
-        package_cache: Arc::new(shelf),
+        package_cache: Arc::new(cache),
         forks: global.forks,
         patience: global.patience,
         relay_policy: global.relay_policy(),
@@ -344,16 +343,16 @@ async fn connect_with_questions(
     access: ConnectOptions,
     asks: Option<EventSink>,
 ) -> ConnectResult {
-    let (mut fleet, mut failed) = connect_hosts(&hosts, &access).await;
+    let (mut connected, mut failed) = connect_hosts(&hosts, &access).await;
     if let Some(events) = asks {
         events.flush().await;
-        accept_host_keys(&hosts, &access, (&mut fleet, &mut failed)).await;
+        accept_host_keys(&hosts, &access, (&mut connected, &mut failed)).await;
     }
-    (fleet, failed)
+    (connected, failed)
 }
 
-/// Opens the inventory and connects to all hosts, for a command that prints results itself.
-/// The run writes no log, and skips unreachable hosts.
+/// Opens the inventory and connects to the reachable hosts, for a run without progress output or a log.
+/// The command prints its results itself.
 ///
 /// # Errors
 /// When the inventory is wrong.
@@ -396,10 +395,10 @@ pub fn fail_if_unreachable(
 
 /// Returns the package cache of this machine, with the user's own packages of `--packages`.
 pub fn package_cache(global: &GlobalArgs, dirs: &UserFolders) -> PackageCache {
-    let shelf = PackageCache::new(dirs.cache.join("packages"));
+    let cache = PackageCache::new(dirs.cache.join("packages"));
     match &global.packages {
-        Some(place) => shelf.with_user_packages(place),
-        None => shelf,
+        Some(place) => cache.with_user_packages(place),
+        None => cache,
     }
 }
 
@@ -409,7 +408,7 @@ pub fn create_drivers() -> DriverRegistry {
     DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::driver::KafkaDriver))
 }
 
-/// Starts the task that prints and logs events as the command line asks. Returns the sink for events.
+/// Starts the task that prints events and logs them below `logs`; returns its sink, its handle and the live screen.
 fn start_reporters(
     global: &GlobalArgs,
     logs: Option<PathBuf>,

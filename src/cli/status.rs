@@ -1,4 +1,4 @@
-//! `sdtd status`: every instance as its protocol tells it, inside a fixed deadline.
+//! `sdtd status`: probes every instance over its own protocol, within a fixed deadline.
 
 use std::time::Duration;
 
@@ -114,8 +114,8 @@ async fn print_status(
             healthy: healthy && failed.is_empty(),
             instances: &rows,
             unreachable: failed.iter().map(|(host, _)| host.to_string()).collect(),
-            leaving: leaving.into_iter().map(|told| told.cause).collect(),
-            unfinished: unfinished.into_iter().map(|told| told.cause).collect(),
+            leaving: leaving.into_iter().map(|note| note.cause).collect(),
+            unfinished: unfinished.into_iter().map(|note| note.cause).collect(),
         };
         out.write_json(&document).map_err(output_error)?;
     } else {
@@ -127,11 +127,11 @@ async fn print_status(
             "Instance", "State", "Role", "Version", "Up", "Memory", "Address", "Health",
         ];
         out.write_table(&headers, &table).map_err(output_error)?;
-        for told in leaving.into_iter().chain(unfinished) {
-            let text = format!("{}{}", told.cause, code_suffix(told.code));
+        for note in leaving.into_iter().chain(unfinished) {
+            let text = format!("{}{}", note.cause, code_suffix(note.code));
             out.write_check(StatusMark::Warning, &text, 0, "")
                 .map_err(output_error)?;
-            if let Some(help) = told.help {
+            if let Some(help) = note.help {
                 out.write_line(&format!("    help: {help}"))
                     .map_err(output_error)?;
             }
@@ -188,7 +188,8 @@ async fn instance_rows(prober: &Prober, facts: &Facts) -> Vec<InstanceRow> {
     join_all(staying.into_iter().chain(leaving).map(row_of)).await
 }
 
-/// Probes an instance if its unit is active, and returns its row. Waits 10 seconds at most.
+/// Probes an instance for up to 10 seconds if its systemd unit (`known`) is active, and returns its row.
+/// `known` is `None` if the host is unreachable, and `Some(None)` if the unit does not exist.
 async fn instance_row(
     prober: &Prober,
     member: &InstanceView,
@@ -293,7 +294,7 @@ fn describe_health(probe: &Probe, value: Option<String>, status: &StatusProbes) 
         .unwrap_or_else(|| "ok".to_owned())
 }
 
-/// Whether a probe's value is part of an answer over HTTP or another port, and so may mean nothing to people.
+/// Whether a probe is or contains an `Http` or `Send` probe, whose raw answer is not shown as an instance's health.
 fn reads_raw_answer(probe: &Probe) -> bool {
     match probe {
         Probe::Http { .. } | Probe::Send { .. } => true,

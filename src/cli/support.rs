@@ -1,4 +1,4 @@
-//! `sdtd support`: one file with all that somebody else must see to help, secrets masked.
+//! `sdtd support`: collects everything for a support request in one file, with secrets masked.
 
 use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,4 +1,4 @@
-//! `sdtd topics`: list, describe, create, alter, delete; and `apply`, which brings the inventory's about.
+//! `sdtd topics`: lists, describes, creates, alters and deletes topics, or applies those of the inventory.
 
 use std::collections::BTreeMap;
 
@@ -104,7 +104,7 @@ fn parse_setting(text: &str) -> Result<(String, String), String> {
 }
 
 impl TopicsCommand {
-    /// Returns the inventory, and removes it from the topics' names if it was given among them.
+    /// Returns the inventory, taking it out of the topic names if it is among them; fails if that leaves no topic.
     fn take_inventory(&mut self) -> Result<InventoryArg, CommandFailure> {
         match self {
             Self::List { inventory, .. } | Self::Apply { inventory } => Ok(inventory.clone()),
@@ -167,12 +167,12 @@ async fn run_topics_command(
     what: &TopicsCommand,
     run: &mut CommandRun,
 ) -> Result<(), CommandFailure> {
-    let keeper =
+    let handle =
         ServiceHandle::find_with_action(run, |d| d.topics.as_ref(), "supports topics").await?;
     match what {
-        TopicsCommand::List { all, .. } => print_topics(global, &keeper, *all).await,
+        TopicsCommand::List { all, .. } => print_topics(global, &handle, *all).await,
         TopicsCommand::Describe { name, .. } => {
-            print_topic(global, &keeper.find_topic(name).await?)
+            print_topic(global, &handle.find_topic(name).await?)
         }
         TopicsCommand::Create {
             name,
@@ -181,7 +181,7 @@ async fn run_topics_command(
             config,
             ..
         } => {
-            if keeper
+            if handle
                 .list_topics()
                 .await?
                 .iter()
@@ -196,10 +196,10 @@ async fn run_topics_command(
             let topic = DesiredTopic {
                 partitions: *partitions,
                 replication: replication
-                    .unwrap_or_else(|| default_replication(&keeper.prober.view, &keeper.service)),
+                    .unwrap_or_else(|| default_replication(&handle.prober.view, &handle.service)),
                 config: config.iter().cloned().collect(),
             };
-            confirm_and_change_topics(global, run, &keeper, [(name.clone(), topic)].into()).await
+            confirm_and_change_topics(global, run, &handle, [(name.clone(), topic)].into()).await
         }
         TopicsCommand::Alter {
             name,
@@ -208,20 +208,20 @@ async fn run_topics_command(
             config,
             ..
         } => {
-            let now = keeper.find_topic(name).await?;
+            let now = handle.find_topic(name).await?;
             let topic = DesiredTopic {
                 partitions: partitions.unwrap_or(i32::try_from(now.partitions.len()).unwrap_or(1)),
                 replication: replication
                     .unwrap_or_else(|| i16::try_from(now.replication).unwrap_or(1)),
                 config: config.iter().cloned().collect(),
             };
-            confirm_and_change_topics(global, run, &keeper, [(name.clone(), topic)].into()).await
+            confirm_and_change_topics(global, run, &handle, [(name.clone(), topic)].into()).await
         }
         TopicsCommand::Delete { names, .. } => {
-            confirm_and_delete_topics(global, run, &keeper, names).await
+            confirm_and_delete_topics(global, run, &handle, names).await
         }
         TopicsCommand::Elect(_) | TopicsCommand::Apply { .. } => {
-            confirm_and_change_topics(global, run, &keeper, run.session.cluster.topics.clone())
+            confirm_and_change_topics(global, run, &handle, run.session.cluster.topics.clone())
                 .await
         }
     }

@@ -48,7 +48,7 @@ async fn remove_lock(
     run: &CommandRun,
 ) -> Result<&'static str, CommandFailure> {
     let places = run.session.host_state_paths();
-    // Asked as somebody who never was: whoever holds it is named, and nothing is taken.
+    // Renew the lock for an owner that does not exist: this names the holder without taking the lock.
     let nobody = LockOwner {
         pid: 0,
         since: 0,

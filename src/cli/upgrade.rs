@@ -1,5 +1,5 @@
-//! `sdtd upgrade`: another version of a service, written into the user's inventory and brought about by a roll;
-//! and its end, after which there is no way back.
+//! `sdtd upgrade`: changes a service's version in the inventory, and deploys it with a rolling restart.
+//! Finalizing the upgrade can't be undone.
 
 use clap::{Args, ValueHint};
 
@@ -95,10 +95,7 @@ fn parse_request(args: &UpgradeArgs) -> Result<(UpgradeRequest, InventoryArg), C
     ];
     let mut arguments: Vec<String> = options.into_iter().flatten().cloned().collect();
     let subjects = if args.finalize { 1 } else { 2 };
-    let is_versioned = arguments
-        .iter()
-        .skip(1)
-        .any(|word| looks_like_version(word));
+    let is_versioned = arguments.iter().skip(1).any(|arg| looks_like_version(arg));
     let inventory = args.inventory.take_beyond(subjects, &mut arguments);
     let upgrade = match (arguments.get(1), args.finalize) {
         (_, true) if is_versioned || arguments.len() > subjects => {
@@ -131,8 +128,8 @@ fn parse_request(args: &UpgradeArgs) -> Result<(UpgradeRequest, InventoryArg), C
 }
 
 /// Whether an argument consists of digits and dots only.
-fn looks_like_version(word: &str) -> bool {
-    word.chars().all(|c| c.is_ascii_digit() || c == '.')
+fn looks_like_version(arg: &str) -> bool {
+    arg.chars().all(|c| c.is_ascii_digit() || c == '.')
 }
 
 /// Returns the inventory's text with another version for a service.

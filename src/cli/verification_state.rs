@@ -1,5 +1,5 @@
-//! Whether the last change of a cluster was verified. If a run is killed before that, or the verification fails, the next
-//! run does it.
+//! Records whether the last change of a cluster was verified.
+//! If a run is killed before that, or the verification fails, the next run verifies it.
 
 use std::path::{Path, PathBuf};
 
@@ -21,7 +21,7 @@ impl VerificationState {
 
     /// Records that the cluster is about to change, so that it must be verified.
     pub fn set_pending(&self) {
-        // Where this can't be written, the run's own log beside it can't be either, and that is told.
+        // If this fails, writing the run's log in the same folder fails too, and that is reported.
         let _ = std::fs::write(&self.0, "");
     }
 

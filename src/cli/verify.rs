@@ -26,13 +26,13 @@ pub struct VerifyArgs {
     inventory: InventoryArg,
 }
 
-/// How long a check may not hold before it counts: a leader may just be moving.
+/// How long a check is retried before it fails: a leader may just be moving.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The same where a host is out of reach, since then some are known not to hold.
+/// How long a check is retried if a host is unreachable, since some checks are then certain to fail.
 const NO_PATIENCE: Duration = Duration::from_secs(3);
 /// How many checks are under way at the same time.
 const AT_ONCE: usize = 64;
-/// Between two tries.
+/// The pause between two attempts of a check.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Runs `sdtd verify`: checks all instances, quorums and services, and returns an error if any check fails.

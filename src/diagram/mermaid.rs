@@ -1,4 +1,4 @@
-//! Mermaid's flow charts: what forges show of a fenced block `mermaid`.
+//! Formats a diagram as a Mermaid flowchart, which GitHub and others draw from a fenced `mermaid` block.
 
 use std::fmt::Write as _;
 

@@ -40,8 +40,7 @@ pub struct DiagramService {
 pub struct DiagramLink {
     /// The other service, as its index in [`Diagram::services`].
     pub to: usize,
-    /// The client port, if all instances have the same one. For a load balancer, each of its ports with the port behind
-    /// it.
+    /// The client port, if all instances share one; for a load balancer, each of its ports with the backend's port.
     pub label: String,
 }
 
@@ -120,7 +119,7 @@ fn dependency_links(
     name: &ServiceName,
 ) -> Vec<DiagramLink> {
     let service = cluster.services.get(name);
-    let needs = service.into_iter().flat_map(|words| &words.needs);
+    let needs = service.into_iter().flat_map(|spec| &spec.needs);
     let link = |need| {
         let ports = view
             .instances_of_service(need)

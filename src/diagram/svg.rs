@@ -11,9 +11,9 @@ const WIDE: usize = 190;
 const GAP: usize = 24;
 const LINE: usize = 20;
 const TOP: usize = 60;
-/// Hosts beside each other.
+/// The number of hosts in a row.
 const ROW: usize = 5;
-/// One for each service, again from the first where there are more: told apart without red and green.
+/// The services' colors, reused if there are more services. Color-blind readers can distinguish them.
 const COLOURS: [&str; 6] = [
     "#4477aa", "#ee6677", "#228833", "#ccbb44", "#66ccee", "#aa3377",
 ];

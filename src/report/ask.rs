@@ -86,13 +86,13 @@ pub fn ask_secret(question: &str) -> io::Result<String> {
 
 /// Prints a note to standard error.
 pub fn print_note(text: &str) {
-    // Nobody is left to tell where even this can't be written.
+    // If this can't be written, there is nowhere to report that.
     let _ = writeln!(anstream::stderr().lock(), "note: {text}");
 }
 
 /// Prints a failure to standard error, or as a JSON object to standard output.
 pub fn print_failure(failure: &CommandFailure, as_json: bool) {
-    // Nobody is left to tell where even this can't be written.
+    // If this can't be written, there is nowhere to report that.
     let _ = if as_json {
         let mut document = json!({
             "v": SCHEMA, "event": "failed", "exit": failure.kind.exit_code(), "problems": failure.problems,

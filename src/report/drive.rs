@@ -15,7 +15,7 @@ pub fn report_events(
 ) -> JoinHandle<Reporters> {
     tokio::task::spawn_blocking(move || {
         while let Some(event) = receiver.recv() {
-            // Reporters drop an output that fails by themselves; there is nobody else to tell.
+            // `Reporters` drops a failing output and warns about it, so the error needs no handling here.
             let _ = reporters.on_event(&event);
             receiver.mark_handled();
         }

@@ -29,9 +29,9 @@ pub(super) enum OutputLayout {
     Live,
 }
 
-/// A reason that stays the same is said again after so long.
+/// The time after which a wait is shown again with the same reason.
 const SAY_AGAIN_MS: u64 = 30_000;
-/// A reason that changed is said after so long at the earliest.
+/// The least time after which a wait is shown again with a new reason.
 const SAY_NEW_MS: u64 = 10_000;
 
 /// Converts events into lines of text, and counts the progress of the run.
@@ -186,7 +186,7 @@ impl EventFormatter {
         }
     }
 
-    /// Returns the line for a finished step. Successful steps are only shown with `--verbose`.
+    /// Returns the line for a failed step, or any finished one with `--verbose`. Widens the host column as needed.
     fn format_step(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::BatchStarted { host, .. } => {
@@ -250,7 +250,7 @@ impl EventFormatter {
         }
     }
 
-    /// Returns the line for a package that is being prepared or is ready, or for a finished upload with `--verbose`.
+    /// Returns the line, if one is shown, for a package's new activity, a ready package, or a finished upload.
     fn format_transfer(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::Package { package, doing, .. } => {
@@ -284,8 +284,7 @@ impl EventFormatter {
         }
     }
 
-    /// Whether to show a wait now: if it is new, after 10 s with a new reason, or after 30 s with the same one.
-    /// Remembers waits that are shown.
+    /// Whether to show a wait now, and if so records that: when new, after 10 s with a new reason, else after 30 s.
     fn should_report_wait(&mut self, wave: &str, who: &str, why: &str, at_ms: u64) -> bool {
         let key = (wave.to_owned(), who.to_owned());
         let news = self.waits.get(&key).is_none_or(|(said, when)| {

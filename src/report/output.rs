@@ -39,7 +39,7 @@ impl Output {
         Self::to_writer(io::stdout(), choice != ColorChoice::Never).with_mask(secrets)
     }
 
-    /// Creates an output that writes to `writer` and masks only the values of secret settings.
+    /// Creates an output that writes to `writer` and masks only the secrets registered with `hide_secrets`.
     #[must_use]
     pub fn to_writer(writer: impl Write + Send + 'static, colour: bool) -> Self {
         Self {
@@ -57,7 +57,7 @@ impl Output {
         (Self::to_writer(captured.clone(), false), captured)
     }
 
-    /// Replaces the mask, which hides known secrets.
+    /// Returns this output with `secrets` as its mask, instead of the previous one.
     #[must_use]
     pub fn with_mask(mut self, secrets: SecretMask) -> Self {
         self.secrets = secrets;
@@ -199,7 +199,7 @@ impl Output {
     }
 }
 
-/// Opens the standard output for results. It masks only the values of secret settings.
+/// Returns the standard output for results. It masks only the secrets registered with `hide_secrets`.
 #[must_use]
 pub fn standard_output() -> Output {
     Output::stdout(SecretMask::default())

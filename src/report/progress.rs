@@ -1,4 +1,4 @@
-//! Counting along: how far each wave and each host's batch has come, from the events alone.
+//! Computes the progress of each wave and each host's batch from events.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,7 +66,7 @@ pub(super) struct RunProgress {
 }
 
 impl RunProgress {
-    /// Counts an event. Returns the batch if this was its last step, and it succeeded.
+    /// Updates the progress with an event. Returns a host's batch if the event ends it without a failure.
     pub fn count_event(&mut self, event: &Event) -> Option<FinishedBatch> {
         match &event.kind {
             EventKind::WaveStarted { wave, batches, .. } => {

@@ -1,4 +1,4 @@
-//! One stream of events, told to everyone who listens.
+//! Passes the events of a run to all its reporters.
 
 use std::io;
 use std::path::PathBuf;
@@ -111,7 +111,7 @@ impl Reporters {
 }
 
 impl Reporter for Reporters {
-    /// Passes an event to all reporters. One that fails is dropped, with a warning to the others.
+    /// Passes an event to all reporters. If one fails, drops it, warns the others, and returns its error.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         let result = self.report_to_all(event);
         if let Err(error) = &result {
@@ -119,7 +119,7 @@ impl Reporter for Reporters {
             let help = "free disk space or check the permissions; the run continues";
             let problem = Problem::new(ErrorCode::OutputFailed, text).with_help(help);
             let kind = EventKind::warning(problem);
-            // Whoever fails on the warning as well is gone by then; nobody is left to tell.
+            // A reporter that fails on this warning is dropped too, without another warning.
             let _ = self.report_to_all(&Event {
                 v: SCHEMA,
                 at_ms: event.at_ms,

@@ -10,7 +10,7 @@ use sdtd_model::event::{Event, EventKind};
 
 use super::{Reporter, SecretMask};
 
-/// Byte progress of one transfer is kept at most this often.
+/// The least time between two logged progress events of a transfer.
 const PROGRESS_MS: u64 = 1000;
 
 /// Why the log of a run can't be read.
@@ -49,7 +49,7 @@ pub struct RunLog {
 }
 
 impl RunLog {
-    /// Creates a log below a state directory. Files are created when the run starts.
+    /// Creates the reporter for a log below the folder `state`. The file is only created when the run starts.
     #[must_use]
     pub fn new(state: impl Into<PathBuf>, secrets: SecretMask) -> Self {
         let (file, early, kept) = (None, Vec::new(), BTreeMap::new());
@@ -84,7 +84,7 @@ impl RunLog {
         Ok(())
     }
 
-    /// Appends an event to the log file, with secrets masked.
+    /// Appends an event to the log file, with secrets masked. Does nothing if the file is not open yet.
     fn write_event(&mut self, event: &Event) -> io::Result<()> {
         let line = self.secrets.event_to_json(event)? + "\n";
         // One write a line, straight to the kernel: it outlives this process.
@@ -96,7 +96,7 @@ impl RunLog {
         }
     }
 
-    /// Whether to leave out a progress event, because one of the same transfer was logged within the last second.
+    /// Whether to skip an event of an unfinished transfer that was logged within a second; if not, records its time.
     fn is_too_frequent(&mut self, event: &Event) -> bool {
         let (key, ended) = match &event.kind {
             EventKind::Transfer {

@@ -11,16 +11,16 @@ use sdtd_model::event::Event;
 use sdtd_model::format::list_written_forms;
 use sdtd_model::secret::{DOTS, is_secret_key, mask_all};
 
-/// Shorter secrets are not looked for: they would eat parts of ordinary words.
+/// The least length of a secret that is masked; shorter ones would match parts of ordinary words.
 const SHORTEST: usize = 4;
 
-/// Fields that are names by construction or tags of the format; a log must read back.
+/// The JSON fields that are not masked: names and format tags, without which a log can't be parsed.
 const KEPT: [&str; 5] = ["event", "outcome", "host", "instance", "v"];
 
-/// The texts that every mask replaces. Hosts tell the values of secret settings only after outputs were opened.
+/// The texts that every mask replaces. Global, since secrets are read from hosts after outputs were opened.
 static HIDDEN_EVERYWHERE: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Masks these secrets in all output of the program from now on, also in outputs that are open already.
+/// Masks these secrets in all output from now on, also in open outputs. Ignores those below 4 characters.
 pub fn hide_secrets(secrets: Vec<String>) {
     let mut hidden = lock_hidden_secrets();
     hidden.extend(SecretMask::new(secrets).needles);

@@ -9,13 +9,13 @@ use owo_colors::OwoColorize;
 pub enum StatusMark {
     /// Done or proven.
     Done,
-    /// It held already.
+    /// Nothing had to change.
     Held,
     /// It failed.
     Failed,
     /// It was not tried.
     Skipped,
-    /// Look here, though nothing stops.
+    /// A warning; the run continues.
     Warning,
     /// It is waited for.
     Waiting,

@@ -38,7 +38,7 @@ pub(super) fn summary_lines(summary: &RunSummary) -> Vec<String> {
     all
 }
 
-/// Returns the lines for each failure on the hosts. The same failure on several hosts is shown once, with their names.
+/// Returns a block of lines for each failure. Similar failures on several hosts share a block that names them all.
 fn failure_lines(hosts: &[HostSummary]) -> Vec<Vec<String>> {
     let compared = |text: &str| {
         let names = hosts.iter().map(|host| host.host.as_str());
@@ -132,7 +132,7 @@ fn table_lines(headers: &[&str], rows: &[Vec<String>]) -> Vec<String> {
         .collect()
 }
 
-/// Returns the line with the result and duration, followed by what to do next.
+/// Returns the summary's last lines: the run's result and duration, then what to do next.
 fn final_lines(summary: &RunSummary) -> Vec<String> {
     let headline = remove_control_characters(&summary.headline);
     let (mark, headline) = match summary.exit {

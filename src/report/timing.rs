@@ -76,7 +76,7 @@ pub fn phase_timings(events: &[Event]) -> Vec<PhaseTiming> {
     rows
 }
 
-/// Marks the waves on the critical path: the one that ended last, then each time the last one that it waited for.
+/// Marks as critical the wave that ended last, then repeatedly the last to end of its dependencies in `needs`.
 fn mark_critical_path(rows: &mut [PhaseTiming], needs: &BTreeMap<&str, &[String]>) {
     let waves = |rows: &[PhaseTiming], of: &dyn Fn(&PhaseTiming) -> bool| {
         let waves = rows
@@ -96,7 +96,7 @@ fn mark_critical_path(rows: &mut [PhaseTiming], needs: &BTreeMap<&str, &[String]
     }
 }
 
-/// Creates the timing of a phase or wave. Phases are always critical.
+/// Creates the timing of the phase named `what`, marked critical, or of a wave if `wave` is true.
 fn timing_row(what: &str, wave: bool, from_ms: u64, to_ms: u64) -> PhaseTiming {
     PhaseTiming {
         what: what.to_owned(),

@@ -1,4 +1,4 @@
-//! The file itself: texts and documents, each masked before it is kept, packed for nobody else's eyes.
+//! The support bundle: files are masked when they are added, and packed into an archive that only its owner can read.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! The program and the machine that it runs on, in words.
+//! Describes sdtd and the machine that it runs on, for a support bundle.
 
 use std::fmt::Write as _;
 use std::process::{Command, Stdio};

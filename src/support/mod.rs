@@ -1,5 +1,5 @@
-//! What somebody else must see of a cluster to help: gathered from this machine and from every host within reach,
-//! all secrets masked. It changes nothing, and whatever can't be had is named instead.
+//! Collects a support bundle from this machine and all reachable hosts, with secrets masked.
+//! It changes nothing, and lists whatever can't be collected.
 
 mod bundle;
 mod machine;
@@ -34,7 +34,7 @@ use crate::report::SecretMask;
 
 /// The longest that a plan is waited for: its drivers may ask a cluster that does not answer.
 const PLAN_WITHIN: Duration = Duration::from_secs(60);
-/// So many of the last runs are taken.
+/// The number of recent runs whose logs are included.
 const RUNS: usize = 5;
 
 /// The inputs for a support bundle: inventory text, variables, folder of run logs, number of log lines, and time.
@@ -182,7 +182,7 @@ fn add_rendered_files(bundle: &mut SupportBundle, view: &ClusterView, rendered: 
     }
 }
 
-/// Removes the root folder of a local host from a path.
+/// Returns a path without the leading root folder of a local host; other paths stay as they are.
 fn path_inside_root<'a>(view: &ClusterView, host: &HostName, path: &'a str) -> &'a str {
     let root = view.roots.get(host).map_or("", String::as_str);
     path.strip_prefix(root).unwrap_or(path)

@@ -63,15 +63,14 @@ impl ReservedKey {
 }
 
 impl ConfigKeys {
-    /// Adds the values that sdtd's own checks need to comma-separated lists in a user's configuration.
-    /// A list with `*` contains them already; keys that the user does not set are not added.
+    /// Appends missing `required_values` to the comma-separated lists that `config` sets, unless a list has `*`.
     pub fn add_required_values(&self, config: &mut BTreeMap<String, String>) {
         for (key, needed) in &self.required_values {
             let Some(value) = config.get_mut(key) else {
                 continue;
             };
             let given: Vec<&str> = value.split(',').map(str::trim).collect();
-            let is_missing = |word: &&String| !given.contains(&word.as_str());
+            let is_missing = |item: &&String| !given.contains(&item.as_str());
             let missing: Vec<&str> = needed
                 .iter()
                 .filter(is_missing)
@@ -80,7 +79,7 @@ impl ConfigKeys {
             if missing.is_empty() || given.contains(&"*") {
                 continue;
             }
-            let given = given.into_iter().filter(|word| !word.is_empty());
+            let given = given.into_iter().filter(|item| !item.is_empty());
             *value = given.chain(missing).collect::<Vec<_>>().join(",");
         }
     }

@@ -47,7 +47,7 @@ pub struct DataRefillSpec {
 }
 
 impl DataFolderSpec {
-    /// Returns an instance's data folders, made of those that the inventory gives; empty if it gives none.
+    /// Returns the `given` folders with `suffix` and `instance_suffix` appended; only the first if `suffix` is set.
     /// `instance_suffix` distinguishes several instances on one host.
     #[must_use]
     pub fn instance_folders(&self, given: &[String], instance_suffix: &str) -> Vec<String> {

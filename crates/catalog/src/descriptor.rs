@@ -31,8 +31,7 @@ pub use super::version_spec::{FeatureRaiseSpec, FinalizationSpec, VersionSpec};
 use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_model::secret::is_secret_key;
 
-/// The service descriptor, in the file `<service>/service.yaml`: the versions and the package of a service, its
-/// settings, and its roles.
+/// The service descriptor, in the file `<service>/service.yaml`: a service's versions, package, settings and roles.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceDescriptor {
@@ -120,8 +119,8 @@ impl ServiceDescriptor {
     /// Returns the settings of a version for which the inventory sets none: defaults, and what the version enforces.
     #[must_use]
     pub fn settings_of_version(&self, version: &str) -> BTreeMap<String, serde_json::Value> {
-        let default = |(word, setting): (&String, &SettingSpec)| {
-            (word.clone(), setting.default.clone().unwrap_or_default())
+        let default = |(name, setting): (&String, &SettingSpec)| {
+            (name.clone(), setting.default.clone().unwrap_or_default())
         };
         let mut settings: BTreeMap<_, _> = self.settings.iter().map(default).collect();
         let version = self.versions.get(version);
@@ -134,23 +133,23 @@ impl ServiceDescriptor {
         &'a self,
         settings: &'a BTreeMap<String, serde_json::Value>,
     ) -> impl Iterator<Item = BTreeMap<String, serde_json::Value>> + 'a {
-        let value = |word: &String| settings.get(word).and_then(serde_json::Value::as_str);
+        let value = |name: &String| settings.get(name).and_then(serde_json::Value::as_str);
         let all = self.settings.iter();
-        let migrations = all.flat_map(|(word, setting)| {
+        let migrations = all.flat_map(|(name, setting)| {
             let migrations = setting.migrations.iter();
-            migrations.map(move |migration| (word, migration))
+            migrations.map(move |migration| (name, migration))
         });
-        let complete = migrations.filter(move |(word, migration)| {
-            value(word) == Some(&migration.to) && migration.when.holds_with(settings)
+        let complete = migrations.filter(move |(name, migration)| {
+            value(name) == Some(&migration.to) && migration.when.holds_with(settings)
         });
-        complete.map(move |(word, migration)| {
+        complete.map(move |(name, migration)| {
             let mut before = settings.clone();
-            before.insert(word.clone(), migration.from.clone().into());
+            before.insert(name.clone(), migration.from.clone().into());
             before
         })
     }
 
-    /// Returns what a new version leaves as before until the upgrade is finalized, with these settings.
+    /// Returns the first `finalize` entry that applies with these settings; `None` if upgrades need no finalization.
     #[must_use]
     pub fn finalization_with(
         &self,
@@ -200,7 +199,7 @@ impl ServiceDescriptor {
         self.roles.values().any(|role| role.load_balancer)
     }
 
-    /// Returns the hooks that no step uses with these settings.
+    /// Returns the hook scripts of init steps that don't run with these settings, and of migrations not in progress.
     #[must_use]
     pub fn unused_hooks(&self, settings: &BTreeMap<String, serde_json::Value>) -> BTreeSet<&str> {
         let steps = self.roles.values().flat_map(|role| {
@@ -214,8 +213,8 @@ impl ServiceDescriptor {
         let (used, idle): (Vec<_>, Vec<_>) = steps.partition(|(_, is_used)| *is_used);
         let used: BTreeSet<&str> = used.into_iter().map(|(hook, _)| hook).collect();
         let idle = idle.into_iter().map(|(hook, _)| hook);
-        let idle = idle.chain(self.settings.iter().flat_map(|(word, setting)| {
-            let value = settings.get(word).and_then(serde_json::Value::as_str);
+        let idle = idle.chain(self.settings.iter().flat_map(|(name, setting)| {
+            let value = settings.get(name).and_then(serde_json::Value::as_str);
             let is_idle = move |migration: &&SettingMigration| {
                 value.is_none_or(|value| !migration.is_intermediate(value))
             };
@@ -225,7 +224,7 @@ impl ServiceDescriptor {
         idle.filter(|hook| !used.contains(hook)).collect()
     }
 
-    /// Returns the services that must be there first, with these settings.
+    /// Returns the services that this one depends on directly with these settings.
     #[must_use]
     pub fn dependencies_with(
         &self,

@@ -54,7 +54,7 @@ impl From<Vec<DynamicKey>> for DynamicKeys {
     }
 }
 
-/// Parses a list of dynamic keys, one a line: `key`, or `key other factor`.
+/// Parses dynamic keys, one a line as `key` or `key other factor`; the error is the number of the first invalid line.
 /// `other` is the key's name in the running instance, and `factor` converts its value. If several keys have the same
 /// name there, the first that is set counts.
 ///

@@ -11,8 +11,8 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::descriptor::ServiceDescriptor;
 
-/// The keys that have other names or places now: the earlier path and the present one, where `*` stands for all entries
-/// of a map or list. They are applied in this order, so the maps above a key have their present names.
+/// The renamed or moved keys: the earlier path and the present one; `*` stands for all entries of a map or list.
+/// They are applied in this order, so the maps above a key have their present names.
 const MOVED_KEYS: &str = "
 usual                                      suggested
 folders                                    folder_name
@@ -162,12 +162,12 @@ impl<'de> Visitor<'de> for YamlValueVisitor {
         Ok(YamlValue::Boolean(value))
     }
 
-    /// Creates a negative number.
+    /// Creates an integer from a signed number.
     fn visit_i64<E: Error>(self, value: i64) -> Result<YamlValue, E> {
         Ok(YamlValue::Integer(value))
     }
 
-    /// Creates a positive number.
+    /// Creates an integer from an unsigned number; fails if it does not fit an `i64`.
     fn visit_u64<E: Error>(self, value: u64) -> Result<YamlValue, E> {
         let value = i64::try_from(value).map_err(E::custom)?;
         Ok(YamlValue::Integer(value))
@@ -197,7 +197,7 @@ impl<'de> Visitor<'de> for YamlValueVisitor {
     }
 }
 
-/// A descriptor that had keys of an earlier version.
+/// A descriptor converted from the keys of an earlier sdtd version, with hints on what to rename.
 pub(super) struct EarlierDescriptor {
     /// The descriptor.
     pub descriptor: ServiceDescriptor,
@@ -205,7 +205,7 @@ pub(super) struct EarlierDescriptor {
     pub replacements: Vec<String>,
 }
 
-/// Reads a descriptor that was written for an earlier version; `None` if it has no earlier keys, or is wrong anyway.
+/// Parses a descriptor with the keys of an earlier sdtd version; `None` if it has none, or is invalid after renaming.
 pub(super) fn read_earlier_descriptor(text: &str) -> Option<EarlierDescriptor> {
     let mut root = parse_yaml_value(text)?;
     let replacements = rename_earlier_keys(&mut root);
@@ -221,8 +221,7 @@ pub(super) fn read_earlier_descriptor(text: &str) -> Option<EarlierDescriptor> {
     })
 }
 
-/// Gives the probes in another YAML file, such as a drill, their present names. Returns its new text; `None` if it has
-/// no earlier names, or is wrong anyway.
+/// Renames outdated probe keys in a YAML text, such as a drill, and returns JSON; `None` if it has none or is invalid.
 #[must_use]
 pub fn with_present_probes(text: &str) -> Option<String> {
     let mut root = parse_yaml_value(text)?;
@@ -234,14 +233,13 @@ pub fn with_present_probes(text: &str) -> Option<String> {
     serde_json::to_string_pretty(&root).ok()
 }
 
-/// Parses a YAML file as a tree; `None` if it is wrong, or has a number that a tree would not keep as it is written.
+/// Parses a YAML text as a tree; `None` if it is invalid or has an unquoted decimal number, such as `1.10`.
 fn parse_yaml_value(text: &str) -> Option<YamlValue> {
     let options = serde_yaml::options! { strict_booleans: true };
     serde_yaml::from_str_with_options(text, options).ok()
 }
 
-/// Gives all keys and values of a descriptor their present names and places. Returns what to write instead of which
-/// earlier key.
+/// Renames and moves a descriptor's outdated keys and values in place; returns hints of the form "new instead of old".
 fn rename_earlier_keys(root: &mut YamlValue) -> Vec<String> {
     let mut replacements = Vec::new();
     rename_probe_keys(root, &mut replacements);
@@ -292,7 +290,7 @@ fn rename_earlier_keys(root: &mut YamlValue) -> Vec<String> {
     replacements
 }
 
-/// Returns the present place of the probe for the members that restart last; `None` if the role's lifecycle implies it.
+/// Returns the key path that replaces a role's `rolling.last`; `None` for a static quorum, which needs no such probe.
 fn place_of_last_restart(role: &YamlMap) -> Option<&'static str> {
     let has_section = |name: &str| match role.get("lifecycle") {
         Some(YamlValue::Map(sections)) => sections.contains_key(name),
@@ -309,7 +307,7 @@ fn place_of_last_restart(role: &YamlMap) -> Option<&'static str> {
     }
 }
 
-/// Gives all probes in a value their present names, and adds what to write instead.
+/// Renames outdated probe keys everywhere in a value, and adds a hint for each to `replacements`.
 fn rename_probe_keys(value: &mut YamlValue, replacements: &mut Vec<String>) {
     match value {
         YamlValue::Text(text) => {
@@ -348,7 +346,7 @@ fn table_rows(table: &'static str) -> impl Iterator<Item = (&'static str, &'stat
     table.lines().filter_map(row)
 }
 
-/// Adds what to write instead of an earlier key, unless it is there already.
+/// Adds the hint "`present` instead of `earlier`" to the list, unless it is there already.
 fn add_replacement(replacements: &mut Vec<String>, earlier: &str, present: &str) {
     let replacement = format!("`{present}` instead of `{earlier}`");
     if !replacements.contains(&replacement) {

@@ -218,12 +218,12 @@ fn directive_argument(text: String, key: String) -> Result<String, Error> {
     directives::write_argument(&text).map_err(|error| value_error(&key, error))
 }
 
-/// Implements `text | plain(word)`: fails for a text with quotes, braces, comment signs or control characters.
-/// The error names the inventory's setting `word`.
-fn require_plain(text: String, word: String) -> Result<String, Error> {
+/// Implements `text | plain(key)`: returns the text; rejects quotes, braces, `\`, `#`, `!` and control characters.
+/// The error names the inventory key `key`.
+fn require_plain(text: String, key: String) -> Result<String, Error> {
     let is_special = |c: char| c.is_control() || "\"'\\{}#!".contains(c);
     match text.chars().find(|c| is_special(*c)) {
-        Some(c) => Err(value_error(&word, format!("it can't contain {c:?} here"))),
+        Some(c) => Err(value_error(&key, format!("it can't contain {c:?} here"))),
         None => Ok(text),
     }
 }

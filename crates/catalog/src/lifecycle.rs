@@ -19,8 +19,9 @@ use serde::{Deserialize, Serialize};
 
 use super::probe::{DriverAction, Probe};
 
-/// How the members of a role depend on each other. Without any section they are independent: the others go on while one
-/// restarts. A process that does two jobs, such as storing data and voting, has two sections.
+/// How the members of a role depend on each other.
+/// Without any section they are independent: the others go on while one restarts. A process that does two jobs, such as
+/// storing data and voting, has two sections.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Lifecycle {
@@ -46,8 +47,8 @@ pub struct PrimaryStandbySpec {
     pub primary: Probe,
 }
 
-/// Members that elect a leader and are listed in each other's files, for services that can't change that list while
-/// they run. The leader restarts last.
+/// Members that elect a leader and are listed in each other's files.
+/// For services that can't change that list while they run. The leader restarts last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StaticQuorumSpec {
@@ -84,8 +85,8 @@ pub struct QuorumStateSpec {
     pub synced: Option<Probe>,
 }
 
-/// Members that elect a leader, for services that keep their own list of voters and can change it while they run. The
-/// leader restarts last.
+/// Members that elect a leader, for services that keep their own list of voters and can change it while they run.
+/// The leader restarts last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DynamicQuorumSpec {
@@ -154,7 +155,7 @@ impl Lifecycle {
         self.static_quorum.as_ref().map(|quorum| &quorum.state)
     }
 
-    /// Returns the probes before a restart if the user accepts missing replicas; `None` if the role has no such choice.
+    /// Returns the probes that replace `restart.before` with `--min-isr-only`; `None` if the role defines none.
     #[must_use]
     pub fn before_if_writable(&self) -> Option<&[Probe]> {
         let data = self.replicated_data.as_ref()?;

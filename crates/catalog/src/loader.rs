@@ -143,8 +143,7 @@ const DRILLS: &str = "_drills";
 type ServiceFolders = BTreeMap<String, ServiceFiles>;
 
 impl Catalog {
-    /// Loads the embedded catalog and then the folders in `dirs`.
-    /// A later service replaces an earlier one of the same name.
+    /// Loads the embedded catalog and then the folders in `dirs`; a later service replaces an earlier one of its name.
     ///
     /// # Errors
     /// When a folder can't be read, or a descriptor is wrong (with file, line and column).
@@ -234,8 +233,7 @@ impl Catalog {
         self.services.iter().filter_map(suggested)
     }
 
-    /// Returns these services and all that they need by default, in dependency order.
-    /// Services without roles, which are packages only, are left out.
+    /// Returns these services and their default dependencies in starting order, except unknown and package-only ones.
     #[must_use]
     pub fn with_dependencies(&self, wanted: &[ServiceName]) -> Vec<ServiceName> {
         let (mut sorted, mut seen) = (Vec::new(), BTreeSet::new());
@@ -344,8 +342,7 @@ pub fn service_name_of_folder(dir: &Path) -> Result<ServiceName, CatalogError> {
         })
 }
 
-/// Parses the `service.yaml` of a folder, and validates its rules. Also returns a note for the user if it was written
-/// for an earlier version.
+/// Parses and validates a folder's `service.yaml`; returns it, and a note for the user if it has outdated keys.
 fn parse_descriptor(
     files: &BTreeMap<String, String>,
     place: &str,
@@ -376,7 +373,7 @@ fn parse_descriptor(
     Ok((descriptor, note))
 }
 
-/// Describes a descriptor that was written for an earlier version, with what to write instead.
+/// Returns the note that the descriptor at `place` has outdated keys, with the first five replacements.
 fn earlier_keys_note(place: &str, earlier: &EarlierDescriptor) -> String {
     let replacements = earlier.replacements.iter().cloned();
     format!(
@@ -385,8 +382,7 @@ fn earlier_keys_note(place: &str, earlier: &EarlierDescriptor) -> String {
     )
 }
 
-/// Fails if a conflict rule, a setting or a role of a descriptor contradicts itself, or lacks something.
-/// The error is the path of its key, and a message.
+/// Checks a descriptor's conflict rules, settings and roles; the error is the key path and message of the first flaw.
 fn validate_descriptor(descriptor: &ServiceDescriptor) -> Result<(), (String, String)> {
     for (key, rules) in [
         ("refuses", &descriptor.refuses),
@@ -465,7 +461,7 @@ fn read_embedded_folders() -> ServiceFolders {
     folders
 }
 
-/// Reads the service folders of a directory, each with all its files.
+/// Reads each subdirectory that is not hidden as a service folder, with all its files.
 fn read_service_folders(dir: &Path) -> Result<ServiceFolders, CatalogError> {
     let mut folders = ServiceFolders::new();
     for (path, is_dir) in list_directory(dir)? {

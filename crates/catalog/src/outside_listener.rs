@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::probe::Probe;
 
-/// A port for clients outside the cluster's network, for services whose members tell clients where the others are. An
-/// instance opens it only if its host has an `outside:` address in the inventory.
+/// A port for clients outside the cluster's network, for services whose members tell clients where the others are.
+/// An instance opens it only if its host has an `outside:` address in the inventory.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OutsideListener {

@@ -1,5 +1,5 @@
-//! The values that the templates of a service's package can read: its sources, its command-line tools, and what it adds
-//! to login shells. No instance belongs to them.
+//! The template values for a package's sources, command-line tools and login shell additions.
+//! They do not depend on an instance.
 
 use std::collections::BTreeMap;
 

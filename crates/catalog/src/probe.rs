@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::RoleName;
 
-/// A check of an instance or its service, such as `tcp: client`. The answer is yes, not yet or broken, and can have a
-/// captured value.
+/// A check of an instance or its service, such as `tcp: client`.
+/// The answer is yes, not yet or broken, and can have a captured value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Probe {

@@ -212,13 +212,13 @@ fn write_type_section(out: &mut String, name: &str, schema: &Json) {
     for choice in choices.into_iter().flatten() {
         write_variant(out, choice);
     }
-    for word in schema
+    for name in schema
         .get("enum")
         .and_then(Json::as_array)
         .into_iter()
         .flatten()
     {
-        out.push_str(&format!("- `{}`\n", word.as_str().unwrap_or_default()));
+        out.push_str(&format!("- `{}`\n", name.as_str().unwrap_or_default()));
     }
 }
 
@@ -231,16 +231,16 @@ fn section_title(name: &str) -> String {
     }
 }
 
-/// Appends one variant of a type that has several.
+/// Appends the Markdown for one alternative of a schema's `oneOf` or `anyOf`.
 fn write_variant(out: &mut String, choice: &Json) {
     let help = schema_text(choice, "description")
         .map(|help| format!(": {help}"))
         .unwrap_or_default();
-    if let Some(word) = choice.get("const").and_then(Json::as_str) {
-        out.push_str(&format!("- `{word}`{help}\n"));
+    if let Some(name) = choice.get("const").and_then(Json::as_str) {
+        out.push_str(&format!("- `{name}`{help}\n"));
         return;
     }
-    for word in choice
+    for name in choice
         .get("enum")
         .and_then(Json::as_array)
         .into_iter()
@@ -248,18 +248,18 @@ fn write_variant(out: &mut String, choice: &Json) {
     {
         out.push_str(&format!(
             "- `{}`{help}\n",
-            word.as_str().unwrap_or_default()
+            name.as_str().unwrap_or_default()
         ));
     }
     let properties = choice.get("properties").and_then(Json::as_object);
-    for (word, value) in properties.into_iter().flatten() {
+    for (name, value) in properties.into_iter().flatten() {
         if value.get("properties").is_some() {
-            out.push_str(&format!("\n**`{word}:`**{help}\n\n"));
+            out.push_str(&format!("\n**`{name}:`**{help}\n\n"));
             write_properties(out, value);
             out.push('\n');
         } else {
             out.push_str(&format!(
-                "- `{word}:` {}{help}\n",
+                "- `{name}:` {}{help}\n",
                 describe_value_type(value)
             ));
         }
@@ -271,17 +271,17 @@ fn write_properties(out: &mut String, schema: &Json) {
     let required: Vec<&str> = schema
         .get("required")
         .and_then(Json::as_array)
-        .map(|words| words.iter().filter_map(Json::as_str).collect())
+        .map(|keys| keys.iter().filter_map(Json::as_str).collect())
         .unwrap_or_default();
     out.push_str("| key | value | meaning |\n|---|---|---|\n");
-    for (word, value) in schema
+    for (name, value) in schema
         .get("properties")
         .and_then(Json::as_object)
         .into_iter()
         .flatten()
     {
         let mut help = schema_text(value, "description").unwrap_or_default();
-        if required.contains(&word.as_str()) {
+        if required.contains(&name.as_str()) {
             help.push_str(" Required.");
         } else if let Some(default) = value
             .get("default")
@@ -293,7 +293,7 @@ fn write_properties(out: &mut String, schema: &Json) {
             ));
         }
         out.push_str(&format!(
-            "| `{word}` | {} | {} |\n",
+            "| `{name}` | {} | {} |\n",
             escape_cell(&describe_value_type(value)),
             escape_cell(help.trim())
         ));

@@ -129,35 +129,35 @@ fn one() -> u16 {
 }
 
 impl RoleSpec {
-    /// Returns the quorum whose members join and leave one at a time; `None` if they can't, or need not.
+    /// Returns the static quorum, whose members join one at a time; `None` if the role has none or can't be scaled.
     #[must_use]
     pub fn join_rules(&self) -> Option<&StaticQuorumSpec> {
         let quorum = self.lifecycle.static_quorum.as_ref();
         quorum.filter(|_| self.scale.is_some())
     }
 
-    /// Returns the roles that must learn which members leave before they do.
+    /// Returns the roles whose files must list this role's leaving members before these stop (`scale.announced_to`).
     #[must_use]
     pub fn roles_told_of_leavers(&self) -> &[RoleName] {
         let scale = self.scale.as_ref();
         scale.map_or(&[], |scale| &scale.announced_to)
     }
 
-    /// Returns the quorum in whose list of voters members join and leave; `None` if the role can't be scaled.
+    /// Returns the dynamic quorum, which adds and removes voters; `None` if the role has none or can't be scaled.
     #[must_use]
     pub fn voter_list(&self) -> Option<&DynamicQuorumSpec> {
         let quorum = self.lifecycle.dynamic_quorum.as_ref();
         quorum.filter(|_| self.scale.is_some())
     }
 
-    /// Returns the driver action that moves data when members join or leave; `None` if the role can't be scaled.
+    /// Returns the driver action that moves data as members join or leave; `None` if there is none, or no `scale`.
     #[must_use]
     pub fn data_moves(&self) -> Option<&DriverAction> {
         let data = self.lifecycle.replicated_data.as_ref();
         data.filter(|_| self.scale.is_some())?.moves.as_ref()
     }
 
-    /// Returns how many instances a host may have, where the inventory says `per_host`.
+    /// Returns how many instances a host may have: the inventory's `per_host` if the role allows several, else 1.
     #[must_use]
     pub fn max_per_host(&self, per_host: u16) -> u16 {
         match self.count {
@@ -166,7 +166,7 @@ impl RoleSpec {
         }
     }
 
-    /// Fails if members could join a static quorum without any condition.
+    /// Fails if the role has `scale` and a static quorum that lacks `joined` or `second_joined` probes.
     ///
     /// # Errors
     /// A text that says what is missing.
@@ -205,7 +205,7 @@ pub struct InstanceNumberRule {
 }
 
 impl InstanceNumberRule {
-    /// Returns the first number to assign, with these settings.
+    /// Returns the first instance number: the value of the setting that `first_setting` names, else `first`.
     #[must_use]
     pub fn first_number(&self, settings: &BTreeMap<String, serde_json::Value>) -> u32 {
         let setting = self.first_setting.as_ref();
@@ -432,8 +432,8 @@ pub struct RestartSpec {
     pub unhealthy_first: Option<UnhealthyRestartSpec>,
 }
 
-/// How to recognize instances that run but are unhealthy. They restart first, since the others can't become healthy
-/// before.
+/// How to recognize instances that run but are unhealthy, which restart first.
+/// The others can't become healthy before.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UnhealthyRestartSpec {
@@ -444,9 +444,9 @@ pub struct UnhealthyRestartSpec {
     pub before: Vec<Probe>,
 }
 
-/// Hooks that move an instance's work to others before it stops, and back after it starts, for services that don't hand
-/// over by themselves. Each may run more than once: after an interrupted or failed run the next one moves the work back
-/// again.
+/// Hooks that move an instance's work to others before it stops, and back after it starts.
+/// For services that don't hand over by themselves. Each may run more than once: after an interrupted or failed run the
+/// next one moves the work back again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DrainHooks {

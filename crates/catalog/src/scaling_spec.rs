@@ -7,8 +7,8 @@ use sdtd_model::id::RoleName;
 
 use super::probe::Probe;
 
-/// How members are added to a running role, and removed from it. Without it the members of a role with data can't
-/// change.
+/// How members are added to a running role, and removed from it.
+/// Without it the members of a role with data can't change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ScalingSpec {

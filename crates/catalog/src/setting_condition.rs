@@ -21,8 +21,8 @@ impl SettingCondition {
             Json::Array(several) => several.contains(value),
             one => value == one,
         };
-        let given = |word| settings.get(word).unwrap_or(&Json::Null);
-        (self.0.iter()).all(|(word, wanted)| matches_value(given(word), wanted))
+        let given = |name| settings.get(name).unwrap_or(&Json::Null);
+        (self.0.iter()).all(|(name, wanted)| matches_value(given(name), wanted))
     }
 
     /// Returns the names of the settings that the condition depends on.
@@ -38,9 +38,9 @@ impl SettingCondition {
 }
 
 impl std::fmt::Display for SettingCondition {
-    /// Writes the condition as an inventory would write it, such as `mode: other, sharded: true`.
+    /// Writes the condition as in an inventory, such as `mode: other, sharded: true`; of a list, only the first value.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // Of several, those behind the first are values that others lead through.
+        // The values after the first are intermediate values of migrations.
         let first = |value: &Json| match value {
             Json::Array(several) => several.first().cloned().unwrap_or_default(),
             one => one.clone(),

@@ -19,10 +19,10 @@ pub enum KeyScope {
     Topics,
 }
 
-/// A combination of settings, or of upstream keys, that is refused or gives a warning. With `keys`, the texts are
-/// *templates*. They and the expressions can use `key`, `value`, `limit`, `config` (the upstream keys in the
-/// inventory), `count` (the numbers of instances, by inventory key), `service` (the settings), and `config`, `count`
-/// and `service` of other services as `services.<name>`.
+/// A combination of settings, or of upstream keys, that is refused or gives a warning.
+/// With `keys`, the texts are *templates*. They and the expressions can use `key`, `value`, `limit`, `config` (the
+/// upstream keys in the inventory), `count` (the numbers of instances, by inventory key), `service` (the settings), and
+/// `config`, `count` and `service` of other services as `services.<name>`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingConflict {

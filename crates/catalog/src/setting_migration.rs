@@ -1,5 +1,5 @@
-//! Migrations: a fixed setting gets another value while the cluster runs, through intermediate values. All members have
-//! one value before any gets the next, and each value but the last can be undone.
+//! Migrations: a fixed setting gets another value while the cluster runs, through intermediate values.
+//! All members have one value before any gets the next, and each value but the last can be undone.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::probe::Probe;
 use super::setting_condition::SettingCondition;
 
-/// A way to change a fixed setting while the cluster runs, through intermediate values, for services that can replace a
-/// part of themselves step by step.
+/// A migration that changes a fixed setting while the cluster runs, through intermediate values.
+/// For services that can replace a part of themselves step by step.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingMigration {
@@ -71,8 +71,7 @@ impl SettingMigration {
         self.values().position(|other| other == value)
     }
 
-    /// Returns the last intermediate value, from which the migration can still go back.
-    /// It stops there until it is finalized.
+    /// Returns the last intermediate value, at which the migration waits to be finalized; `to` if there is none.
     #[must_use]
     pub fn last_reversible_value(&self) -> &str {
         self.through
@@ -80,13 +79,13 @@ impl SettingMigration {
             .map_or(&self.to, |between| &between.value)
     }
 
-    /// Returns the value that follows on the way forward; `None` after the last one.
+    /// Returns the value after `value` in the migration; `None` for the last one or an unknown one.
     #[must_use]
     pub fn next_value(&self, value: &str) -> Option<&str> {
         self.values().skip_while(|other| *other != value).nth(1)
     }
 
-    /// Returns the value that follows an intermediate one on the way back; `None` for any other value.
+    /// Returns the value that undoes an intermediate one: its `undo_to`, else the one before; `None` for other values.
     #[must_use]
     pub fn previous_value(&self, value: &str) -> Option<&str> {
         let at = self.through.iter().position(|b| b.value == value)?;

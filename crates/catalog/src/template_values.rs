@@ -1,5 +1,5 @@
-//! The values that the templates of an instance can read. The planner fills in these types, and the reference is
-//! generated from them, so that both always have the same names.
+//! The values that the templates of an instance can read.
+//! The planner fills in these types, and the reference is generated from them, so both always have the same names.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -40,14 +40,14 @@ pub struct TemplateValues {
     pub services: BTreeMap<String, OtherServiceValues>,
 }
 
-/// The cluster.
+/// The template values of the cluster.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ClusterValues {
     /// Its name in the inventory.
     pub name: String,
 }
 
-/// The host on which an instance runs.
+/// The template values of the host on which an instance runs.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct HostValues {
     /// Its name in the inventory, such as `pi1`.
@@ -84,7 +84,7 @@ pub struct ServiceValues {
     pub user: String,
 }
 
-/// An instance.
+/// The template values of an instance, such as its number, ports and data folders.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct InstanceValues {
     /// Its ID, such as `db.node@pi1`.
@@ -203,8 +203,9 @@ pub struct BackendValues {
     pub check_port: Option<u16>,
 }
 
-/// A service of the cluster. The members of each of its roles are a list with the role's name: `services.db.node` lists
-/// the members of the role `node`.
+/// The template values of any service of the cluster, under `services.<name>`.
+/// The members of each of its roles are a list with the role's name: `services.db.node` lists the members of the role
+/// `node`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct OtherServiceValues {
     /// Its version.

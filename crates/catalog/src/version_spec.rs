@@ -1,5 +1,4 @@
-//! The versions of a service: which ones there are, which may follow which while the cluster runs, and what stays at
-//! the earlier version until an upgrade is finalized.
+//! The versions of a service, the upgrades between them, and what stays pinned until an upgrade is finalized.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +32,7 @@ pub struct VersionSpec {
     pub no_upgrade_from: BTreeMap<String, String>,
 }
 
-/// What a new version leaves as before until the upgrade is finalized, so that the earlier version can return.
+/// The upstream keys and feature levels that stay pinned until an upgrade is finalized, so that it can be rolled back.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FinalizationSpec {

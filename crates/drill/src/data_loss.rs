@@ -1,7 +1,7 @@
-//! A loss made on purpose, to see that it is told: without one nobody knows whether a good verdict means anything.
+//! Loses messages on purpose, to test that the check reports it. Otherwise a good verdict would prove nothing.
 //!
-//! On a topic of its own that lets it happen, the other copies stand still until the one that leads is alone in sync; it
-//! acknowledges messages, is killed and held down; the others go on, and one of them leads without these.
+//! On a separate topic that allows loss, the followers are paused until only the leader is in sync. The leader
+//! acknowledges messages, is killed and kept down. The followers resume, and one of them leads without these messages.
 
 use std::time::Duration;
 
@@ -22,14 +22,14 @@ use super::topic_replicas::{PartitionReplicas, fetch_partitions};
 
 /// How many messages the leader acknowledges alone.
 const ALONE: u64 = 1000;
-/// How long each step may take: the others are dropped after half a minute, another controller is there after a session.
+/// How long each step may take: followers fall out of sync after 30 s, a new controller takes a session timeout.
 const STEP: Duration = Duration::from_secs(120);
-/// How many seconds the whole lasts at the most; then hosts end their part of it by themselves.
+/// After how many seconds, plus a grace period, hosts end this drill's faults by themselves.
 const LONGEST: u64 = 400;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Makes the cluster lose messages on purpose: only the leader stores them, then another replica leads.
-/// Ends all faults afterwards. Returns what was observed.
+/// Makes the cluster lose acknowledged messages, stops the load, ends all faults, and returns the evidence as text.
+/// Only the leader `target` stores the messages; then another replica becomes the leader.
 ///
 /// Source: "Unclean leader election" in upstream's documentation of replication.
 pub async fn lose_acknowledged_messages(
@@ -54,7 +54,7 @@ pub async fn lose_acknowledged_messages(
     result.and_then(|seen| lifted.map(|()| seen))
 }
 
-/// Checks that a verdict reports the messages that were lost on purpose, and describes the loss.
+/// Describes the deliberate loss that the verdict reports; `Err` with a message if the check missed the loss.
 ///
 /// # Errors
 /// When a reading found all of them, or the verdict is good all the same.
@@ -108,7 +108,8 @@ impl<'a> DataLossDrill<'a> {
         Ok(peers)
     }
 
-    /// Pauses the followers until the leader has acknowledged messages alone, then kills it and lets a follower lead.
+    /// Lets the leader acknowledge messages alone, stops the load, kills the leader, and returns the evidence as text.
+    /// The followers are paused until the leader is dead; then one of them takes over.
     async fn run(
         &self,
         followers: &[&InstanceView],
@@ -130,7 +131,7 @@ impl<'a> DataLossDrill<'a> {
         let since = unix_time_ms();
         load.wait_for_acknowledgements(since, ALONE, &self.context.stop)
             .await?;
-        // From here on it has nothing to write to but what is lost.
+        // Stop the load first, so that it writes nothing to the new leader.
         load.stop().await?;
         self.begin_fault(self.target, FaultSpec::PowerOff).await?;
         self.end_faults(followers).await?;
@@ -151,7 +152,7 @@ impl<'a> DataLossDrill<'a> {
         ])
     }
 
-    /// Waits until the topic's partition fulfils a condition, and reports that. Fails after two minutes.
+    /// Waits until `holds` is true of the topic's partition, then reports `what` as progress. Fails after two minutes.
     async fn wait_for_partition(
         &self,
         by: &Prober,
@@ -204,7 +205,7 @@ impl<'a> DataLossDrill<'a> {
         let mut lifted = Ok(());
         for member in members {
             let drill_host = match self.drill_host(member) {
-                Ok(site) => site.end_fault().await.map(|_| ()),
+                Ok(host) => host.end_fault().await.map(|_| ()),
                 Err(problem) => Err(problem),
             };
             lifted = lifted.and(drill_host);

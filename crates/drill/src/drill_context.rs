@@ -120,16 +120,16 @@ impl DrillContext {
     /// # Errors
     /// When something can't be ended.
     pub async fn end_leftover_faults(&self) -> Result<Vec<HostName>, Problem> {
-        let sites = self
+        let hosts = self
             .fault_folders
             .keys()
             .filter_map(|host| Some((host, self.drill_host(host)?)));
-        let swept = sites.map(|(host, site)| async move {
-            let lifted = site.end_fault().await?;
+        let ended = hosts.map(|(host, drill_host)| async move {
+            let lifted = drill_host.end_fault().await?;
             Ok::<_, Problem>(lifted.then(|| host.clone()))
         });
-        let swept = futures_util::future::join_all(swept).await;
-        let swept: Result<Vec<_>, Problem> = swept.into_iter().collect();
-        Ok(swept?.into_iter().flatten().collect())
+        let ended = futures_util::future::join_all(ended).await;
+        let ended: Result<Vec<_>, Problem> = ended.into_iter().collect();
+        Ok(ended?.into_iter().flatten().collect())
     }
 }

@@ -1,4 +1,4 @@
-//! What is done to a host, and asked of it: one script, and the parser of its answers.
+//! Causes, observes and ends faults on a host through one shell script, and parses its output.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use sdtd_model::format::shell::quote;
 
 use super::drill_spec::FaultSpec;
 
-/// How long a look, or the begin of a fault, may take on the host.
+/// How long a query, or the start of a fault, may take on the host.
 const WITHIN: Duration = Duration::from_secs(30);
-/// How long the end of one may take: services are started, and a timer that is at it is waited for.
+/// How long ending a fault may take: it starts services, or waits for the host's timer to do so.
 const END_WITHIN: Duration = Duration::from_secs(120);
-/// How long a host's own timer leaves a fault to whoever made it, after its time is over.
+/// How many seconds after a fault's planned end the host's timer ends it, if the drill has not.
 const GRACE: u64 = 30;
-/// The line that ends the script which is kept.
+/// The here-document delimiter of the script that is stored on the host to end a fault.
 const KEPT: &str = "@sdtd-kept";
 
 /// The process of a unit, identified by its ID and start time.
@@ -64,9 +64,9 @@ pub struct HostFault {
 }
 
 impl HostFault {
-    /// Returns the script's call that begins or ends the fault; `None` if the fault is not made on a host.
+    /// Returns the shell call for the fault, where `when` is `begin` or `end`; `None` if it is no fault of one host.
     fn script_call(&self, when: &str) -> Option<String> {
-        let word = match self.fault {
+        let name = match self.fault {
             FaultSpec::Kill => "kill",
             FaultSpec::StopAndStart => "stop",
             FaultSpec::Pause => "pause",
@@ -82,8 +82,8 @@ impl HostFault {
             FaultSpec::DiskFull => [std::slice::from_ref(&self.target), &self.units].concat(),
             _ => self.units.clone(),
         };
-        let quoted: Vec<String> = options.iter().map(|word| quote(word)).collect();
-        Some(format!("{when}_{word} {}", quoted.join(" ")))
+        let quoted: Vec<String> = options.iter().map(|option| quote(option)).collect();
+        Some(format!("{when}_{name} {}", quoted.join(" ")))
     }
 }
 
@@ -200,7 +200,7 @@ impl DrillHost<'_> {
         self.run_script(&text, within).await.map(|_| ())
     }
 
-    /// Returns the script that causes a fault, and before that stores how to end it after `timer` seconds.
+    /// Returns a script that sets a timer of `timer` seconds to end the fault, then causes it; `None` if no host fault.
     fn begin_script(&self, id: &str, host_fault: &HostFault, timer: u64) -> Option<String> {
         let (begin, end) = host_fault
             .script_call("begin")
@@ -231,7 +231,7 @@ impl DrillHost<'_> {
     }
 }
 
-/// Parses a line `@process UNIT PID STATE START` of the script's output. A unit that does not run has only its name.
+/// Parses `@process UNIT PID STATE START` into the unit and its process, if it runs; `None` for any other line.
 fn parse_process_line(line: &str) -> Option<(String, Option<UnitProcess>)> {
     let rest = line.strip_prefix("@process ")?;
     let mut fields = rest.split_whitespace();

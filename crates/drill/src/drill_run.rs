@@ -1,4 +1,4 @@
-//! One drill, from a whole cluster to a whole cluster.
+//! Runs one drill: waits for a healthy cluster, causes a fault under load, and judges the recovery.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::proof::{FaultObservations, prove_fault};
 use super::target::{self, candidate_targets};
 use super::{data_loss, health, killed_move, killed_restart, topic_replicas};
 
-/// How long the cluster may take to be whole.
+/// How long the cluster may take to become healthy.
 const WHOLE: Duration = Duration::from_secs(180);
 
 /// Whether a drill succeeded, failed, or could not run on this cluster.
@@ -68,14 +68,14 @@ pub struct DrillReport {
     pub verdict: Option<LoadVerdict>,
 }
 
-/// Runs a drill under load, and returns its result. Its fault and its load are always ended.
+/// Runs a drill under load and returns its report; skips it without a suitable target. Always ends fault and load.
 pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport {
     let began = Instant::now();
     let id = uuid::Uuid::new_v4().simple().to_string();
     let id = id.get(..8).unwrap_or(&id).to_owned();
     let topic = format!("drill-{}-{id}", drill.name);
     let record = context.folder.join(format!("{topic}.record"));
-    let mut making = DrillRun {
+    let mut drill_run = DrillRun {
         context,
         drill,
         id,
@@ -100,13 +100,13 @@ pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport
         },
     };
     if let Err(reason) = target::suitable_targets(context, drill).await {
-        making.report.ended = DrillOutcome::NotHere;
+        drill_run.report.ended = DrillOutcome::NotHere;
         context.report_outcome(drill, "target", Outcome::Skipped { reason });
-        return making.report;
+        return drill_run.report;
     }
-    let done = making.run_phases().await;
-    making.clean_up(done).await;
-    let mut report = making.report;
+    let done = drill_run.run_phases().await;
+    drill_run.clean_up(done).await;
+    let mut report = drill_run.report;
     report.took_ms = elapsed_ms(began);
     report
 }
@@ -151,7 +151,7 @@ impl DrillRun<'_> {
         let lock = self.context.acquire_lock().await?;
         let begun = self.prepare().await;
         if begun.is_ok() && self.drill.fault.is_about_run() {
-            // It is that run's turn to hold it.
+            // The run that will be killed needs the lock.
             lock.release().await;
             let broken = match self.drill.fault {
                 FaultSpec::KillMove => self.kill_move().await,
@@ -255,17 +255,17 @@ impl DrillRun<'_> {
                 format!("{} is not connected", target.id.host),
             )
         };
-        let site = context.drill_host(&target.id.host).ok_or_else(none)?;
+        let host = context.drill_host(&target.id.host).ok_or_else(none)?;
         let order = observer::host_fault(context, self.drill, target)?;
         let mut watch = TargetObserver::new(context, self.drill, target, &self.report.topic);
-        watch.observe_before(&site, &order.units).await?;
+        watch.observe_before(&host, &order.units).await?;
         let from = unix_time_ms();
         self.report.window = Some(TimeWindow { from, to: from });
-        site.begin_fault(&self.id, &order).await?;
-        let lasted = watch.observe_during(&site, (load, from)).await;
-        let lifted = site.end_fault().await;
+        host.begin_fault(&self.id, &order).await?;
+        let lasted = watch.observe_during(&host, (load, from)).await;
+        let lifted = host.end_fault().await;
         let back = match (&lasted, &lifted) {
-            (Ok(()), Ok(_)) => watch.observe_recovery(&site).await,
+            (Ok(()), Ok(_)) => watch.observe_recovery(&host).await,
             _ => Ok(()),
         };
         self.report.window = Some(TimeWindow {
@@ -315,7 +315,8 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Judges the fault, waits until the cluster is healthy and accepts writes, stops the load, and checks messages.
+    /// Waits for recovery, stops the load, and writes the fault's evidence and the load's verdict to the report.
+    /// A bad verdict is no error.
     async fn judge(&mut self) -> Result<(), Problem> {
         let context = self.context;
         let proof = prove_fault(self.drill, &self.observations);
@@ -325,7 +326,7 @@ impl DrillRun<'_> {
         let began = Instant::now();
         let recovery = health::wait_until_healthy(context, WHOLE).await;
         context.check_not_interrupted()?;
-        // Also of a cluster that is not whole it is worth to know what it has lost.
+        // Check for lost messages even if the cluster is not healthy.
         let within = match recovery {
             Ok(()) => {
                 self.report.whole_ms = Some(elapsed_ms(began));
@@ -342,7 +343,7 @@ impl DrillRun<'_> {
                 "the load does not run",
             ));
         };
-        // The load of a loss is over: what it would write afterwards is of no interest.
+        // A drill that loses messages on purpose has no window: its load has stopped already.
         if let Some(window) = self.report.window {
             let went_on = load
                 .wait_for_acknowledgements(window.to, LEAST, &context.stop)
@@ -380,13 +381,12 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Ends what is left of the fault and the load, and reports the result.
-    /// Deletes the topic and all local files after a success or an interruption.
+    /// Ends fault and load, reports the result, and deletes topic and local files after a success or an interruption.
     async fn clean_up(&mut self, done: Result<(), Problem>) {
         let context = self.context;
         let unended = match &self.target {
             Some(target) if done.is_err() => match context.drill_host(&target.id.host) {
-                Some(site) => site.end_fault().await.err(),
+                Some(host) => host.end_fault().await.err(),
                 None => None,
             },
             _ => None,
@@ -395,13 +395,13 @@ impl DrillRun<'_> {
         self.report.wrong.extend(wrong.map(|problem| problem.cause));
         if let Some(load) = &mut self.load {
             if self.report.verdict.is_none() {
-                // It ended too early, or it ends now: that something else is wrong is told already.
+                // The load ended too early or ends now. The report already has the cause.
                 let _ = load.stop().await;
             }
             if self.report.wrong.is_empty() {
                 self.report.ended = DrillOutcome::Good;
             }
-            // Of a drill that was broken off there is nothing to look at either.
+            // An interrupted drill leaves nothing worth inspecting either.
             if self.report.ended == DrillOutcome::Good || context.stop.is_requested() {
                 remove_local_files(&self.report.record);
                 self.delete_topic().await;

@@ -1,4 +1,4 @@
-//! The words of a drill's file: whom it is about, what is done to it, what must be seen.
+//! The format of a drill file: the target, the fault, and what must be observed.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -189,7 +189,7 @@ impl DrillSpec {
     /// Parses a drill from YAML, and checks that its keys fit together. `place` names its file in errors.
     ///
     /// # Errors
-    /// Names the file, what is wrong in it (with line and column where it is about one), and the way out.
+    /// When the drill is invalid. Names the file, the mistake (with line and column if known), and the remedy.
     pub fn parse(name: &str, place: &str, text: &str) -> Result<Self, Problem> {
         let wrong = |cause: String, help: &str| {
             Problem::new(ErrorCode::InvalidDrill, format!("{place}: {cause}")).with_help(help)
@@ -256,17 +256,17 @@ impl DrillSpec {
     /// Fails if the drill names a role that the catalog does not have.
     ///
     /// # Errors
-    /// Names the role that there is not.
+    /// Names the unknown role.
     pub fn check_against_catalog(&self, catalog: &Catalog) -> Result<(), Problem> {
         let there = |role: &RoleRef| {
             let folder = catalog.service_folder(&role.service);
             folder.is_some_and(|f| f.descriptor.roles.contains_key(&role.role))
         };
-        let unknown = self.target.roles.iter().find(|word| !there(&word.0));
-        unknown.map_or(Ok(()), |word| {
+        let unknown = self.target.roles.iter().find(|role| !there(&role.0));
+        unknown.map_or(Ok(()), |role| {
             let cause = format!(
                 "drill {}: `roles`: there is no role `{}`",
-                self.name, word.0
+                self.name, role.0
             );
             let all = catalog.iter().flat_map(|(service, folder)| {
                 let roles = folder.descriptor.roles.keys();
@@ -281,7 +281,7 @@ impl DrillSpec {
     /// Parses and checks all drills of a catalog.
     ///
     /// # Errors
-    /// When one is wrong.
+    /// When a drill is invalid.
     pub fn load_all(catalog: &Catalog) -> Result<Vec<Self>, Problem> {
         let read = catalog.drills().iter().map(|(name, file)| {
             let drill = Self::parse(name, &file.origin, &file.text)?;

@@ -1,4 +1,4 @@
-//! Whether a cluster is whole: every quorum, every instance, every service, by what their descriptors ask.
+//! Checks that all quorums, instances and services are healthy, with the probes that their descriptors name.
 
 use std::time::Duration;
 
@@ -12,16 +12,16 @@ use sdtd_run::verify::Prober;
 
 use super::drill_context::DrillContext;
 
-/// How long one question may take: one that takes longer is one more that does not hold yet.
+/// How long one probe may take before it counts as failed.
 const LOOK: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
-/// How many things are named that do not hold.
+/// How many failed probes an error message lists.
 const NAMED: usize = 3;
 
 /// Waits until all instances, quorums and services are healthy. Fails if that takes longer than `within`.
 ///
 /// # Errors
-/// Names what does not hold.
+/// When the time is over (names the failed probes), or the run is interrupted.
 pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Result<(), Problem> {
     let began = Instant::now();
     loop {
@@ -46,7 +46,7 @@ pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Res
 
 /// Lists what is wrong with instances and quorums or, if they are all healthy, with services.
 async fn find_unhealthy(prober: &Prober) -> Vec<String> {
-    // The dear questions, of services as wholes, only once all instances are well.
+    // Probes of whole services are expensive, so they run only once all instances are healthy.
     let wrong = unhealthy_instances(prober).await;
     if wrong.is_empty() {
         unhealthy_services(prober).await

@@ -1,5 +1,5 @@
-//! A run of sdtd that moves data is killed in its middle, and made again. It moves the load's own topic alone, which goes
-//! with the drill: what others have stays where it is.
+//! Kills a run of sdtd while it moves replicas, and repeats it.
+//! Only the load's topic is moved; the users' topics are not touched.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -18,14 +18,14 @@ use super::proof::KilledMove;
 use super::self_invocation::last_output;
 use super::topic_replicas::{PartitionReplicas, fetch_partitions};
 
-/// How long it may take until something moves.
+/// How long to wait until replicas begin to move.
 const BEGINS: Duration = Duration::from_secs(120);
-/// How long it may take from the end of the run after it until all copies are there.
+/// How long to wait after the second run until all replicas are in sync.
 const ENDS: Duration = Duration::from_secs(120);
-/// Between two looks: a copy of little is soon made.
+/// The pause between two checks. It is short, since small replicas are copied quickly.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Starts sdtd to add a replica to the load's topic, kills it when data begin to move, and runs it again.
+/// Starts sdtd to give `topic` `to` replicas, kills it once data move, repeats it, and returns what was observed.
 pub async fn run_and_kill_move(
     context: &DrillContext,
     drill: &DrillSpec,
@@ -41,7 +41,7 @@ pub async fn run_and_kill_move(
 
     let mut child = context.self_invocation.spawn(&arguments, output_file)?;
     let alive = wait_until_moving(context, (topic, &before), &mut child).await?;
-    // Of one that is over already nothing is left to kill.
+    // The run may have ended already.
     let _ = child.kill().await;
     if !alive {
         let text = format!(
@@ -87,7 +87,7 @@ async fn wait_until_moving(
     Ok(false)
 }
 
-/// Waits until all partitions have `to` replicas in sync, for two minutes at most. Returns how many have them.
+/// Waits up to two minutes until all `of` partitions have `to` replicas in sync. Returns how many partitions do.
 async fn wait_until_moved(
     context: &DrillContext,
     (topic, to): (&str, usize),

@@ -1,4 +1,4 @@
-//! A run of sdtd that restarts a role is killed in its middle, and made again.
+//! Kills a run of sdtd halfway through a rolling restart, and repeats it.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -23,14 +23,13 @@ use super::target::candidate_targets;
 /// How long a run may take.
 const LONGEST: Duration = Duration::from_secs(1200);
 const PAUSE: Duration = Duration::from_millis(300);
-/// How often all hosts are looked at while nothing is asked of them: a connection that is idle ends.
+/// How often idle hosts get a request, so that their connections stay open.
 const AWAKE: Duration = Duration::from_secs(10);
 
 /// The process of each instance; `None` for one that does not run.
 type ProcessesByInstance = BTreeMap<InstanceId, Option<UnitProcess>>;
 
-/// Starts sdtd to restart a role, kills it after the first member, and runs it again.
-/// Returns the role and what was observed.
+/// Starts a rolling restart, kills sdtd after the first member, repeats it, and returns the role and observations.
 pub async fn run_and_kill_restart(
     context: &DrillContext,
     drill: &DrillSpec,
@@ -41,7 +40,7 @@ pub async fn run_and_kill_restart(
     let role = first
         .ok_or_else(|| Problem::new(ErrorCode::NoDrillTarget, "there is no instance to restart"))?;
     let members: Vec<&InstanceView> = context.prober.view.members_of_role(&role).collect();
-    // What has its only copy on one of them is away for a moment: drills are for that.
+    // Partitions with a single replica are briefly unavailable, which is acceptable in a drill.
     let arguments = ["restart", "--yes", "--accept-unavailable", "--only"];
     let mut arguments: Vec<OsString> = arguments.map(OsString::from).into();
     arguments.extend([
@@ -66,7 +65,7 @@ pub async fn run_and_kill_restart(
         }
         sleep(PAUSE).await;
     };
-    // Of one that is over already nothing is left to kill.
+    // The run may have ended already.
     let _ = child.kill().await;
     if !alive {
         let text = format!(
@@ -93,8 +92,8 @@ pub async fn run_and_kill_restart(
     Ok((role, run))
 }
 
-/// Runs sdtd with these arguments to its end, and returns the exit code.
-/// Warns if it fails; `None` if it was killed or takes too long.
+/// Runs sdtd to its end and returns its exit code; `None` if a signal ended it or it takes over 20 minutes.
+/// Warns if it fails.
 pub(super) async fn run_again(
     context: &DrillContext,
     arguments: &[OsString],
@@ -127,7 +126,7 @@ pub(super) async fn run_again(
 fn count_new_processes(before: &ProcessesByInstance, now: &ProcessesByInstance) -> usize {
     let other = |(id, had): &(&InstanceId, &Option<UnitProcess>)| {
         let now = now.get(id).copied().flatten();
-        // One that is down for the moment is being restarted; it counts when it is back.
+        // An instance that is down is being restarted; it counts when it is back.
         matches!((had, now), (Some(had), Some(now)) if !had.is_same_process(&now))
     };
     before.iter().filter(other).count()
@@ -137,16 +136,16 @@ fn count_new_processes(before: &ProcessesByInstance, now: &ProcessesByInstance) 
 pub(super) struct HostKeepAlive(pub(super) Instant);
 
 impl HostKeepAlive {
-    /// Sends a request to all hosts if the last one was 10 seconds ago, so that idle connections stay open.
+    /// Sends a request to all hosts if the last one was at least 10 seconds ago, so that idle connections stay open.
     pub(super) async fn keep_alive(&mut self, context: &DrillContext) -> Result<(), Problem> {
         if self.0.elapsed() < AWAKE {
             return Ok(());
         }
-        let sites = context
+        let hosts = context
             .places
             .keys()
             .filter_map(|host| context.drill_host(host));
-        let each = sites.map(|site| async move { site.find_processes(&[]).await.map(|_| ()) });
+        let each = hosts.map(|host| async move { host.find_processes(&[]).await.map(|_| ()) });
         self.0 = Instant::now();
         join_all(each).await.into_iter().collect()
     }
@@ -164,9 +163,9 @@ async fn find_processes(
                 format!("{} is not connected", member.id.host),
             )
         };
-        let site = context.drill_host(&member.id.host).ok_or_else(none)?;
+        let host = context.drill_host(&member.id.host).ok_or_else(none)?;
         let units = [member.unit.clone()];
-        let found = site.find_processes(&units).await?;
+        let found = host.find_processes(&units).await?;
         let process = found.get(&member.unit).copied().flatten();
         Ok::<_, Problem>((member.id.clone(), process))
     });

@@ -1,11 +1,11 @@
-//! What breaks a cluster on purpose, and how it is known that it did.
+//! Fault drills: break a cluster on purpose under load, and prove that the fault happened and nothing was lost.
 //!
 //! ```text
-//! words (YAML) ─▶ target ─▶ host: keep the end, begin the fault ─▶ watch ─▶ host: end it ─▶ whole again
-//!                                     └── a load beside it, a process of its own ──┘        └▶ judged
+//! spec (YAML) ─▶ target ─▶ host: store the undo script, begin the fault ─▶ observe ─▶ end it ─▶ healthy again
+//!                          └──────────── meanwhile a load runs as a child process ─────────┘    └▶ verdict
 //! ```
-//! [`drill_spec`] and [`proof`] are pure. What ends a fault is on its host before the fault begins, and a timer there
-//! uses it when nobody else does: a drill that is cut off leaves nothing behind.
+//! [`drill_spec`] and [`proof`] are pure. The script that ends a fault is on its host before the fault begins, and a
+//! timer there runs it if the drill does not: an interrupted drill leaves no fault behind.
 
 mod data_loss;
 pub mod drill_context;

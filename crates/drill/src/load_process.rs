@@ -1,4 +1,4 @@
-//! The load beside a drill: a process of its own, and its record as it grows.
+//! Runs a drill's load as a child process, and reads its record while it grows.
 
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
@@ -18,12 +18,12 @@ use super::self_invocation::{SelfInvocation, last_output};
 /// Messages a second, over all partitions.
 const RATE: &str = "200";
 const PARTITIONS: &str = "6";
-/// Where something shall be moved: more partitions, and bytes of a message.
+/// The number of partitions, and below the message size in bytes, for drills that move replicas.
 const MANY: &str = "12";
 const LARGE: &str = "5000";
-/// How long it may take until it goes on.
+/// How long to wait for the required acknowledgements.
 const GOES_ON: Duration = Duration::from_secs(150);
-/// How long a load may take to end: what is on its way is waited for.
+/// How long a load may take to stop, since it waits for outstanding acknowledgements.
 const END: Duration = Duration::from_secs(200);
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -73,7 +73,8 @@ impl LoadRecordTail {
         u64::try_from(least.unwrap_or_default()).unwrap_or_default()
     }
 
-    /// Returns the longest pause between acknowledgements of a partition that ended since a time; `None` without any.
+    /// Returns the longest gap between two acknowledgements on any partition, of gaps that end from `since_ms` on.
+    /// `None` if there is no such gap.
     pub fn longest_pause_ms(&self, since_ms: u64) -> Option<u64> {
         let of = |p: i32| {
             let acks = self.acks.iter().filter(move |ack| ack.0 == p);
@@ -145,8 +146,7 @@ impl LoadProcess {
         })
     }
 
-    /// Reads the load's record, and returns how many messages the partition with the fewest acknowledged since a time.
-    /// Fails if the load has ended.
+    /// Returns the lowest count per partition of messages acknowledged since `since_ms`; fails if the load has ended.
     ///
     /// # Errors
     /// When the load is over, or its record can't be read.
@@ -167,7 +167,7 @@ impl LoadProcess {
     /// Waits until each partition has acknowledged `least` messages since a time. Fails after 150 seconds.
     ///
     /// # Errors
-    /// When it does not come to this, or the run is asked to end.
+    /// When the time is over, the load has ended, or the run is interrupted.
     pub async fn wait_for_acknowledgements(
         &mut self,
         since_ms: u64,
@@ -194,7 +194,8 @@ impl LoadProcess {
         }
     }
 
-    /// Returns the longest pause between acknowledgements of a partition that ended since a time; `None` without any.
+    /// Returns the longest gap between two acknowledgements on any partition, of gaps that end from `since_ms` on.
+    /// `None` if there is no such gap in the part of the record read so far.
     pub fn longest_pause_ms(&self, since_ms: u64) -> Option<u64> {
         self.tail.longest_pause_ms(since_ms)
     }
@@ -202,9 +203,9 @@ impl LoadProcess {
     /// Stops the load, and waits until it has ended. Kills it if that takes too long.
     ///
     /// # Errors
-    /// When it does not end well.
+    /// When the load fails, or has to be killed.
     pub async fn stop(&mut self) -> Result<(), Problem> {
-        // Its input ends: that tells it.
+        // Closing its standard input asks the load to stop.
         drop(self.child.stdin.take());
         match timeout(END, self.child.wait()).await {
             Ok(Ok(status)) if status.success() => Ok(()),
@@ -220,7 +221,7 @@ impl LoadProcess {
                 format!("the load: {error}"),
             )),
             Err(_) => {
-                // It is of no more use, and shall not go on behind the drill.
+                // The load must not outlive the drill.
                 let _ = self.child.kill().await;
                 let cause = format!("the load did not end within {} s", END.as_secs());
                 Err(Problem::new(ErrorCode::DrillLoadFailed, cause))

@@ -1,4 +1,4 @@
-//! What is seen of a fault while it lasts.
+//! Observes the target before, during and after a fault.
 
 use std::time::Duration;
 
@@ -18,21 +18,21 @@ use super::proof::FaultObservations;
 use super::target::{broker_id, find_by_probe, prober_without};
 use super::topic_replicas::{PartitionReplicas, fetch_partitions};
 
-/// Between two looks.
+/// The pause between two observations.
 const PAUSE: Duration = Duration::from_millis(700);
 /// How long a port may take to answer.
 const PORT: Duration = Duration::from_millis(1500);
-/// How long what is expected of a fault may take that has no time of its own.
+/// How long to wait for the expected effects of a fault that has no duration.
 const PATIENCE: Duration = Duration::from_secs(90);
-/// How long what was ended may take to be there again.
+/// How long the target may take to recover.
 const BACK: Duration = Duration::from_secs(180);
-/// The port that is SSH's where nothing else is said.
+/// The default SSH port.
 const SSH: u16 = 22;
 
-/// Describes the fault to cause on the target's host: its units, ports and duration. Fails if the host can't have it.
+/// Returns the units, ports and duration of the target's fault, without causing it. Fails on an impossible network cut.
 ///
 /// # Errors
-/// When it can't be done there, or would cut off whoever does it.
+/// When the network is to be cut, but the host is local or the only one, or the cut would block SSH.
 pub fn host_fault(
     context: &DrillContext,
     drill: &DrillSpec,
@@ -150,8 +150,8 @@ impl<'a> TargetObserver<'a> {
         Ok(())
     }
 
-    /// Observes the target during the fault, until its time is over, writes go on, and all expectations are fulfilled.
-    /// Gives up on what does not show in time; the proof reports it as missing.
+    /// Observes the target for the fault's duration; without one, until the expected effects show, for up to 90 s.
+    /// Writes since `from` (milliseconds since 1970) are one such effect. Missing effects are no error here.
     ///
     /// # Errors
     /// When the host can't be asked, the load ended, or the run is asked to end.
@@ -178,7 +178,7 @@ impl<'a> TargetObserver<'a> {
         }
     }
 
-    /// Observes the target after the fault until it has recovered, for three minutes at most.
+    /// Observes the target after the fault until it has recovered; gives up without an error after three minutes.
     ///
     /// # Errors
     /// When the host can't be asked, or the run is asked to end.

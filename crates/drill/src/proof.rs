@@ -1,4 +1,4 @@
-//! Whether a fault bit. What was not seen did not happen: no evidence, and the drill failed.
+//! Proves from observations that a fault took effect. Without evidence, the drill fails.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! This program as a process of its own, beside the drill.
+//! Starts sdtd itself as a child process of a drill.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -41,7 +41,7 @@ impl SelfInvocation {
             .stdin(Stdio::piped())
             .stdout(Stdio::from(file))
             .stderr(Stdio::from(other))
-            // Ctrl-C is for the drill: it ends the others itself, in order.
+            // Ctrl-C must only reach the drill, which stops its child processes in order.
             .process_group(0)
             .kill_on_drop(true)
             .spawn()

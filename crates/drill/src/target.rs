@@ -1,4 +1,4 @@
-//! Whom a fault is about.
+//! Chooses the instance that a fault targets.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::drill_context::DrillContext;
 use super::drill_spec::{DrillSpec, FaultSpec, MemberSelector};
 use super::topic_replicas::{fetch_partitions, replication_factors};
 
-/// How long nobody may be the one that is asked for.
+/// How long to wait until a member matches the drill's selector.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How long a member may take to answer a probe.
 const LOOK: Duration = Duration::from_secs(5);
@@ -70,7 +70,7 @@ pub async fn suitable_targets<'a>(
 /// Chooses the member that a drill targets, such as a leader. Waits up to 30 seconds until there is one.
 ///
 /// # Errors
-/// When nobody is the one that is asked for.
+/// When no member is suitable, or none matches the selector in time.
 pub async fn choose_target(
     context: &DrillContext,
     drill: &DrillSpec,
@@ -116,12 +116,12 @@ async fn find_leader_of_most<'a>(
         *counts.entry(leader).or_default() += 1;
     }
     let count = |m: &InstanceView| broker_id(m).and_then(|n| counts.get(&n)).copied();
-    // Of equals the last: the first is asked by everybody first.
+    // On a tie take the last, since all clients contact the first member first.
     let best = all.iter().filter(|m| count(m).is_some());
     best.max_by_key(|m| count(m)).copied()
 }
 
-/// Probes the members one after another, and returns the first with the answer that the selector wants.
+/// Returns the first member whose probe answer matches an `Is` or `IsNot` selector; `None` for other selectors.
 pub async fn find_by_probe<'a>(
     prober: &Prober,
     all: &[&'a InstanceView],

@@ -10,15 +10,15 @@ use sdtd_run::verify::Prober;
 
 use super::drill_context::DrillContext;
 
-/// How many copies the topic shall have at the most.
+/// The highest replication factor that the topic gets.
 const MOST: usize = 3;
-/// How long one look at the topic may take: the one that does not answer is not asked, others may be slow.
+/// How long listing the topics may take. The target is not asked during a fault, but its peers may be slow.
 const LOOK: Duration = Duration::from_secs(5);
 
 /// Returns the replication factors of the load's topic before and after the move. Fails with fewer than two members.
 ///
 /// # Errors
-/// Where there is nobody to give a copy to.
+/// When there is no member for another replica.
 pub fn replication_factors(members: usize) -> Result<(usize, usize), Problem> {
     let to = members.min(MOST);
     if to < 2 {

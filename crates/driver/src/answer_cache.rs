@@ -1,4 +1,4 @@
-//! Answers that several questions of one look at a cluster need.
+//! Caches answers that several probes of one check of a cluster need.
 
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;

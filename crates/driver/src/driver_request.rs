@@ -1,4 +1,4 @@
-//! What every question to a driver comes with.
+//! The context that every request to a driver carries.
 
 use std::sync::Arc;
 

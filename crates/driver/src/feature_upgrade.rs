@@ -1,4 +1,4 @@
-//! Feature levels: what a cluster speaks, whatever its programs could by now.
+//! Feature levels: the protocol and format versions that a cluster uses, even if its programs support newer ones.
 
 use async_trait::async_trait;
 

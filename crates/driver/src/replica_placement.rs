@@ -26,8 +26,7 @@ pub trait ReplicaPlacement: Send + Sync {
         goal: &ReplicaPlacementGoal,
     ) -> Result<Vec<ResourceChange>, Problem>;
 
-    /// Lists the changes to make before and after empty members start, until their replicas are restored.
-    /// To be called before they start.
+    /// Lists the changes that restore the replicas of members with empty data; must be called before they start.
     ///
     /// # Errors
     /// When the service does not answer, or a member's disk is too small for its replicas.

@@ -1,4 +1,4 @@
-//! Topics: those that there are, and what makes them as the inventory wants them.
+//! Lists and deletes topics, and plans the changes that make them match the inventory.
 
 use std::collections::BTreeMap;
 

@@ -61,7 +61,7 @@ impl Ledger {
         if name.contains('"') {
             return;
         }
-        // An entry stands behind one that was cut off, such as `+ tree "/var/li+ file`: the last sign begins it.
+        // An entry may follow a truncated one, as in `+ tree "/var/li+ file`: it begins at the last `+` or `-`.
         let signs = head.rmatch_indices(['+', '-']);
         for (at, _) in signs {
             if self.apply_entry(&head[at..], name) {

@@ -262,12 +262,12 @@ pub struct HostRecord {
     /// The prefix of the cluster's folder, link and unit names, if it shares hosts with other clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// How each host of the cluster is reached, so that a host can be cleaned after the inventory drops it. Missing in
-    /// records of earlier versions.
+    /// How each host of the cluster is reached, so that a host can be cleaned after the inventory drops it.
+    /// Missing in records of earlier versions.
     #[serde(default, skip_serializing_if = "has_no_hosts")]
     pub hosts: Arc<BTreeMap<HostName, HostAccess>>,
-    /// Replaced hosts with their replacements, until the old host is known to be clean. If it comes back, it must not
-    /// run what its replacement runs.
+    /// Replaced hosts with their replacements, until the old host is known to be clean.
+    /// If it comes back, it must not run what its replacement runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replaced: BTreeMap<HostName, HostName>,
     /// The new names of renamed hosts, by old name: hosts that were unreachable then still use the old ones.

@@ -140,7 +140,7 @@ impl FactsReader {
         }
     }
 
-    /// Stores the output of `df` or `getent`; `asked` are the paths or names with which the tool was called.
+    /// Stores the `disks`, `users` or `names` (`of`) from the lines `said` that `df` or `getent` printed for `asked`.
     fn read_tool_output(&mut self, of: &str, asked: &[&str], said: &[&str]) {
         let fields = said
             .iter()
@@ -148,7 +148,7 @@ impl FactsReader {
         match of {
             // Below its title, `df` has a line for each path. If one is missing, it is unknown which.
             "disks" if said.len() == asked.len() + 1 => {
-                let disks = fields.skip(1).map(|words| parse_df_line(&words));
+                let disks = fields.skip(1).map(|columns| parse_df_line(&columns));
                 let paths = asked.iter().map(|path| (*path).to_owned());
                 self.disks.extend(
                     paths
@@ -160,10 +160,10 @@ impl FactsReader {
                 let name = |line: &str| Some(line.split_once(':')?.0.to_owned());
                 self.users.extend(said.iter().copied().filter_map(name));
             }
-            // `getent` has several lines for each name, of which the first alone has three words. Where a name is
-            // missing nobody knows which: all are told one by one then.
+            // `getent` prints several lines for each name; only the first has three fields. If a name is missing,
+            // it is unknown which: the script then reports each name separately.
             "names" => {
-                let first = |words: Vec<&str>| match words[..] {
+                let first = |columns: Vec<&str>| match columns[..] {
                     [address, "STREAM", _] => Some(address.to_owned()),
                     _ => None,
                 };
@@ -359,7 +359,7 @@ pub fn split_off_ledgers(
                 .for_each(|line| neighbour.ledger.apply_line(line));
             continue;
         }
-        // One that can't be read is a cluster's all the same.
+        // An unreadable record still shows that another cluster is there.
         let record: ForeignRecord = serde_json::from_str(&file.text).unwrap_or_default();
         let files = record.owns.into_iter().map(|path| (path, PathClaim::File));
         let data = record.data.into_iter().map(|path| (path, PathClaim::Tree));
@@ -375,7 +375,7 @@ pub fn split_off_ledgers(
 /// Parses a host's record; refuses one that a newer sdtd wrote.
 ///
 /// # Errors
-/// When it is none, or of a newer format.
+/// When the text is not a valid record, or has a newer format.
 pub fn parse_record(text: &str) -> Result<HostRecord, FactsError> {
     /// The format number of a record, which is read before the rest.
     #[derive(serde::Deserialize)]

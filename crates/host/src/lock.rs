@@ -104,12 +104,12 @@ pub async fn acquire_lock(
 }
 
 impl HeldLock {
-    /// Renews the lock until at least half of the hosts say that this run no longer has it.
+    /// Renews the lock until at least half of the hosts say that this run lost it; then stores the reason in `lost`.
     async fn keep_renewing(&self) {
         let (mut last, mut pause) = (SystemTime::now(), RENEW_EVERY);
         while self.lost.get().is_none() {
             tokio::time::sleep(TICK).await;
-            // By the clock on the wall: it goes on while this machine sleeps. One that was set back counts as due.
+            // Use the wall clock, which goes on while this machine sleeps. If it was set back, renew now.
             if last.elapsed().is_ok_and(|since| since < pause) {
                 continue;
             }
@@ -249,14 +249,14 @@ pub async fn ask_all_hosts(
 ) -> Vec<(HostName, Result<LockResponse, HostError>)> {
     let mut tasks = JoinSet::new();
     for (host, at) in state_paths {
-        let (fleet, host, at, ask) = (
+        let (hosts, host, at, ask) = (
             connected_hosts.clone(),
             host.clone(),
             at.clone(),
             request.clone(),
         );
         tasks.spawn(async move {
-            let answer = match fleet.get(&host) {
+            let answer = match hosts.get(&host) {
                 Some(remote) => remote.request_lock(&at, &ask).await,
                 None => Err(HostError::Unreachable("it is not connected".to_owned())),
             };
@@ -279,11 +279,11 @@ impl ClusterLock {
     pub async fn release(self) {
         self.renewing.abort();
         let HeldLock {
-            connected_hosts: fleet,
+            connected_hosts: hosts,
             state_paths,
             owner,
             ..
         } = &*self.lock;
-        ask_all_hosts(fleet, state_paths, &LockRequest::Release(owner.clone())).await;
+        ask_all_hosts(hosts, state_paths, &LockRequest::Release(owner.clone())).await;
     }
 }

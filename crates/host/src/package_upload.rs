@@ -1,4 +1,4 @@
-//! A package on its way to a host.
+//! A package that is uploaded to a host.
 
 use std::path::Path;
 

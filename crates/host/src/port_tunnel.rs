@@ -81,7 +81,7 @@ impl PortTunnel {
             &u32::from(port).to_be_bytes(),
         ];
         send_message(&mut control, &request.concat()).await?;
-        // One for each way: the end of one is told by closing it, and must not end the other.
+        // One socket per direction: closing a socket signals the end of its direction, and must not end the other.
         let [writes, reads] = [
             pass_socket_end(&control).await?,
             pass_socket_end(&control).await?,

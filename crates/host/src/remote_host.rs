@@ -21,9 +21,9 @@ use super::step_script::HostStatePaths;
 
 /// A host that sdtd reads facts from and changes: over SSH, on this machine, or in memory for tests.
 pub enum RemoteHost {
-    /// One with a shell: over SSH, or this machine.
+    /// A host with a shell: over SSH, or this machine.
     Shell(ShellHost),
-    /// One that is only in memory.
+    /// A host in memory, for tests.
     Fake(FakeHost),
 }
 
@@ -39,7 +39,7 @@ impl RemoteHost {
         }
     }
 
-    /// Runs steps in order, numbered from `first`, and passes each result to `report`. Stops at the first failure.
+    /// Runs steps numbered from `first` until one fails (still `Ok`); passes each number and result to `report`.
     ///
     /// # Errors
     /// When the connection is lost before the last step answered.

@@ -148,7 +148,7 @@ impl ShellHost {
             CommandChannel::Local(_) => false,
         };
         match self.request_facts(request).await {
-            // They change nothing, so they can be asked for twice.
+            // Collecting facts changes nothing, so it is safe to repeat.
             Err(error) if is_resumed && error.is_out_of_reach() => {
                 self.reconnect().await?;
                 self.request_facts(request).await
@@ -184,7 +184,7 @@ impl ShellHost {
         HostError::Lost(format!("exit {}: {said}", ended.code.unwrap_or(-1)))
     }
 
-    /// Runs steps in order, numbered from `first`, and passes each result to `report`. Stops at the first failure.
+    /// Runs steps numbered from `first` until one fails (still `Ok`); passes each number and result to `report`.
     ///
     /// # Errors
     /// When the connection is lost before the last step answered.
@@ -206,7 +206,7 @@ impl ShellHost {
             match (number, fields.next()) {
                 (Some(n), Some("changed")) => report(n, StepResult::Changed),
                 (Some(n), Some("ok")) => report(n, StepResult::Ok),
-                (Some(n), Some(word)) => bad = Some((n, word.to_owned())),
+                (Some(n), Some(status)) => bad = Some((n, status.to_owned())),
                 _ => return,
             }
             done += 1;
@@ -216,9 +216,9 @@ impl ShellHost {
             .await?;
         let lines = || last_lines(&ended.complaint, 20);
         match bad {
-            Some((n, word)) => report(
+            Some((n, status)) => report(
                 n,
-                match word.as_str() {
+                match status.as_str() {
                     "stale" => StepResult::Stale(lines()),
                     "resend" => StepResult::Resend(lines()),
                     "bring" => StepResult::PackageUnavailable(lines()),
@@ -248,7 +248,7 @@ impl ShellHost {
         report: &(dyn Fn(u64) + Send + Sync),
     ) -> Result<u64, HostError> {
         let part = quote(&state_paths.package_path(upload.sha256));
-        // Written where it belongs, not at the end: what a broken connection still delivers late does no harm.
+        // Write at a fixed offset instead of appending, so that late bytes of a broken connection do no harm.
         let command = format!(
             "sh -c 'export LC_ALL=C; f=$1; mkdir -p \"${{f%/*}}\" && : >>\"$f\" && n=$(stat -c %s \"$f\") && echo @had $n && \
              exec dd of=\"$f\" bs=256k seek=$n oflag=seek_bytes conv=notrunc status=none' sh {part}"
@@ -366,7 +366,7 @@ impl ShellHost {
         within: Duration,
         line: &mut (dyn FnMut(&str) + Send),
     ) -> Result<Option<i32>, HostError> {
-        // Its own word that it ended: sudo complains of other things too, and has exit codes of its own.
+        // The script prints its exit code itself, since sudo has exit codes and error messages of its own.
         let mut code = None;
         let mut take = |text: &str| match text.strip_prefix(EXIT) {
             Some(number) => code = number.parse().ok(),
@@ -417,7 +417,7 @@ impl ShellHost {
                 .unwrap_or_default();
             format!("journalctl --no-pager -q -o cat -n {lines}{since} -u {unit} 2>/dev/null\n")
         };
-        // The host tells its own time, as its services write it. This line also stands between the two logs.
+        // Use the host's clock, as its services do in their logs. This line also separates the two logs.
         let clock =
             seconds.map(|s| format!("date -d '-{s} seconds' '+{SINCE}%F %T' 2>/dev/null\n"));
         let clock = clock.unwrap_or_default();
@@ -476,7 +476,7 @@ async fn read_existing_size(stream: &mut BufReader<BoxedReader>) -> io::Result<O
     Ok(None)
 }
 
-/// Writes a range of a file to a stream, reports the progress, and returns how many bytes were sent.
+/// Writes a range of a file to a stream, reporting the file offset, and closes the stream; returns the bytes sent.
 async fn send_file_range(
     file: &Path,
     bytes: Range<u64>,
@@ -517,7 +517,7 @@ fn step_timeout(step: &Step) -> Duration {
     })
 }
 
-/// Passes each line of a stream to `line`, until the stream ends.
+/// Passes each line of a stream to `line`, until the stream ends or 16 MiB are read.
 async fn read_lines(stream: BoxedReader, line: &mut (dyn FnMut(&str) + Send)) -> io::Result<()> {
     let mut reader = BufReader::new(stream.take(ANSWER_LIMIT));
     let mut bytes = Vec::new();
@@ -530,7 +530,7 @@ async fn read_lines(stream: BoxedReader, line: &mut (dyn FnMut(&str) + Send)) ->
     Ok(())
 }
 
-/// Reads a stream to its end, as text.
+/// Reads a stream as text, until it ends or 16 MiB are read.
 async fn read_all(stream: BoxedReader) -> io::Result<String> {
     let mut bytes = Vec::new();
     stream.take(ANSWER_LIMIT).read_to_end(&mut bytes).await?;

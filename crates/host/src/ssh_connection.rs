@@ -25,8 +25,8 @@ const CHANNELS: usize = 8;
 const IDLE: Duration = Duration::from_mins(1);
 /// The shortest time that a persistent connection outlives a run: the next client must be able to reach it.
 const SHORTEST_IDLE: Duration = Duration::from_secs(2);
-/// A connection that was not used for this long is tested before it is used: this machine may have slept, or changed
-/// its network, and ssh notices only later.
+/// The idle time after which a connection is tested before its next use.
+/// This machine may have slept or changed its network, and ssh notices that only later.
 const TEST_AFTER: Duration = Duration::from_secs(30);
 /// The longest that such a test may take.
 const TEST_WITHIN: Duration = Duration::from_secs(5);
@@ -218,7 +218,7 @@ impl SshConnection {
     /// Whether the host last answered more than 30 seconds ago, so that the connection must be tested.
     fn was_idle(&self) -> bool {
         let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
-        // A clock that was set back tells nothing: test.
+        // If the clock was set back, the idle time is unknown: test the connection.
         answered.elapsed().map_or(true, |since| since > TEST_AFTER)
     }
 

@@ -240,9 +240,7 @@ fn write_env_function(functions: &mut String, n: usize, env: &BTreeMap<String, S
     format!("env_{n}")
 }
 
-/// Appends a shell function that adds tools to a package, and makes a private one accessible to its owner only.
-///
-/// Returns the function's name.
+/// Appends a shell function that adds tools to a package and makes a `private` one owner-only; returns its name.
 fn write_tools_function(
     functions: &mut String,
     n: usize,

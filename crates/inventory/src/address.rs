@@ -1,4 +1,4 @@
-//! What may stand for a host's address.
+//! Checks host addresses, and assigns loopback addresses to local hosts.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 

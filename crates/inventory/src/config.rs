@@ -50,8 +50,8 @@ impl UpstreamKeys<'_> {
         let values = minijinja::context! { value };
         let line = TemplateRenderer::new().render("instead", reserved.substitute()?, &values);
         let line = line.ok().filter(|line| !line.contains('\n'))?;
-        let (word, _) = line.split_once(':')?;
-        self.sibling_keys.contains(&word).then_some(line)
+        let (key, _) = line.split_once(':')?;
+        self.sibling_keys.contains(&key).then_some(line)
     }
 
     /// Whether the list of known keys contains a key by its full name, not only by a pattern.
@@ -119,7 +119,7 @@ pub(super) fn read_config(
     config
 }
 
-/// Returns a text or list as the user wrote it, on one line; `None` if it is empty or too long, and for other values.
+/// Returns a text or comma-joined list as written; `None` for a map, or if empty, multi-line or over 80 characters.
 fn short_plain_text(node: &YamlNode) -> Option<String> {
     const LONGEST: usize = 80;
     let text = match &node.value {

@@ -123,7 +123,7 @@ fn service_line(
 ) -> String {
     let version = folder.and_then(|folder| folder.descriptor.default_version());
     let version = version.map(|version| format!("version: {}", write_scalar(version)));
-    let counts = counts.iter().map(|(word, n)| format!("{word}: {n}"));
+    let counts = counts.iter().map(|(key, n)| format!("{key}: {n}"));
     let mut roles = folder
         .into_iter()
         .flat_map(|folder| folder.descriptor.roles.values());

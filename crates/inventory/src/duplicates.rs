@@ -1,4 +1,4 @@
-//! What hosts have said so far, to find what is given twice.
+//! Finds addresses and root folders that two hosts share.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};

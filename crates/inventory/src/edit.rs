@@ -68,8 +68,7 @@ pub fn set_list(text: &str, path: &[&str], new: &[&str]) -> Result<String, EditE
     set_value(text, path, (&flow, Json::from(new)))
 }
 
-/// Sets the value at a path of keys, and returns the new text. Fails if that would change anything else.
-/// `new` is the value as YAML, `meant` the same as JSON.
+/// Returns the text with the value at `path` set to `new` (YAML); fails unless only that changes, to `meant` (JSON).
 fn set_value(text: &str, path: &[&str], (new, meant): (&str, Json)) -> Result<String, EditError> {
     let name = || path.join(".");
     let (root, _) =
@@ -99,7 +98,7 @@ fn set_value(text: &str, path: &[&str], (new, meant): (&str, Json)) -> Result<St
     }
 }
 
-/// Replaces a single value in the text. Fails for lists, maps, and values that come from a variable or an alias.
+/// Returns the text with a single value replaced. Fails for lists, maps, and values from a variable or an alias.
 fn replace_value(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<String, EditError> {
     let (path, line) = (path.to_owned(), node.span.line);
     if node.borrowed {
@@ -127,7 +126,7 @@ fn replace_value(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<S
     splice(text, node, &path, &format!("{space}{new}"))
 }
 
-/// Extends a list in the text by the items of `all` beyond its present length. Existing items stay as written.
+/// Returns the text with a list extended by the items of `all` beyond its length; an empty list is replaced by `new`.
 fn append_to_list(
     text: &str,
     (node, items): (&YamlNode, &[YamlNode]),
@@ -145,7 +144,7 @@ fn append_to_list(
         let more: String = more.map(|item| format!(", {item}")).collect();
         return Ok(format!("{before}{more}{after}"));
     }
-    // A line each, below the last one and what is said behind it.
+    // Each new item gets a line below the last item and its comment.
     let begin = before[..first.span.start]
         .rfind('\n')
         .map_or(0, |at| at + 1);
@@ -159,7 +158,7 @@ fn append_to_list(
     Ok(format!("{before}{rest}{gap}{more}{below}"))
 }
 
-/// Adds a key with its value at the beginning of a map, or creates the map if its key has no value.
+/// Returns the text with `key: new` as the first entry of the map `parent`, which is created if it has no value.
 fn add_key(
     text: &str,
     parent: &YamlNode,
@@ -201,7 +200,7 @@ fn add_key(
     }
 }
 
-/// Replaces the text of a node. If its key has no value yet, the new text is inserted after the colon.
+/// Returns the text with `new` in place of a node, or after the colon of a key without a value. `path` is for errors.
 fn splice(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<String, EditError> {
     let fail = || EditError::Unsafe(path.to_owned());
     let (before, after) = (text.get(..node.span.start), text.get(node.span.end..));

@@ -1,4 +1,4 @@
-//! What was found in an inventory, and how it is shown.
+//! The errors and warnings of an inventory, and how they are shown.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ pub enum FindingSeverity {
     Warning,
 }
 
-/// So many findings are drawn; the others are counted.
+/// The maximum number of findings that are shown; the others are only counted.
 const MAX_DRAWN: usize = 200;
 
 /// An error or a warning about the inventory, with its position in the file.
@@ -199,8 +199,8 @@ impl Findings {
             .filter(|it| it.severity == FindingSeverity::Error)
             .count();
         let warnings = self.findings.len() - errors;
-        let say = |n: usize, word: &str| {
-            (n > 0).then(|| format!("{n} {word}{}", if n == 1 { "" } else { "s" }))
+        let say = |n: usize, noun: &str| {
+            (n > 0).then(|| format!("{n} {noun}{}", if n == 1 { "" } else { "s" }))
         };
         let parts: Vec<_> = [say(errors, "error"), say(warnings, "warning")]
             .into_iter()

@@ -1,4 +1,4 @@
-//! Hosts written another way than `name: address`: the lines that were most likely meant.
+//! Suggests corrections for hosts that are not written as `name: address`.
 
 use sdtd_model::id::HostName;
 
@@ -56,7 +56,7 @@ fn is_ip_address(text: &str) -> bool {
     text.parse::<std::net::IpAddr>().is_ok()
 }
 
-/// Returns the line `hosts: { … }` to suggest for hosts written as a list; `None` if one has no valid address.
+/// Suggests `hosts: { … }` for the first 8 hosts of a list; `None` if it is empty or one of them has no valid address.
 pub(super) fn corrected_host_map(items: &[YamlNode]) -> Option<String> {
     let lines = items
         .iter()

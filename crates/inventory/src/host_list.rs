@@ -1,4 +1,4 @@
-//! A list of hosts as people type it: addresses, ranges of them, and names of their own.
+//! Parses a list of hosts as people type it: addresses, ranges of addresses, and optional names.
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -6,14 +6,14 @@ use sdtd_model::id::HostName;
 
 use super::address;
 
-/// The longest range: more hosts than a cluster has are a slip of the finger.
+/// The maximum number of hosts in a range; a longer one is most likely a typing error.
 const LONGEST: u32 = 1000;
 
 /// Parses a list of hosts such as `pi[1-5].local db=10.0.0.7`, and returns the name and address of each.
 /// Hosts are separated by commas or blanks. One without `NAME=` gets a name that is derived from its address.
 ///
 /// # Errors
-/// When any of it is no address or no name: all of what is wrong.
+/// One problem for each invalid or repeated address or name, or one for an empty list.
 pub fn parse_host_list(text: &str) -> Result<Vec<(HostName, String)>, Vec<Problem>> {
     let parts = text
         .split([',', ' ', '\t', '\n'])
@@ -21,8 +21,8 @@ pub fn parse_host_list(text: &str) -> Result<Vec<(HostName, String)>, Vec<Proble
     let (mut hosts, mut problems) = (Vec::new(), Vec::new());
     for part in parts {
         match expand_range(part) {
-            Ok(some) => some.into_iter().for_each(|(own, address)| {
-                add_host(&mut hosts, &mut problems, own, &address);
+            Ok(some) => some.into_iter().for_each(|(given_name, address)| {
+                add_host(&mut hosts, &mut problems, given_name, &address);
             }),
             Err(problem) => problems.push(problem),
         }
@@ -39,7 +39,7 @@ pub fn parse_host_list(text: &str) -> Result<Vec<(HostName, String)>, Vec<Proble
     }
 }
 
-/// Expands a range such as `pi[1-5].local` to addresses. Without a range, returns the address, and its name if given.
+/// Expands `pi[1-5].local`, `ADDRESS` or `NAME=ADDRESS` to pairs of the given name, if any, and the address.
 fn expand_range(part: &str) -> Result<Vec<(Option<&str>, String)>, Problem> {
     let (given_name, address) = match part.split_once('=') {
         Some((name, address)) => (Some(name), address),
@@ -117,7 +117,7 @@ fn add_host(
     }
 }
 
-/// Derives a host's name from its address: its first part if that is free, else all of it, else `h` and its number.
+/// Derives a name that is valid and not `taken`: the address's first label, else all of it with dashes, else `h<nth>`.
 fn derive_host_name(
     address: &str,
     nth: usize,

@@ -1,16 +1,15 @@
-//! Takes a host out of the user's own file, and puts another in its place in the lists of hosts; comments, order
-//! and layout stay.
+//! Replaces a host in the inventory's text, and keeps comments, order and layout.
 
 use std::ops::Range;
 
 use super::edit::EditError;
 use super::yaml_tree::{self, MapEntry, YamlNode, YamlValue};
 
-/// Removes a host from the inventory's text, and puts `by` in its place in services' lists. Returns the new text.
+/// Returns the inventory's text without `host` and its overrides, and with `by` in its place in services' host lists.
 /// `lists` takes a service and one of its keys, and says whether the key can list hosts.
 ///
 /// # Errors
-/// When it is written elsewhere, or can't be taken out without touching other things.
+/// When an entry comes from an alias or a merged map, or can't be removed without changing others.
 pub fn replace_host(
     text: &str,
     (host, by): (&str, &str),
@@ -55,18 +54,18 @@ fn next_replacement(
     }
     let services = root.entry("services").map(|entry| &entry.node);
     for service in services.into_iter().flat_map(YamlNode::entries) {
-        for word in service.node.entries() {
-            let path = format!("services.{}.{}", service.key, word.key);
-            if word.key == "hosts" && word.node.entry(host).is_some() {
-                let alone = word.node.entries().len() == 1;
+        for entry in service.node.entries() {
+            let path = format!("services.{}.{}", service.key, entry.key);
+            if entry.key == "hosts" && entry.node.entry(host).is_some() {
+                let alone = entry.node.entries().len() == 1;
                 let taken = match alone {
                     true => remove_entry(text, (&service.node, "hosts"), &path),
-                    false => remove_entry(text, (&word.node, host), &format!("{path}.{host}")),
+                    false => remove_entry(text, (&entry.node, host), &format!("{path}.{host}")),
                 };
                 return taken.map(Some);
             }
-            if lists(&service.key, &word.key)
-                && let Some(change) = replace_in_list(text, word, (host, by), &path)?
+            if lists(&service.key, &entry.key)
+                && let Some(change) = replace_in_list(text, entry, (host, by), &path)?
             {
                 return Ok(Some((path, change)));
             }
@@ -75,8 +74,7 @@ fn next_replacement(
     Ok(None)
 }
 
-/// Returns the change that puts `by` in the place of a host in a list; `None` if the list lacks the host.
-/// If the list has `by` already, the change only removes the host.
+/// Returns the range and text that replace `host` by `by` in a list, or drop it if `by` is there; `None` if absent.
 fn replace_in_list(
     text: &str,
     entry: &MapEntry,

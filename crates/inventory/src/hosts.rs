@@ -175,14 +175,14 @@ fn read_host_draft<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry) ->
         draft.addressed = true;
         return draft;
     }
-    // What is no map, or holds a misspelt `address`, has its finding: one more about the address would only distract.
+    // A value that is not a map, or a misspelt `address`, is reported already: don't report a missing address too.
     let misspelt =
         |entry: &MapEntry| find_nearest(&entry.key, [inventory_keys::HOST[0].name]).is_some();
     draft.addressed =
         !matches!(entry.node.value, YamlValue::Map(_)) || entry.node.entries().iter().any(misspelt);
-    for word in reader.known_entries(&entry.node, &what, inventory_keys::HOST) {
-        let node = &word.node;
-        match word.key.as_str() {
+    for field in reader.known_entries(&entry.node, &what, inventory_keys::HOST) {
+        let node = &field.node;
+        match field.key.as_str() {
             "address" => {
                 draft.address = read_address(reader, node);
                 draft.addressed = true;
@@ -203,7 +203,7 @@ fn read_host_draft<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry) ->
                     &format!("`ssh` of {what}"),
                     inventory_keys::HOST_SSH,
                 );
-                draft.ssh = Some((ssh, word.key_span));
+                draft.ssh = Some((ssh, field.key_span));
             }
         }
     }

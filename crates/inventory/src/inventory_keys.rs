@@ -1,4 +1,4 @@
-//! The words of an inventory: one table that the reader, the JSON Schema and the reference all go by.
+//! The keys of an inventory: one table for the reader, the JSON Schema and the reference.
 
 /// The type of value that an inventory key accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(super) enum InventoryKeyType {
     Size,
     /// A time with its unit.
     Time,
-    /// One of these words.
+    /// One of these values.
     OneOf(&'static [&'static str]),
     /// Upstream keys and their values.
     Config,
@@ -33,9 +33,9 @@ pub(super) enum InventoryKeyType {
     Variables,
     /// Files by name: a path on the operator's machine, or a text.
     Files,
-    /// A map of other words.
+    /// A map with these keys.
     Words(&'static [InventoryKey]),
-    /// A map by host: an address, or words.
+    /// A map by host: an address, or a map of host keys.
     Hosts,
     /// A map by service.
     Services,
@@ -62,15 +62,15 @@ const fn inventory_key(
     InventoryKey { name, takes, help }
 }
 
-/// The word for upstream keys.
+/// The inventory key under which upstream keys are set.
 pub(super) const CONFIG: &str = "config";
 /// The ways to reach a host.
 pub(super) const CONNECTIONS: &[&str] = &["ssh", "local"];
 
-/// Whether drills may be made.
+/// The values of `drills:`.
 pub(super) const DRILLS: &[&str] = &["allowed", "refused"];
 
-/// At the top of the file.
+/// The keys at the top level of the file.
 pub(super) const TOP: &[InventoryKey] = &[
     inventory_key(
         "cluster",
@@ -114,7 +114,7 @@ pub(super) const TOP: &[InventoryKey] = &[
     ),
 ];
 
-/// Under `ssh:` at the top.
+/// The keys under the top-level `ssh:`.
 pub(super) const SSH: &[InventoryKey] = &[
     inventory_key("user", InventoryKeyType::Text, "The login name."),
     inventory_key(
@@ -144,10 +144,10 @@ pub(super) const SSH: &[InventoryKey] = &[
     ),
 ];
 
-/// Under `ssh:` of a host.
+/// The keys under `ssh:` of a host.
 pub(super) const HOST_SSH: &[InventoryKey] = &[SSH[0], SSH[1], SSH[2]];
 
-/// Under a host.
+/// The keys of a host.
 pub(super) const HOST: &[InventoryKey] = &[
     inventory_key(
         "address",
@@ -205,17 +205,17 @@ pub(super) const FILES: InventoryKey = inventory_key(
     "Files to copy to its hosts, by name: a path on your machine, or a text. Under `jvm`, `env` and `config`, `{NAME}` means the path on the host; a change restarts the service.",
 );
 
-/// Under `roles:` of a service, by role.
+/// The keys of a role under `roles:` of a service.
 pub(super) const ROLE: &[InventoryKey] = &[JVM, ENV];
 
-/// Under a name in `files:`, where there is no path.
+/// The keys of a file under `files:` that is given by its text instead of a path.
 pub(super) const FILE: &[InventoryKey] = &[inventory_key(
     "text",
     InventoryKeyType::Text,
     "The file's text.",
 )];
 
-/// Under `hosts:` of a service, by host.
+/// The keys of a host under `hosts:` of a service.
 pub(super) const OVERRIDE: &[InventoryKey] = &[
     inventory_key("heap", InventoryKeyType::Size, "The heap on this host."),
     inventory_key(
@@ -238,7 +238,7 @@ pub(super) const OVERRIDE: &[InventoryKey] = &[
     FILES,
 ];
 
-/// Under a topic.
+/// The keys of a topic.
 pub(super) const TOPIC: &[InventoryKey] = &[
     inventory_key(
         "partitions",

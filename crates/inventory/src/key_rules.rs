@@ -1,5 +1,4 @@
-//! Rules between upstream keys: each key of a rule that the inventory sets is checked against the other keys, the
-//! number of instances and the other services.
+//! Checks upstream keys against other keys, the number of instances and the other services.
 //!
 //! The rules are data of the services: entries of `refuses` and `warns` that have `keys`.
 
@@ -25,7 +24,8 @@ struct ConfigScope<'a> {
     config: BTreeMap<String, String>,
 }
 
-/// Checks the upstream keys of all services and topics against the services' rules, and adds findings.
+/// Adds findings for `config:` keys of services and topics that break a descriptor's `refuses` or `warns` rules.
+/// Skips services whose number of instances is unknown.
 pub(super) fn check_key_rules(
     cluster: &Cluster,
     root: &YamlNode,
@@ -139,9 +139,9 @@ fn service_values(service: &Service, folder: &ServiceFolder) -> Json {
     let mut count: BTreeMap<&str, usize> = BTreeMap::new();
     for (role, amount) in &service.roles {
         if let Some(spec) = folder.descriptor.roles.get(role) {
-            let word = spec.count.inventory_key().unwrap_or("on");
+            let count_key = spec.count.inventory_key().unwrap_or("on");
             count.insert(
-                word,
+                count_key,
                 amount.instance_count(spec.max_per_host(service.per_host)),
             );
         }
@@ -218,7 +218,6 @@ fn check_key(
 }
 
 /// Evaluates a rule: `None` if it is not violated, else the crossed limit, or an empty text if it has no limit.
-/// For a violated rule without a limit, the result is an empty text.
 fn find_rule_violation(
     rule: &SettingConflict,
     values: &Json,
@@ -264,7 +263,7 @@ fn find_rule_violation(
 /// Returns the values for the templates of a rule's message: those given, and `limit`.
 fn message_values(values: &Json, limit: Rendered) -> Rendered {
     let all = values.as_object().into_iter().flatten();
-    let all = all.map(|(word, value)| (word.as_str(), Rendered::from(Serde(value))));
+    let all = all.map(|(name, value)| (name.as_str(), Rendered::from(Serde(value))));
     all.chain([("limit", limit)])
         .collect::<BTreeMap<_, _>>()
         .into()

@@ -31,7 +31,7 @@ impl PlacedEndpoint<'_> {
         given.copied().unwrap_or(self.spec.balancer_port)
     }
 
-    /// Returns the port of the instances behind the load balancer: the inventory's or the default.
+    /// Returns the port of the instances behind the load balancer: the inventory's, else the default, else `None`.
     #[must_use]
     pub fn backend_port(&self, catalog: &Catalog) -> Option<u16> {
         let given = self.service.ports.get(&self.spec.port);
@@ -77,7 +77,7 @@ impl Cluster {
     }
 }
 
-/// Reports ports that are set for load-balanced endpoints in a cluster without a load balancer.
+/// Returns a warning for each endpoint port that the inventory sets although the cluster has no load balancer.
 pub(super) fn unused_endpoint_ports(
     cluster: &Cluster,
     root: &YamlNode,

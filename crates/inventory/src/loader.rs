@@ -142,7 +142,7 @@ pub fn check_inventory(
             variables::substitute_variables(&mut entry.node, context.variables, &mut findings);
         }
     }
-    // What stands where a variable is missing is nobody's fault: one finding for the place is enough.
+    // A value with a missing variable is reported once: later findings at its position are dropped.
     let missing: Vec<SourceSpan> = findings[parsed..]
         .iter()
         .map(|finding| finding.span)

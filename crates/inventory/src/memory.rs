@@ -34,7 +34,7 @@ pub(super) fn check_memory(
             continue;
         };
         let shares = memory_shares(cluster, host, (root, catalog));
-        let board = root.span_to_show(&["hosts", host.name.as_str(), "memory"]);
+        let memory_span = root.span_to_show(&["hosts", host.name.as_str(), "memory"]);
         let mut alone = false;
         for share in &shares {
             let Some(span) = share.given.filter(|_| share.heap + share.overhead > memory) else {
@@ -43,12 +43,12 @@ pub(super) fn check_memory(
             alone = true;
             if !parts.contains(&span) {
                 parts.push(span);
-                findings.push(heap_too_large(share, host, (span, board)));
+                findings.push(heap_too_large(share, host, (span, memory_span)));
             }
         }
         let sum: u64 = shares.iter().map(|share| share.heap + share.overhead).sum();
         if sum > memory && !alone {
-            findings.push(heaps_too_large(&shares, host, (sum, board)));
+            findings.push(heaps_too_large(&shares, host, (sum, memory_span)));
         }
     }
     check_chosen_hosts(cluster, root, catalog, findings);
@@ -77,7 +77,7 @@ fn memory_shares<'a>(
     shares
 }
 
-/// Lists the roles whose descriptor states their memory, with service, placement, memory and maximum per host.
+/// Lists (service, placement, memory spec, maximum instances per host) for each role whose descriptor has `memory`.
 fn roles_with_memory<'a>(
     cluster: &'a Cluster,
     catalog: &'a Catalog,
@@ -93,7 +93,7 @@ fn roles_with_memory<'a>(
     all
 }
 
-/// Returns the memory that an instance takes on a host: its configured heap, or else the smallest, and its overhead.
+/// Returns an instance's overhead and heap on a host: the inventory's heap if the role accepts one, else the minimum.
 fn memory_share<'a>(
     service: &'a Service,
     host: &HostName,
@@ -112,7 +112,7 @@ fn memory_share<'a>(
     });
     let (heap, given) = match (needs.size_rule(), given) {
         (Some(rule), Some(given)) if !rule.fixed_rule => given,
-        // What the inventory leaves open shrinks until all fit.
+        // A heap that the inventory does not set can shrink to its minimum.
         (Some(rule), _) => (rule.min, None),
         (None, _) => (0, None),
     };
@@ -129,7 +129,7 @@ fn memory_share<'a>(
 fn heap_too_large(
     share: &MemoryShare<'_>,
     host: &Host,
-    (span, board): (SourceSpan, SourceSpan),
+    (span, memory_span): (SourceSpan, SourceSpan),
 ) -> Finding {
     let memory = host.memory_mb.unwrap_or_default();
     let (name, key) = (&share.service.name, share.key);
@@ -144,7 +144,7 @@ fn heap_too_large(
         "use a host with more memory".to_owned()
     };
     Finding::error(ErrorCode::HeapTooLarge, span, cause)
-        .with_related(board, "its memory")
+        .with_related(memory_span, "its memory")
         .with_help(help)
 }
 
@@ -152,7 +152,7 @@ fn heap_too_large(
 fn heaps_too_large(
     shares: &[MemoryShare<'_>],
     host: &Host,
-    (sum, board): (u64, SourceSpan),
+    (sum, memory_span): (u64, SourceSpan),
 ) -> Finding {
     let memory = host.memory_mb.unwrap_or_default();
     let parts = shares
@@ -172,11 +172,11 @@ fn heaps_too_large(
         .max_by_key(|share| share.heap);
     match largest.and_then(|share| Some((share.given?, share.key))) {
         Some((span, key)) => Finding::error(ErrorCode::HeapTooLarge, span, cause)
-            .with_related(board, "its memory")
+            .with_related(memory_span, "its memory")
             .with_help(format!(
                 "write a smaller `{key}:`, or place fewer services on this host"
             )),
-        None => Finding::error(ErrorCode::HeapTooLarge, board, cause).with_help(
+        None => Finding::error(ErrorCode::HeapTooLarge, memory_span, cause).with_help(
             "write a smaller `heap:` for the services, or place fewer of them on this host",
         ),
     }

@@ -28,8 +28,8 @@ pub struct Cluster {
     /// Whether drills are allowed on it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drills: bool,
-    /// Replaced hosts, each with its replacement. They come from the hosts' records and from `sdtd replace`, not from
-    /// the inventory.
+    /// Replaced hosts, each with its replacement.
+    /// They come from the hosts' records and from `sdtd replace`, not from the inventory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replaced: BTreeMap<HostName, HostReplacement>,
     /// The present names of renamed hosts, by old name. They come from the hosts' records.

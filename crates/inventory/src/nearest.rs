@@ -1,4 +1,4 @@
-//! Words in messages: the known one nearest to one that is not known, lists of them, and the user's own.
+//! Helpers for messages: suggestions for misspelt names, and quoting of lists and user input.
 
 /// Returns the text `did you mean …?` with the most similar known word; `None` if none is similar enough.
 #[must_use]
@@ -44,7 +44,7 @@ fn edit_distance(a: &[char], b: &[char]) -> usize {
     last[b.len()]
 }
 
-/// Formats a list for messages, as in `a`, `b` and `c`, or as `none` if it is empty. A long list is cut.
+/// Formats a list for messages, as in `a`, `b` and `c`, or as `none` if it is empty. It is cut after 24 items.
 #[must_use]
 pub fn quote_list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     let quoted: Vec<String> = items.into_iter().map(|word| format!("`{word}`")).collect();

@@ -49,7 +49,7 @@ pub(super) fn check_outside_addresses(
     findings
 }
 
-/// Reports instances that outside clients would reach at the same address and port.
+/// Returns errors for instances that outside clients could reach at the same address and port.
 fn shared_endpoints(cluster: &Cluster, placed: &[PlacedRole<'_>], root: &YamlNode) -> Vec<Finding> {
     let mut seen: Vec<(String, &HostName, String)> = Vec::new();
     let mut findings = Vec::new();
@@ -94,7 +94,7 @@ fn shared_endpoints(cluster: &Cluster, placed: &[PlacedRole<'_>], root: &YamlNod
     findings
 }
 
-/// Reports the first `outside:` address if no service of the cluster supports such addresses.
+/// Returns a warning at the first `outside:` address if no service of the cluster supports such addresses.
 fn unused_addresses(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],
@@ -109,7 +109,7 @@ fn unused_addresses(
     Some(Finding::warning(ErrorCode::KeyWithoutEffect, span, cause).with_help("remove `outside`"))
 }
 
-/// Reports ports that the inventory sets for outside clients if no host has an `outside:` address.
+/// Returns a warning for each outside port that the inventory sets although no host has an `outside:` address.
 fn unused_outside_ports(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],

@@ -27,7 +27,7 @@ impl PlacedRole<'_> {
         given.or_else(|| self.role.ports.get(name)).copied()
     }
 
-    /// Whether the role's instances open this port. The one for outside clients needs a host with an outside address.
+    /// Whether a port of the role is opened: false only for its outside port if no possible host has `outside:`.
     pub(super) fn opens_port(&self, port: &str) -> bool {
         let outside = self.role.outside.as_ref();
         self.has_outside || outside.is_none_or(|access| access.port != port)
@@ -76,7 +76,7 @@ pub(super) fn roles_with_placement<'a>(
     all
 }
 
-/// Returns two lists: the hosts that certainly run an instance, and those that may run one.
+/// Returns the hosts that certainly run an instance, and all hosts that may run one, including the certain ones.
 pub(super) fn possible_hosts<'a>(
     amount: &'a RolePlacement,
     hosts: &'a HostMap,

@@ -1,8 +1,7 @@
-//! What an inventory adds to how a service's processes are run: options of the Java virtual machine (`jvm`),
-//! environment variables (`env`) and files (`files`).
+//! The JVM options (`jvm`), environment variables (`env`) and files (`files`) that an inventory adds to a service.
 //!
-//! All three may stand under a service and under its `hosts:`; the first two under its `roles:` as well. What is said of
-//! a host counts more than what is said of a role, and that more than what is said of the service.
+//! All three are allowed under a service and under its `hosts:`; the first two also under its `roles:`.
+//! A host's values override a role's, which override the service's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -76,9 +75,9 @@ pub enum FileSource {
     Path(PathBuf),
 }
 
-/// Longer texts are sent like packages: hosts tell the text of each file that plans show.
+/// The maximum size in bytes of a file whose text plans show. Larger files are sent like packages.
 const LONGEST_TEXT: usize = 64 << 10;
-/// A file that is longer is none that a service is configured with.
+/// The maximum size in bytes of a file under `files:`.
 const LONGEST_FILE: u64 = 1 << 30;
 
 /// Reads the inventory keys `jvm`, `env` and `files` of a service.
@@ -108,8 +107,8 @@ impl ProcessOptionReader<'_> {
             };
             let what = format!("role `{role}` of `{}`", self.service);
             let mut options = ProcessOptions::default();
-            for word in reader.known_entries(&entry.node, &what, &role_keys(self.descriptor)) {
-                self.read_option(reader, word, &mut options);
+            for field in reader.known_entries(&entry.node, &what, &role_keys(self.descriptor)) {
+                self.read_option(reader, field, &mut options);
             }
             all.insert(role.clone(), options);
         }
@@ -256,7 +255,7 @@ impl ProcessOptionReader<'_> {
         variables
     }
 
-    /// Returns what to write instead of a variable that has no effect; `None` if the variable has an effect.
+    /// Returns a remedy for an environment variable that the service ignores, such as `JAVA_OPTS`; `None` for others.
     fn variable_problem(&self, name: &str) -> Option<String> {
         let mut ignored = self.descriptor.ignored_env.iter();
         let matches = |pattern: &str| match pattern.strip_suffix('*') {
@@ -334,7 +333,7 @@ fn read_files(reader: &mut InventoryReader<'_>, node: &YamlNode) -> BTreeMap<Str
     files
 }
 
-/// Reads a file of `files:`, given by its path on the operator's machine, or by its text.
+/// Reads an entry of `files:`: a multi-line value or `{ text: … }` is the content, any other a local path to read.
 fn read_file(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> Option<ExtraFile> {
     let (node, what) = (&entry.node, quote_for_message(&entry.key));
     let given = match &node.value {
@@ -382,7 +381,7 @@ fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
     Err(std::io::Error::other(wrong))
 }
 
-/// Creates an extra file: as text if it is short and contains no secret, else as its source and its SHA-256.
+/// Creates an extra file: as text if it is plain text of up to 64 KiB without secrets, else as its source and SHA-256.
 fn create_extra_file(name: &str, bytes: Vec<u8>, from: FileSource) -> ExtraFile {
     let sha256 = to_hex(&Sha256::digest(&bytes));
     let is_plain = |text: &String| {

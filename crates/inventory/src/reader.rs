@@ -34,14 +34,14 @@ impl InventoryReader<'_> {
         self.findings.push(finding);
     }
 
-    /// Returns the entries of a map whose keys are known, and reports all others.
+    /// Returns the entries of a map whose keys are `known`, and reports all others. `what` names the map in messages.
     pub(super) fn known_entries<'n>(
         &mut self,
         node: &'n YamlNode,
         what: &str,
         known: &[InventoryKey],
     ) -> Vec<&'n MapEntry> {
-        let names: Vec<_> = known.iter().map(|word| word.name).collect();
+        let names: Vec<_> = known.iter().map(|key| key.name).collect();
         let mut valid_items = Vec::new();
         for entry in self.map_entries(node, what) {
             if names.contains(&entry.key.as_str()) {
@@ -55,9 +55,9 @@ impl InventoryReader<'_> {
 
     /// Reports an unknown key, and suggests the most similar known one.
     pub(super) fn report_unknown_key(&mut self, entry: &MapEntry, what: &str, known: &[&str]) {
-        let known_words = || quote_list(known.iter().copied());
+        let known_keys = || quote_list(known.iter().copied());
         let help = did_you_mean(&entry.key, known.iter().copied())
-            .unwrap_or_else(|| format!("the keys here are {}", known_words()));
+            .unwrap_or_else(|| format!("the keys here are {}", known_keys()));
         let cause = format!("{what} has no key {}", quote_for_message(&entry.key));
         self.add_finding(
             Finding::error(ErrorCode::UnknownKey, entry.key_span, cause).with_help(help),

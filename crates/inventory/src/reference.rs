@@ -1,4 +1,4 @@
-//! The reference of an inventory's words, as Markdown: from the same words that the reader goes by.
+//! The reference of inventory keys as Markdown, generated from the tables that the reader uses.
 
 use sdtd_catalog::Catalog;
 
@@ -60,11 +60,11 @@ pub fn inventory_reference(catalog: &Catalog) -> String {
             out.push_str(&format!(" Needs {}.", needs.join(" and ")));
         }
         out.push_str("\n\n| key | value | meaning |\n|---|---|---|\n");
-        for word in service_options(descriptor) {
+        for option in service_options(descriptor) {
             out.push_str(&table_row(
-                word.name,
-                describe_option_type(&word),
-                &word.help,
+                option.name,
+                describe_option_type(&option),
+                &option.help,
             ));
         }
         let reserved = descriptor.config.iter().flat_map(|config| &config.reserved);
@@ -87,12 +87,8 @@ fn write_key_table(out: &mut String, title: &str, keys: &[InventoryKey]) {
     out.push_str(&format!(
         "\n## {title}\n\n| key | value | meaning |\n|---|---|---|\n"
     ));
-    for word in keys {
-        out.push_str(&table_row(
-            word.name,
-            describe_key_type(word.takes),
-            word.help,
-        ));
+    for key in keys {
+        out.push_str(&table_row(key.name, describe_key_type(key.takes), key.help));
     }
 }
 
@@ -122,9 +118,9 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
         InventoryKeyType::Number(from, to) => format!("{from} to {to}"),
         InventoryKeyType::Size => "a size".to_owned(),
         InventoryKeyType::Time => "a time".to_owned(),
-        InventoryKeyType::OneOf(words) => words
+        InventoryKeyType::OneOf(values) => values
             .iter()
-            .map(|word| format!("`{word}`"))
+            .map(|value| format!("`{value}`"))
             .collect::<Vec<_>>()
             .join(" or "),
         InventoryKeyType::Config => "keys and values".to_owned(),
@@ -132,11 +128,8 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
         InventoryKeyType::Options => "a list of options".to_owned(),
         InventoryKeyType::Variables => "names and values".to_owned(),
         InventoryKeyType::Files => "files by name".to_owned(),
-        InventoryKeyType::Words(words) => {
-            let names: Vec<_> = words
-                .iter()
-                .map(|word| format!("`{}`", word.name))
-                .collect();
+        InventoryKeyType::Words(keys) => {
+            let names: Vec<_> = keys.iter().map(|key| format!("`{}`", key.name)).collect();
             format!("{{ {} }}", names.join(", "))
         }
         InventoryKeyType::Hosts => "hosts by name".to_owned(),
@@ -165,7 +158,7 @@ fn describe_option_type(option: &ServiceOption<'_>) -> String {
         ServiceOptionType::Roles => "keys by role",
         ServiceOptionType::Setting(setting) => match setting.kind {
             SettingKind::Text if !setting.one_of.is_empty() => {
-                let choices = setting.one_of.iter().map(|word| format!("`{word}`"));
+                let choices = setting.one_of.iter().map(|value| format!("`{value}`"));
                 return choices.collect::<Vec<_>>().join(" or ");
             }
             SettingKind::Text => "a text",

@@ -233,7 +233,7 @@ pub fn placement_problem(
     None
 }
 
-/// Returns the default number of instances for a role. Reports one without a default, or too few hosts for its minimum.
+/// Returns a role's default count, reduced to fit the hosts; reports a missing or unusable one and returns `None`.
 pub(super) fn default_placement(
     reader: &mut InventoryReader<'_>,
     count: &CountRule,
@@ -267,8 +267,7 @@ pub(super) fn default_placement(
     }
 }
 
-/// Returns the default number of a role's instances, or fewer if hosts are too few; `None` if there is no default.
-/// It is odd if the role needs an odd number.
+/// Returns a role's default count, at most `hosts` and rounded down to odd if required; `None` if it has no default.
 #[must_use]
 pub fn suggested_count(count: &CountRule, hosts: usize) -> Option<u16> {
     let CountRule::Key { default, odd, .. } = count else {

@@ -13,7 +13,7 @@ use super::placed_role::{PlacedRole, placed_roles};
 use super::unit_names;
 use super::yaml_tree::{SourceSpan, YamlNode};
 
-/// Checks the rules that concern several parts of an inventory, such as ports, memory and racks.
+/// Returns the errors and warnings from rules that span several parts of an inventory, such as ports, memory and racks.
 pub(super) fn check_rules(cluster: &Cluster, root: &YamlNode, catalog: &Catalog) -> Vec<Finding> {
     let placed = placed_roles(cluster, catalog);
     let mut findings = Vec::new();
@@ -39,7 +39,7 @@ pub(super) fn check_rules(cluster: &Cluster, root: &YamlNode, catalog: &Catalog)
     findings
 }
 
-/// Warns of hosts without a rack if other hosts have one.
+/// Warns of the first host without a rack if another host has one.
 fn check_racks(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) {
     let says = |host: &Host| {
         root.find_path(&["hosts", host.name.as_str(), "rack"])
@@ -66,7 +66,7 @@ fn check_racks(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) 
     findings.push(finding);
 }
 
-/// Reports local hosts beside SSH hosts, and SSH hosts with a loopback address: other hosts can't reach them.
+/// Reports a mix of local and SSH hosts as an error, and warns of a loopback address on one of several SSH hosts.
 fn check_loopback_addresses(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) {
     let is_local = |host: &&Host| matches!(host.connection, HostConnection::Local { .. });
     let local = cluster.hosts.values().find(is_local);
@@ -115,11 +115,11 @@ impl OpenPort<'_> {
 
     /// Returns the inventory key that sets the port, for messages, such as `ports: { client: … }`.
     fn setting_to_change(&self) -> String {
-        let word = format!("`ports: {{ {}: … }}`", self.name);
+        let setting = format!("`ports: {{ {}: … }}`", self.name);
         if self.of.name == self.at.service.name {
-            word
+            setting
         } else {
-            format!("{word} of `{}`", self.of.name)
+            format!("{setting} of `{}`", self.of.name)
         }
     }
 }
@@ -171,24 +171,24 @@ fn check_ports(
 ) {
     let mut open: Vec<OpenPort<'_>> = Vec::new();
     let ports = placed.iter();
-    for one in ports.flat_map(|at| opened_ports(at, endpoints, root)) {
-        let clash = open
-            .iter()
-            .find(|other| other.port == one.port && shared_host(one.at, other.at).is_some());
+    for current in ports.flat_map(|at| opened_ports(at, endpoints, root)) {
+        let clash = open.iter().find(|other| {
+            other.port == current.port && shared_host(current.at, other.at).is_some()
+        });
         let Some(other) = clash else {
-            open.push(one);
+            open.push(current);
             continue;
         };
-        let host = shared_host(one.at, other.at).unwrap_or_default();
+        let host = shared_host(current.at, other.at).unwrap_or_default();
         let cause = format!(
             "port {} is used twice on {host}: by {} and by {}",
-            one.port, other.title, one.title
+            current.port, other.title, current.title
         );
         // Point at the one that the user set, if only one is.
-        let (here, there) = if one.is_set_by_user() || !other.is_set_by_user() {
-            (&one, other)
+        let (here, there) = if current.is_set_by_user() || !other.is_set_by_user() {
+            (&current, other)
         } else {
-            (other, &one)
+            (other, &current)
         };
         let finding = Finding::error(ErrorCode::DuplicateEntry, here.span, cause)
             .with_related(there.span, "the other one")
@@ -200,7 +200,7 @@ fn check_ports(
     }
 }
 
-/// Describes a host that may run both roles, with its name if both certainly run there; `None` if there is none.
+/// Returns a phrase for messages about a host that both roles may run on; `None` if they can't share a host.
 fn shared_host(a: &PlacedRole<'_>, b: &PlacedRole<'_>) -> Option<String> {
     let are_separated = a.role.never_with.contains(b.name) || b.role.never_with.contains(a.name);
     if are_separated && a.service.name == b.service.name {
@@ -276,7 +276,7 @@ fn is_nested(a: &str, b: &str) -> bool {
     std::path::Path::new(a).starts_with(b) || std::path::Path::new(b).starts_with(a)
 }
 
-/// Reports a service's settings for single hosts on which it will not run, or on which it might not be placed.
+/// Reports a service's overrides for a host: an error if it never runs there, a warning if that is uncertain.
 fn check_host_overrides(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],

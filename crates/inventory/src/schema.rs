@@ -1,4 +1,4 @@
-//! The JSON Schema of an inventory, for editors: from the same words that the reader goes by.
+//! The JSON Schema of an inventory, for editors, generated from the tables that the reader uses.
 
 use serde_json::{Map, Value as Json, json};
 
@@ -39,10 +39,10 @@ fn definition_reference(name: &str) -> Json {
 
 /// Returns the schema of a map that accepts only these keys.
 fn object_schema(keys: &[InventoryKey], required: &[&str], catalog: &Catalog) -> Json {
-    let properties = keys.iter().map(|word| {
+    let properties = keys.iter().map(|key| {
         (
-            word.name.to_owned(),
-            with_description(key_type_schema(word.takes, catalog), word.help),
+            key.name.to_owned(),
+            with_description(key_type_schema(key.takes, catalog), key.help),
         )
     });
     let mut schema = json!({ "type": "object", "additionalProperties": false });
@@ -85,7 +85,7 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
             "pattern": r"^[0-9]+ ?[smhd]$|\$\{",
             "examples": ["90s", "10m", "2h"],
         }),
-        InventoryKeyType::OneOf(words) => or_variable(json!({ "enum": words })),
+        InventoryKeyType::OneOf(values) => or_variable(json!({ "enum": values })),
         InventoryKeyType::Config => definition_reference("config"),
         InventoryKeyType::Folders => folders_schema(true),
         InventoryKeyType::Options => {
@@ -102,7 +102,7 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
             let file = json!({ "anyOf": [path, object_schema(FILE, &["text"], catalog)] });
             json!({ "type": "object", "propertyNames": names, "additionalProperties": file })
         }
-        InventoryKeyType::Words(words) => object_schema(words, &[], catalog),
+        InventoryKeyType::Words(keys) => object_schema(keys, &[], catalog),
         InventoryKeyType::Hosts => {
             let host = object_schema(HOST, &[], catalog);
             let host = json!({ "anyOf": [{ "type": "string", "minLength": 1 }, host] });
@@ -138,13 +138,14 @@ fn folders_schema(many: bool) -> Json {
 fn services_schema(catalog: &Catalog) -> Json {
     let of = |descriptor: &ServiceDescriptor| {
         let options = service_options(descriptor);
-        let schema_of = |word: &ServiceOption<'_>| service_option_schema(word, descriptor, catalog);
+        let schema_of =
+            |option: &ServiceOption<'_>| service_option_schema(option, descriptor, catalog);
         let properties: Map<String, Json> = options
             .iter()
-            .map(|word| {
+            .map(|option| {
                 (
-                    word.name.to_owned(),
-                    with_description(schema_of(word), &word.help),
+                    option.name.to_owned(),
+                    with_description(schema_of(option), &option.help),
                 )
             })
             .collect();
@@ -270,7 +271,7 @@ fn count_schema(descriptor: &ServiceDescriptor, key: &str) -> Json {
     schema
 }
 
-/// Returns the schema of a service's `config:`, which rejects reserved keys.
+/// Returns the schema of a service's `config:`, which rejects reserved keys except those given as `prefix*` patterns.
 fn config_schema(descriptor: &ServiceDescriptor) -> Json {
     let reserved = descriptor
         .config

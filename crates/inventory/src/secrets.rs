@@ -1,4 +1,4 @@
-//! What is secret in an inventory: what the names of keys and variables tell, and all variables below `config`.
+//! Finds the secrets in an inventory: by the names of keys and variables, and all variables below `config`.
 
 use sdtd_model::secret::{DOTS, is_secret_key, mask_all, secret_parts};
 
@@ -112,7 +112,7 @@ impl SecretSearch<'_> {
         }
     }
 
-    /// Collects the values and defaults of those variables in a text that may be secrets.
+    /// Collects values and defaults of the variables in a text; in a `Plain` place only those with secret names.
     fn search_variables(&mut self, written: &str, place: ValueSensitivity) {
         for part in written.split("${").skip(1) {
             let inner = part.split('}').next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Reads one service by the words of its descriptor.
+//! Reads one service of the inventory, with the keys that its descriptor defines.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -113,7 +113,7 @@ pub(super) fn read_service(
         }
         _ => node.entries(),
     };
-    // What the settings are decides what the other words mean.
+    // Settings come first: the meaning of the other keys depends on them.
     read_settings(reader, &owner, entries, &mut service);
     derive_several_settings(&owner, entries, &mut service);
     check_setting_combinations(reader, &owner, span, &service);
@@ -123,18 +123,18 @@ pub(super) fn read_service(
     service.needs = folder.descriptor.dependencies_with(&service.settings);
     let mut on = None;
     for entry in entries {
-        let Some(word) = options.iter().find(|word| word.name == entry.key) else {
+        let Some(option) = options.iter().find(|option| option.name == entry.key) else {
             report_unknown_option(reader, &owner, entry, &options);
             continue;
         };
-        match word.takes {
+        match option.takes {
             ServiceOptionType::On => {
                 on = role_placement::read_host_selection(reader, &entry.node, hosts)
             }
             takes => read_service_option(reader, &owner, entry, (takes, &mut service)),
         }
     }
-    let given = |word: &str| entries.iter().any(|entry| entry.key == word);
+    let given = |key: &str| entries.iter().any(|entry| entry.key == key);
     let with = service.settings.clone();
     for (role, spec) in folder.descriptor.roles_with(&with) {
         match &spec.count {
@@ -166,7 +166,7 @@ pub(super) fn read_service(
             }
         }
     }
-    // Roles in the descriptor's order, however the inventory orders its words.
+    // Roles are in the descriptor's order, whatever the order of the inventory's keys.
     service
         .roles
         .sort_by_cached_key(|role, _| folder.descriptor.roles.get_index_of(role));
@@ -187,12 +187,12 @@ fn report_short_form(
         .roles
         .values()
         .any(|role| matches!(role.count, CountRule::Everywhere));
-    let word = key.unwrap_or(if on { "on" } else { "version" });
-    let help = format!("write `{}: {{ {word}: … }}`", owner.name);
+    let suggested_key = key.unwrap_or(if on { "on" } else { "version" });
+    let help = format!("write `{}: {{ {suggested_key}: … }}`", owner.name);
     reader.report_wrong_type(node, &format!("service `{}`", owner.name), "a map", &help);
 }
 
-/// Reads the value of one key into the service. Skips the version, the settings and others that were read before.
+/// Reads the value of one key into the service. Does nothing for `version`, `per_host`, `on` and descriptor settings.
 fn read_service_option(
     reader: &mut InventoryReader<'_>,
     owner: &OptionOwner<'_>,
@@ -206,7 +206,7 @@ fn read_service_option(
         ServiceOptionType::Heap => service.heap_mb = reader.read_size_mb(node, &entry.key),
         ServiceOptionType::Config => {
             let options = service_options(owner.descriptor());
-            let keys = owner.upstream_keys(options.iter().map(|word| word.name));
+            let keys = owner.upstream_keys(options.iter().map(|option| option.name));
             service.config = config::read_config(reader, node, &keys);
         }
         ServiceOptionType::Ports => {
@@ -222,7 +222,7 @@ fn read_service_option(
         ServiceOptionType::Roles => {
             service.process_by_role = owner.process_option_reader().read_by_role(reader, node);
         }
-        // Read before: what they are decides what the others mean; and where all roles of a kind go.
+        // `read_service` reads these itself, since other keys depend on them.
         ServiceOptionType::Version
         | ServiceOptionType::Setting(_)
         | ServiceOptionType::PerHost
@@ -287,9 +287,9 @@ fn read_settings(
     }
 }
 
-/// Sets the settings that say whether a role has more than one instance.
+/// Sets each `true_if_several` setting to whether its role's count, given or default, is more than one.
 fn derive_several_settings(owner: &OptionOwner<'_>, entries: &[MapEntry], service: &mut Service) {
-    for (word, setting) in &owner.descriptor().settings {
+    for (name, setting) in &owner.descriptor().settings {
         let Some(key) = &setting.true_if_several else {
             continue;
         };
@@ -306,7 +306,7 @@ fn derive_several_settings(owner: &OptionOwner<'_>, entries: &[MapEntry], servic
         let number = number.or_else(|| default().map(usize::from)).unwrap_or(1);
         service
             .settings
-            .insert(word.clone(), Json::Bool(number > 1));
+            .insert(name.clone(), Json::Bool(number > 1));
     }
 }
 
@@ -371,7 +371,7 @@ fn read_per_host(
     entry: &MapEntry,
     settings: &BTreeMap<String, Json>,
 ) -> u16 {
-    // Elsewhere the word itself is unknown.
+    // For other services, the key is reported as unknown.
     if !allows_several_per_host(owner.descriptor()) {
         return 1;
     }
@@ -418,7 +418,7 @@ fn read_count(
     }
 }
 
-/// Reports a key that has no effect with the other settings, and names those that it needs.
+/// Reports an error for a key that has no effect, and names the conditions (`when`) under which it would have one.
 fn report_meaningless_key<'a>(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -484,7 +484,7 @@ fn report_unknown_option(
         reader.add_finding(finding);
         return;
     }
-    let names: Vec<_> = options.iter().map(|word| word.name).collect();
+    let names: Vec<_> = options.iter().map(|option| option.name).collect();
     reader.report_unknown_key(entry, &format!("service `{name}`"), &names);
 }
 
@@ -527,23 +527,23 @@ fn read_host_overrides(
             continue;
         };
         let mut host_override = HostOverride::default();
-        for word in reader.known_entries(
+        for field in reader.known_entries(
             &entry.node,
             &format!("`{}` on host `{host}`", owner.name),
             &known,
         ) {
-            match word.key.as_str() {
+            match field.key.as_str() {
                 "heap" | "cache" => {
-                    host_override.heap_mb = reader.read_size_mb(&word.node, &word.key)
+                    host_override.heap_mb = reader.read_size_mb(&field.node, &field.key)
                 }
                 "config" => {
-                    let keys = owner.upstream_keys(known.iter().map(|word| word.name));
-                    host_override.config = config::read_config(reader, &word.node, &keys);
+                    let keys = owner.upstream_keys(known.iter().map(|key| key.name));
+                    host_override.config = config::read_config(reader, &field.node, &keys);
                 }
-                "data" => host_override.data = read_folders(reader, &word.node, many),
+                "data" => host_override.data = read_folders(reader, &field.node, many),
                 _ => owner.process_option_reader().read_option(
                     reader,
-                    word,
+                    field,
                     &mut host_override.process,
                 ),
             }

@@ -1,4 +1,4 @@
-//! The words that a service understands in an inventory, by its descriptor.
+//! The inventory keys that a service accepts, derived from its descriptor.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +41,7 @@ pub(super) enum ServiceOptionType<'a> {
     Setting(&'a SettingSpec),
 }
 
-/// The word for how many instances of a role a host may have, and the most it takes.
+/// The inventory key for the number of a role's instances on each host, and its maximum.
 pub(super) const PER_HOST: &str = "per_host";
 pub(super) const MOST_PER_HOST: u16 = 16;
 
@@ -112,8 +112,8 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
             &format!("The data folder on the hosts{more}."),
         );
     }
-    for word in process_keys(descriptor, &[JVM, ENV, FILES]) {
-        add(word.name, ServiceOptionType::Process(word.takes), word.help);
+    for key in process_keys(descriptor, &[JVM, ENV, FILES]) {
+        add(key.name, ServiceOptionType::Process(key.takes), key.help);
     }
     if descriptor.roles.len() > 1 {
         add(
@@ -193,32 +193,32 @@ fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceO
             "`all`, or a list of hosts; all if not given.",
         );
     }
-    // Roles that exclude each other may share a word: its help is that of the first.
+    // Roles that exclude each other may share a key: its help is that of the first.
     let mut seen = BTreeSet::new();
-    options.retain(|word| seen.insert(word.name));
+    options.retain(|option| seen.insert(option.name));
     options
 }
 
 /// Returns the keys that a service accepts for a host under its `hosts:`.
 pub(super) fn override_keys(descriptor: &ServiceDescriptor) -> Vec<InventoryKey> {
     let data = has_data(descriptor);
-    let given = |word: &&InventoryKey| match word.takes {
-        InventoryKeyType::Size => accepts_heap(descriptor) && word.name == descriptor.memory_key(),
+    let given = |key: &&InventoryKey| match key.takes {
+        InventoryKeyType::Size => accepts_heap(descriptor) && key.name == descriptor.memory_key(),
         InventoryKeyType::Config => descriptor.config.is_some(),
         InventoryKeyType::Folders => data,
-        _ => has_process_key(descriptor, word),
+        _ => has_process_key(descriptor, key),
     };
     OVERRIDE.iter().filter(given).copied().collect()
 }
 
-/// Returns those of `keys` that the service accepts.
+/// Returns those of the process option `keys` (`jvm`, `env`, `files`) that the service accepts.
 fn process_keys(descriptor: &ServiceDescriptor, keys: &[InventoryKey]) -> Vec<InventoryKey> {
     let keys = keys.iter().copied();
-    keys.filter(|word| has_process_key(descriptor, word))
+    keys.filter(|key| has_process_key(descriptor, key))
         .collect()
 }
 
-/// Whether a service accepts a key for process options. `jvm` needs a role that runs Java.
+/// Whether a service accepts a process option key: `jvm` if a role runs Java, any other if it has a role.
 fn has_process_key(descriptor: &ServiceDescriptor, key: &InventoryKey) -> bool {
     match key.takes {
         InventoryKeyType::Options => takes_jvm_options(descriptor),
@@ -258,7 +258,7 @@ fn has_data(descriptor: &ServiceDescriptor) -> bool {
     descriptor.roles.values().any(|role| role.data.is_some())
 }
 
-/// Whether `data:` may list several folders: not if a role with data accepts only one.
+/// Whether `data:` may list several folders: each role with data accepts several, or only adds a suffix to the first.
 pub(super) fn allows_several_folders(descriptor: &ServiceDescriptor) -> bool {
     descriptor
         .roles

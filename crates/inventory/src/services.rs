@@ -1,4 +1,4 @@
-//! Reads `services:`: the words of each service by its descriptor, and what they need.
+//! Reads `services:`, and adds and checks the dependencies of each service.
 
 use indexmap::IndexMap;
 
@@ -146,7 +146,7 @@ fn add_dependencies(
     }
 }
 
-/// Suggests another value for the setting that makes a missing service necessary.
+/// Returns the end of a help text that suggests a setting with which `of` does not depend on `need`; `None` if none.
 fn setting_without_dependency(
     folder: &ServiceFolder,
     of: &Service,
@@ -155,20 +155,20 @@ fn setting_without_dependency(
     let descriptor = &folder.descriptor;
     let mut needs = descriptor.needs.iter();
     let when = needs.find(|other| other.service() == need)?.condition()?;
-    let word = when.setting_names().next()?;
+    let setting = when.setting_names().next()?;
     if descriptor
         .versions
         .get(&of.version)?
         .settings
-        .contains_key(word)
+        .contains_key(setting)
     {
         return None;
     }
-    let choices = &descriptor.settings.get(word)?.one_of;
+    let choices = &descriptor.settings.get(setting)?.one_of;
     let other = choices
         .iter()
         .find(|value| !when.to_string().contains(*value))?;
-    Some(format!(", or `{word}: {other}` to `{}`", of.name))
+    Some(format!(", or `{setting}: {other}` to `{}`", of.name))
 }
 
 /// Whether an entry names the service, or is most likely a misspelling of its name.

@@ -28,9 +28,9 @@ pub(super) fn read_ssh_settings(
     known: &[inventory_keys::InventoryKey],
 ) -> SshSettings {
     let mut ssh = SshSettings::default();
-    for word in reader.known_entries(node, what, known) {
-        let node = &word.node;
-        match word.key.as_str() {
+    for entry in reader.known_entries(node, what, known) {
+        let node = &entry.node;
+        match entry.key.as_str() {
             "user" => ssh.user = read_user(reader, node),
             "port" => ssh.port = reader.read_port(node, "port"),
             "key" => ssh.key = reader.read_path(node, "`key`"),
@@ -42,7 +42,7 @@ pub(super) fn read_ssh_settings(
     ssh
 }
 
-/// The shortest and the longest time that connections may stay.
+/// The bounds of `persist:`, in seconds.
 const SHORTEST: u64 = 2;
 const DAY: u64 = 24 * 60 * 60;
 

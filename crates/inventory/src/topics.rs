@@ -17,9 +17,9 @@ use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 
 /// The file of a service's folder that lists the settings a topic may have, one a line.
 pub const TOPIC_KEYS_FILE: &str = "topic-config.txt";
-/// The copies of a topic that says nothing, if there are enough servers.
+/// The default number of a topic's replicas, if there are enough servers.
 const COPIES: u16 = 3;
-/// The topic setting that says how many copies must be in sync for a write to be taken.
+/// The topic setting for the number of replicas that must be in sync to accept a write.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 /// The service that stores topics, and the number of its servers.
@@ -45,8 +45,8 @@ pub(super) fn read_topics(
         _ => reader.map_entries(&all.node, "`topics`"),
     };
     let catalog = reader.context.catalog;
-    let keeper = find_topic_service(catalog, services);
-    if keeper.is_none() {
+    let topic_service = find_topic_service(catalog, services);
+    if topic_service.is_none() {
         report_missing_topic_service(reader, catalog, root, all);
     }
     let mut seen: BTreeMap<String, &MapEntry> = BTreeMap::new();
@@ -66,7 +66,7 @@ pub(super) fn read_topics(
             reader.add_finding(finding);
         }
         seen.insert(alike, entry);
-        let topic = read_topic(reader, entry, keeper.as_ref(), root);
+        let topic = read_topic(reader, entry, topic_service.as_ref(), root);
         topics.insert(entry.key.clone(), topic);
     }
     topics
@@ -92,11 +92,11 @@ fn find_topic_service<'a>(
         .get(role)
         .map(|amount| amount.instance_count(spec.max_per_host(service.per_host)))
         .map(|n| u16::try_from(n).unwrap_or(u16::MAX));
-    let word = spec.count.inventory_key().unwrap_or("on").to_owned();
+    let count_key = spec.count.inventory_key().unwrap_or("on").to_owned();
     Some(TopicService {
         name,
         folder,
-        servers: servers.map(|n| (word, n)),
+        servers: servers.map(|n| (count_key, n)),
     })
 }
 
@@ -160,11 +160,11 @@ fn check_topic_name(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> bool 
 fn read_topic(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
-    keeper: Option<&TopicService<'_>>,
+    topic_service: Option<&TopicService<'_>>,
     root: &YamlNode,
 ) -> DesiredTopic {
     let what = format!("topic `{}`", entry.key);
-    let servers = keeper.and_then(|keeper| keeper.servers.as_ref());
+    let servers = topic_service.and_then(|topic_service| topic_service.servers.as_ref());
     let default = servers.map_or(COPIES, |(_, n)| COPIES.min(*n)).max(1);
     let mut topic = DesiredTopic {
         partitions: 1,
@@ -175,9 +175,9 @@ fn read_topic(
         return topic;
     }
     let mut is_valid = true;
-    for word in reader.known_entries(&entry.node, &what, inventory_keys::TOPIC) {
-        let node = &word.node;
-        match (word.key.as_str(), number_bounds(&word.key)) {
+    for field in reader.known_entries(&entry.node, &what, inventory_keys::TOPIC) {
+        let node = &field.node;
+        match (field.key.as_str(), number_bounds(&field.key)) {
             ("partitions", Some((from, to))) => {
                 match reader.read_number(node, "partitions", from, to) {
                     Some(n) => topic.partitions = i32::try_from(n).unwrap_or(i32::MAX),
@@ -193,9 +193,10 @@ fn read_topic(
             _ => {
                 let owner = format!(
                     "a topic of `{}`",
-                    keeper.map_or("…", |keeper| keeper.name.as_str())
+                    topic_service.map_or("…", |topic_service| topic_service.name.as_str())
                 );
-                let known = keeper.and_then(|keeper| keeper.folder.text_file(TOPIC_KEYS_FILE));
+                let known = topic_service
+                    .and_then(|topic_service| topic_service.folder.text_file(TOPIC_KEYS_FILE));
                 topic.config = config::read_config(
                     reader,
                     node,
@@ -210,7 +211,7 @@ fn read_topic(
         }
     }
     if is_valid {
-        check_replication(reader, entry, (&topic, keeper), root);
+        check_replication(reader, entry, (&topic, topic_service), root);
     }
     topic
 }
@@ -230,26 +231,27 @@ fn number_bounds(key: &str) -> Option<(i64, i64)> {
 fn check_replication(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
-    (topic, keeper): (&DesiredTopic, Option<&TopicService<'_>>),
+    (topic, topic_service): (&DesiredTopic, Option<&TopicService<'_>>),
     root: &YamlNode,
 ) {
-    let copies = topic.replication.unsigned_abs();
-    if let Some((word, n)) = keeper.and_then(|keeper| keeper.servers.as_ref())
-        && let Some(keeper) = keeper
-        && copies > *n
+    let replicas = topic.replication.unsigned_abs();
+    if let Some((count_key, n)) =
+        topic_service.and_then(|topic_service| topic_service.servers.as_ref())
+        && let Some(topic_service) = topic_service
+        && replicas > *n
     {
         let span = entry
             .node
             .entry("replication")
             .map_or(entry.key_span, MapEntry::span_to_show);
-        let service = root.span_to_show(&["services", keeper.name.as_str(), word]);
+        let service = root.span_to_show(&["services", topic_service.name.as_str(), count_key]);
         let cause = format!(
-            "topic `{}` needs {copies} replicas, but `{}` has only {n} `{word}`",
-            entry.key, keeper.name
+            "topic `{}` needs {replicas} replicas, but `{}` has only {n} `{count_key}`",
+            entry.key, topic_service.name
         );
         let finding = Finding::error(ErrorCode::SettingsConflict, span, cause)
             .with_related(service, format!("{n} here"))
-            .with_help(format!("write `replication: {n}`, or raise `{word}`"));
+            .with_help(format!("write `replication: {n}`, or raise `{count_key}`"));
         reader.add_finding(finding);
     }
     let given = entry
@@ -263,23 +265,23 @@ fn check_replication(
     let (Some(given), Some(wanted)) = (given, wanted) else {
         return;
     };
-    if wanted > copies {
+    if wanted > replicas {
         let cause = format!(
-            "writes need {wanted} replicas in sync, but topic `{}` has only {copies}: all writes would fail",
+            "writes need {wanted} replicas in sync, but topic `{}` has only {replicas}: all writes would fail",
             entry.key
         );
         let finding = Finding::error(ErrorCode::SettingsConflict, given.span_to_show(), cause)
             .with_help(format!(
-                "write a number below {copies}, or raise `replication`"
+                "write a number below {replicas}, or raise `replication`"
             ));
         reader.add_finding(finding);
-    } else if wanted == copies && copies > 1 {
+    } else if wanted == replicas && replicas > 1 {
         let cause = format!(
-            "writes to topic `{}` stop as soon as one of its {copies} replicas is down",
+            "writes to topic `{}` stop as soon as one of its {replicas} replicas is down",
             entry.key
         );
         let finding = Finding::warning(ErrorCode::SettingsConflict, given.span_to_show(), cause)
-            .with_help(format!("write {}, or raise `replication`", copies - 1));
+            .with_help(format!("write {}, or raise `replication`", replicas - 1));
         reader.add_finding(finding);
     }
 }

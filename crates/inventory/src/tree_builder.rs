@@ -1,5 +1,5 @@
-//! Grows the tree of [`super::yaml_node`] from the parser's events: aliases are expanded within a bound, merge keys
-//! merged, duplicate keys reported.
+//! Builds the tree of [`super::yaml_node`] from the parser's events.
+//! It expands aliases up to a limit, resolves merge keys, and reports duplicate keys.
 
 use std::collections::{HashMap, hash_map};
 
@@ -12,7 +12,7 @@ use super::yaml_node::{MapEntry, YamlNode, YamlValue};
 
 /// How many nodes a tree may have once its aliases are expanded.
 const MAX_NODES: usize = 100_000;
-/// So many bytes of text count as one node more.
+/// The number of bytes of text that count as one more node.
 const BYTES_A_NODE: usize = 32;
 
 /// A list or map whose end has not been read yet.
@@ -293,7 +293,7 @@ fn into_entries(node: YamlNode) -> Vec<MapEntry> {
     }
 }
 
-/// Marks a node and everything below it as written at another place.
+/// Marks a node and everything below it as coming from an alias or a merge key.
 fn mark_borrowed(node: &mut YamlNode) {
     node.borrowed = true;
     match &mut node.value {

@@ -72,7 +72,7 @@ fn unclosed_variable(span: SourceSpan) -> Finding {
         .with_help("write `${NAME}` or `${NAME:-default}`; for a plain `${` write `$${`")
 }
 
-/// Returns the value of `NAME` or `NAME:-default`. If there is none, reports an error and returns an empty text.
+/// Returns the value of `NAME` or `NAME:-default` (used if unset or empty); without one, reports it and returns "".
 fn variable_value<'a>(
     inner: &'a str,
     span: SourceSpan,

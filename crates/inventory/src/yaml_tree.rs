@@ -21,8 +21,7 @@ const MAX_DEPTH: usize = 64;
 /// Parses a YAML document into a tree with positions. Also returns findings such as duplicate keys.
 ///
 /// # Errors
-/// When it is no YAML, holds more than one document, or is larger than any inventory: one finding. Duplicate
-/// keys and the like do not stop the reading: their findings come beside the tree.
+/// One finding if the text is not YAML, has several documents, or is too large.
 pub fn parse_yaml(text: &str) -> Result<(YamlNode, Vec<Finding>), Box<Finding>> {
     if text.len() > MAX_BYTES {
         let cause = format!("the file is larger than {} MiB", MAX_BYTES >> 20);

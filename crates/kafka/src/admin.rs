@@ -1,4 +1,4 @@
-//! Topics made, deleted and widened.
+//! Creates and deletes topics, adds partitions, and unregisters brokers.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Makes the changes of plans: each kind where it belongs.
+//! Applies the changes of a plan by passing each to the module for its kind.
 
 use async_trait::async_trait;
 
@@ -49,8 +49,8 @@ impl ChangeExecutor for KafkaDriver {
     }
 }
 
-/// Applies a change; for topics and cluster settings, waits first until all brokers are registered.
-/// Refuses the change of a replication factor, which `apply_change` handles.
+/// Applies any change except that of a replication factor, which it refuses: `apply_change` handles that.
+/// For topics and cluster settings, waits first until all brokers are registered.
 async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Result<()> {
     let client = client_of_service(request);
     match change {

@@ -177,7 +177,7 @@ impl KafkaClient {
         sent
     }
 
-    /// Sends a request to this address, in no version above `cap`. If the open connection breaks, uses a new one.
+    /// Sends a request to this address, in no version above `cap`. Sends it again if a reused connection breaks.
     pub(crate) async fn send_to_endpoint<R: Request>(
         &self,
         at: &BrokerEndpoint,

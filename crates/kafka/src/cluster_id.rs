@@ -1,4 +1,4 @@
-//! The id of a cluster that runs and of which no record names it.
+//! Discovers the ID of a running cluster when no record contains it.
 
 use async_trait::async_trait;
 

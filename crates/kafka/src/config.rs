@@ -256,7 +256,7 @@ fn describe_configs_request(
     resources: &[&ConfigResource],
     keys: &[&str],
 ) -> DescribeConfigsRequest {
-    // 2.7.0 answers more than one key with nothing, and one with more than that: `collect` picks.
+    // Kafka 2.7.0 returns nothing for several keys, and too much for one: `collect_configs` filters.
     let keys = (keys.len() == 1).then(|| keys.iter().map(|k| to_str_bytes(k)).collect::<Vec<_>>());
     let resource = |r: &&ConfigResource| {
         let (kind, name) = r.to_wire();

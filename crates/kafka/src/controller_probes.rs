@@ -1,4 +1,4 @@
-//! What a cluster's own controllers (KRaft) are asked: who leads, and who has all that the leader has.
+//! Probes of KRaft controllers: which one leads, and which are in sync with the leader.
 
 use std::sync::Arc;
 
@@ -53,7 +53,7 @@ async fn request_quorum(driver_request: DriverRequest<'_>) -> Result<ControllerQ
         let (client, node) = (&client, BrokerEndpoint::new(&member.address, port));
         async move { client.describe_quorum_at(&node).await }
     };
-    // One that leaves may lead as long as it has its vote.
+    // A leaving controller may lead as long as it has its vote.
     let leaving = driver_request.view.leaving.iter();
     let leaving = leaving.filter(|m| &m.id.service == driver_request.service && is_controller(m));
     let all = controllers_of(driver_request).chain(leaving);
@@ -66,11 +66,11 @@ async fn request_quorum(driver_request: DriverRequest<'_>) -> Result<ControllerQ
             Err(error) => failures.push(error),
         }
     }
-    // One that was cut off from the others goes on to lead for a moment.
+    // A leader that was cut off from the others still reports itself as the leader for a moment.
     if let Some(newest) = led.into_iter().max_by_key(|quorum| quorum.epoch) {
         return Ok(newest);
     }
-    // Those that do not lead refuse to answer: of interest is what keeps the others from it.
+    // Followers always refuse the request, so only other errors explain why no leader answered.
     match failures
         .into_iter()
         .find(|e| !matches!(e, BrokerError::Refused(_)))
@@ -148,7 +148,7 @@ pub async fn can_stop_controller(driver_request: DriverRequest<'_>) -> Result<Pr
     })
 }
 
-/// Describes each of these controllers that has no vote, or is more than 4 s behind the leader.
+/// Describes each of these controllers that has no vote, was never in sync, or is more than 4 s behind the leader.
 pub fn describe_lagging(quorum: &ControllerQuorum, ids: Vec<i32>) -> Vec<String> {
     let why = |id: i32| match quorum.voter_lag_ms(id) {
         Some(ms) if ms <= LAGS => None,

@@ -1,4 +1,4 @@
-//! Requests that only the controller answers, through changes of the controller.
+//! Sends requests to the controller, and retries them when the controller changes.
 
 use std::time::Duration;
 

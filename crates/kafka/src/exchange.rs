@@ -1,4 +1,4 @@
-//! One message written to a partition's leader and read back: the thin way, over [`Dialer`](sdtd_host::Dialer).
+//! Writes a message to a partition's leader and reads it back, with the thin client over [`Dialer`](sdtd_host::Dialer).
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,5 +1,5 @@
-//! The levels of features that a cluster with controllers of its own keeps: what it speaks, whatever its
-//! programs could by now (KIP-584, KIP-778).
+//! Raises the feature levels of a KRaft cluster (KIP-584, KIP-778).
+//! They fix the protocol and format versions that the cluster uses, even if its programs support newer ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -297,8 +297,8 @@ fn update_request(client: &KafkaClient, levels: &FeatureLevels) -> UpdateFeature
         .with_feature_updates(levels.0.iter().map(key).collect())
 }
 
-/// Asks the controllers whether they would accept the levels, and returns why not; `None` if they would.
-/// A refusal because of a controller that is gone for good does not count.
+/// Returns why the controllers refuse the levels in a dry run; `None` if they accept, or blame a departed controller.
+/// Also `None` if the quorum's state can't be fetched. `kraft.version` is not checked.
 async fn controller_refusal(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -356,7 +356,7 @@ fn is_departed_controller(
         .members
         .iter()
         .chain(&driver_request.view.leaving);
-    // The leader's own time is now. One that has stopped is named among the readers for some minutes.
+    // The leader's timestamp serves as the current time. A stopped node stays listed as an observer for some minutes.
     let now = quorum.leader.and_then(|leader| quorum.voter(leader));
     let now = now.map_or(i64::MAX, |leader| leader.last_caught_up);
     let mut readers = quorum.observers.iter();

@@ -105,7 +105,7 @@ pub async fn probe_min_isr(
     let metadata = client.fetch_metadata().await?;
     let stays = |broker: &i32| *broker != id && !companion_ids.contains(broker);
     let remaining_ids = metadata.brokers.iter().map(|b| b.id).filter(stays);
-    // A replica of one that died a moment ago is still listed.
+    // The replicas of a broker that just died are still listed as in sync.
     let asked = remaining_ids.map(async |broker| {
         let answer = client.fetch_metadata_from(broker, Some(&[])).await;
         answer.is_ok().then_some(broker)
@@ -123,9 +123,8 @@ pub async fn probe_min_isr(
     )
 }
 
-/// Probes whether an unhealthy broker may stop: where it follows in sync, all replicas must be in sync and answer.
-/// Where its replica is in sync and another broker leads, all other replicas must be in sync as well, and their brokers
-/// must answer.
+/// Probes whether an unhealthy broker may stop: each partition of which it is an in-sync follower is fully in sync.
+/// The other brokers of these partitions must also answer.
 pub async fn probe_stop_of_unhealthy_broker(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -211,7 +210,7 @@ pub async fn probe_can_reinitialize(
             list_partitions(&alone)
         )));
     }
-    // One that died a moment ago is still listed: it must not be elected by that once it is back and empty.
+    // A broker that just died is still listed as in sync, and could be elected when it comes back empty.
     let mut listed = metadata.partitions().filter(|(_, p)| p.isr.contains(&id));
     Ok(match listed.next() {
         None => ProbeAnswer::Yes(None),

@@ -19,8 +19,7 @@ pub struct PartitionHealth {
     pub under_replicated: Vec<PartitionState>,
     /// Partitions with fewer in-sync replicas than `min.insync.replicas`: writes with acks=all fail now.
     pub below_min_isr: Vec<PartitionState>,
-    /// Partitions with just `min.insync.replicas` replicas in sync though they have more: if another fails, writes
-    /// stop.
+    /// Under-replicated partitions with exactly `min.insync.replicas` replicas in sync: one more failure stops writes.
     pub at_min_isr: Vec<PartitionState>,
     /// Topics for which the cluster reports an error, with the error's number.
     pub broken_topics: BTreeMap<String, i16>,
@@ -158,9 +157,8 @@ pub fn stop_blockers(metadata: &ClusterMetadata, broker: i32) -> Vec<StopBlocker
     blocked
 }
 
-/// Returns the partitions that need an unhealthy broker's replica, and the brokers that must answer before it stops.
-/// A partition needs it if another broker leads, this replica is in sync, and another one is not. The brokers are those
-/// with the other replicas of all partitions that another broker leads and for which this one is in sync.
+/// Returns (the unhealthy partitions, the other brokers) of all partitions of which `broker` is an in-sync follower.
+/// The former forbid stopping it; the latter must answer before it stops.
 pub fn stop_blockers_of_unhealthy_broker(
     metadata: &ClusterMetadata,
     broker: i32,
@@ -209,7 +207,7 @@ pub fn unreplicated_partitions(metadata: &ClusterMetadata, broker: i32) -> Vec<P
         .collect()
 }
 
-/// Returns a broker's partitions that have too few in-sync replicas for acks=all without it and its companions.
+/// Returns the partitions that forbid stopping `broker` with its `companions`: too few replicas would stay in sync.
 /// Only brokers in `live` count as in sync. With companions, only partitions that one of them has as well are checked.
 /// Without, topics that never have more replicas than writes need are left out: waiting can't help them (Strimzi's
 /// rule).
@@ -234,7 +232,7 @@ pub fn partitions_below_min_isr_without(
         );
         let least = match (companions.is_empty(), p.replicas.len() > min) {
             (true, true) => min,
-            // Alone it is left out; with others one copy at least stays.
+            // No replica to spare: ignored if the broker stops alone; with companions, at least one must stay.
             (true, false) => return false,
             (false, more) if shared => {
                 if more {

@@ -111,7 +111,7 @@ async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<
     if serves && client.fetch_metadata().await?.broker(id).is_none() {
         return Ok(ProbeAnswer::NotYet("it is not registered".to_owned()));
     }
-    let word = match (
+    let role = match (
         active_controller(client, request).await? == Some(id),
         serves,
     ) {
@@ -119,7 +119,7 @@ async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<
         (false, true) => "broker",
         (false, false) => "voter",
     };
-    Ok(ProbeAnswer::Yes(Some(format!("{word} {id}"))))
+    Ok(ProbeAnswer::Yes(Some(format!("{role} {id}"))))
 }
 
 /// Probes whether the member is in sync, and returns the words "in sync" to show.

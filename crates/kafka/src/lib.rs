@@ -5,11 +5,12 @@
 //! through [`Dialer`](sdtd_host::Dialer), so they work through SSH forwards, and brokers of 2.7, 3.9
 //! (both modes) and 4.x are spoken to, each at the highest version both sides know.
 //!
-//! [`health`], [`assignment`], [`topics::compare_topics`] and the types of [`metadata`] are pure; the rest is requests, one
-//! function each. Nothing decides to restart anything; moves are planned by [`assignment`] and made by [`reassignment`].
+//! [`health`], [`assignment`], [`topics::compare_topics`] and the types of [`metadata`] are pure; the rest is requests,
+//! one function each. Nothing decides to restart anything; moves are planned by [`assignment`] and made by
+//! [`reassignment`].
 //!
-//! What the engine can ask for is listed in [`driver`], with the file that does it. Changes are proposed by these files and
-//! come back to `change_executor.rs`, which hands each to the file that makes it.
+//! What the engine can ask for is listed in [`driver`], with the file that does it. Changes are proposed by these files
+//! and come back to `change_executor.rs`, which hands each to the file that makes it.
 
 mod admin;
 pub mod assignment;

@@ -1,5 +1,5 @@
-//! A message written to every broker and read back, through a topic made for it and deleted after; one of them by way
-//! of a consumer group's offset.
+//! Writes a message to every broker and reads it back, through a temporary topic.
+//! One message is also read at a consumer group's committed offset.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -124,7 +124,7 @@ async fn write_and_read(
     .await;
     let group = match (&messages[..], &tries[..], offset) {
         (_, _, Err(e)) => Err(e),
-        // What hinders the message itself is told of its broker.
+        // If the message itself failed, that is reported for its broker, not for the group.
         ([message, ..], [Ok(_), ..], Ok(offset)) => {
             let found = via.read_message(message, offset, limit).await;
             found.and_then(|found| check_same_payload(message, &found))
@@ -137,8 +137,7 @@ async fn write_and_read(
     })
 }
 
-/// Commits offset 0 for a consumer group and fetches it again, with retries until `limit` is over.
-/// The group has the name of the topic.
+/// Commits offset 0 for a group named after the topic, and returns the offset read back. Retries for `limit`.
 async fn commit_and_fetch_offset(
     client: &KafkaClient,
     topic: &str,
@@ -176,7 +175,7 @@ async fn with_timeout(
     tokio::time::timeout(limit, work).await.unwrap_or(Err(late))
 }
 
-/// Deletes topics and groups of interrupted probes. Returns the deleted topics, or the error if it fails.
+/// Deletes probe topics older than 10 minutes and their groups. Returns the deleted topics, or the error if it fails.
 async fn delete_old_probe_topics(
     client: &KafkaClient,
     metadata: &ClusterMetadata,

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 pub struct ClusterMetadata {
     /// The cluster's id.
     pub cluster_id: Option<String>,
-    /// The broker that takes requests for the controller. In KRaft mode this is *any* live broker; for the active
-    /// controller see [`KafkaClient::active_controller`](super::KafkaClient::active_controller).
+    /// The broker that takes requests for the controller; in KRaft mode this is *any* live broker.
+    /// For the active controller see [`KafkaClient::active_controller`](super::KafkaClient::active_controller).
     pub controller: Option<i32>,
     /// The registered brokers, sorted by ID.
     pub brokers: Vec<BrokerMetadata>,

@@ -1,4 +1,4 @@
-//! What it means that brokers are stopped for a moment: who else moves replicas now, and what nobody else has.
+//! Assesses the impact of broker restarts: reassignments by other tools, and partitions with a single replica.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -78,7 +78,7 @@ async fn assess_stops(client: &KafkaClient, stops: PlannedStops<'_>) -> Result<O
         let mut topics: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for found in unreplicated_partitions(&metadata, id) {
             let index = found.partition.index;
-            // By the time of the restart it has more copies, or is elsewhere.
+            // By the time of the restart, the plan may have added replicas or moved the partition.
             let to = planned_replicas(stops.planned, (&found.topic, index));
             if to.is_none_or(|to| to == [id]) {
                 topics
@@ -88,13 +88,13 @@ async fn assess_stops(client: &KafkaClient, stops: PlannedStops<'_>) -> Result<O
             }
         }
         let line = |(topic, indexes): (String, Vec<String>)| {
-            let word = if indexes.len() == 1 {
+            let noun = if indexes.len() == 1 {
                 "partition"
             } else {
                 "partitions"
             };
             format!(
-                "topic {topic}, {word} {}: only on broker {id}",
+                "topic {topic}, {noun} {}: only on broker {id}",
                 indexes.join(", ")
             )
         };
@@ -115,7 +115,7 @@ async fn metadata_if_serving(client: &KafkaClient) -> Result<Option<ClusterMetad
     client.poll_until_found(PATIENCE, String::new, ask).await
 }
 
-/// Whether no broker answered because every connection was refused or broke.
+/// Whether no broker answered because every connection broke or could not be opened (refused or timed out).
 fn is_nobody_listening(error: &BrokerError) -> bool {
     let closed = |e: &BrokerError| matches!(e, BrokerError::Dial { .. } | BrokerError::Io { .. });
     matches!(error, BrokerError::NoBroker(all) if all.iter().all(closed))

@@ -33,8 +33,8 @@ impl Dialer for DirectDialer {
     }
 }
 
-/// Probes whether a broker can be reached at its outside address, and whether it gives that address to clients.
-/// If this machine can't reach the address, only the latter is checked, through the broker's host.
+/// Probes whether a broker advertises its outside address and, if this machine can reach that, answers there.
+/// If it can't, the advertised address is checked through the broker's host.
 pub(super) async fn probe_outside_address(
     driver_request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {

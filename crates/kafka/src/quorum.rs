@@ -1,4 +1,4 @@
-//! Who leads the cluster itself.
+//! Fetches the state of the controller quorum, and finds the active controller.
 
 use std::collections::BTreeMap;
 

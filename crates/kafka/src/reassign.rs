@@ -1,4 +1,4 @@
-//! Replicas moved, and leaders put back where they belong.
+//! Requests that list, start and cancel partition reassignments, and that elect leaders.
 
 use std::collections::BTreeMap;
 

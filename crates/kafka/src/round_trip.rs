@@ -10,7 +10,7 @@ use super::{KafkaClient, ThinClient, direct_access, message_probe};
 /// How long a message may take to be written and read back.
 const MESSAGE: Duration = Duration::from_secs(20);
 
-/// Probes whether a message can be written to each broker and read back, also by a consumer group.
+/// Probes, with a temporary topic, whether each broker stores and returns a message, and consumer groups work.
 pub(super) async fn probe_round_trip(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,

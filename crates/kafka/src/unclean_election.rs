@@ -1,5 +1,5 @@
-//! Elections that may lose messages: a partition whose last replica in sync is dead goes on from one that may lack
-//! the end of it. Never by itself: asked for by name.
+//! Unclean leader elections: a partition without a live in-sync replica gets a leader that may lack messages.
+//! They are never automatic: the user has to name the topic.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -79,7 +79,7 @@ async fn leaderless_partitions(
             .iter()
             .filter(|b| metadata.broker(**b).is_some())
         {
-            // A replica that can't be asked is none whose end is known.
+            // The end offset of a replica that does not answer stays unknown.
             if let Ok(end) = client.log_end_offset(*broker, topic, one.index).await {
                 one.ends.insert(*broker, end);
             }
@@ -160,7 +160,7 @@ pub async fn apply_election(
     client: &KafkaClient,
     partitions: &BTreeMap<String, Vec<i32>>,
 ) -> Result<()> {
-    // Made twice it finds a leader: that must not be lost again.
+    // Skip partitions that have a leader by now, so that repeating the change is safe.
     let metadata = client.fetch_metadata().await?;
     let mut still = partitions.clone();
     for (topic, partitions) in &mut still {

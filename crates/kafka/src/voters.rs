@@ -1,7 +1,7 @@
-//! Controllers with a vote (KIP-853): who has one, how one gets it, how one gives it up.
+//! Lists, adds and removes the voters of the controller quorum (KIP-853).
 //!
-//! A change is one voter more or one less, made by the active controller once all others have what it has: the
-//! majorities before and after have a member in common. Made twice it finds nothing to do.
+//! The active controller adds or removes one voter at a time, once all other voters are in sync. So the majorities
+//! before and after have a member in common. Repeating a change does nothing.
 
 use std::time::Duration;
 
@@ -206,7 +206,7 @@ pub async fn apply_voter_change(
             },
             Err(error) => Err(error),
         };
-        // Who leads may be another by now, and what was asked for may be done: the next look tells.
+        // The leader may have changed, or the change may be complete: the next round finds out.
         match done {
             Ok(()) => {}
             Err(error) if error.is_retriable() || error.is_refused_only_with(&BY_NOW) => {
@@ -244,7 +244,7 @@ fn next_step(quorum: &ControllerQuorum, id: i32, votes: bool) -> VoterChangeStep
     if let Some(first) = describe_lagging(quorum, other_ids).into_iter().next() {
         return VoterChangeStep::Wait(first);
     }
-    // The vote of one that was emptied goes first.
+    // A reinitialized controller must lose its old vote before it gets a new one.
     if let Some(old) = present_vote {
         let gone = VoterChangeStep::Wait(format!("the directory id of controller {id} is unknown"));
         return old

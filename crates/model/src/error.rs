@@ -95,10 +95,9 @@ impl fmt::Display for CommandFailure {
 
 impl std::error::Error for CommandFailure {}
 
-/// Converts an error of the machine that runs sdtd, with its context. It has the code of a local file if an I/O error
-/// caused it.
+/// Converts an error of the machine that runs sdtd, with its context.
 impl From<anyhow::Error> for CommandFailure {
-    /// Creates a failure from an error with all its causes. Its code says whether an I/O error was among them.
+    /// Creates a `Failed` failure with all causes: code `LocalFileFailed` if one is an I/O error, else `InternalError`.
     fn from(error: anyhow::Error) -> Self {
         let code = if error.chain().any(|cause| cause.is::<std::io::Error>()) {
             ErrorCode::LocalFileFailed

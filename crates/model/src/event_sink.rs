@@ -107,7 +107,7 @@ fn is_replaceable_progress(kind: &EventKind) -> bool {
 }
 
 impl EventReceiver {
-    /// Waits for the next event, blocking the thread; `None` when all sinks are dropped.
+    /// Blocks until the next event, which the caller must mark as handled; `None` when all sinks are dropped.
     pub fn recv(&mut self) -> Option<Event> {
         self.events.blocking_recv()
     }

@@ -85,11 +85,11 @@ name_type! {
     HostName
 }
 name_type! {
-    /// A service of the catalog.
+    /// The name of a service in the catalog.
     ServiceName
 }
 name_type! {
-    /// A role of a service, such as a server, a broker or a worker.
+    /// The name of a service's role, such as `server`, `broker` or `worker`.
     RoleName
 }
 

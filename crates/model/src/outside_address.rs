@@ -15,9 +15,7 @@ pub struct OutsideAddress {
 }
 
 impl OutsideAddress {
-    /// Returns the nth instance's `address:port` for outside clients; the port is `listen_port` unless one is given.
-    ///
-    /// A given port is that of the first instance; the next ones have the ports after it.
+    /// Returns the outside `address:port` of a host's nth instance (from 1): `port + nth - 1`, or else `listen_port`.
     #[must_use]
     pub fn endpoint_of_instance(&self, listen_port: u16, nth: u16) -> String {
         let given = self.port.map(|first| first.saturating_add(nth.max(1) - 1));

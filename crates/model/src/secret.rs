@@ -83,7 +83,7 @@ fn mask_groups(pattern: &Regex, line: &str) -> String {
     out
 }
 
-/// Returns where the value begins in a line that sets a secret; `None` for other lines.
+/// Returns the byte offset after a line's first `=` or `:` if the text before it names a secret; else `None`.
 fn find_secret_value(line: &str) -> Option<usize> {
     let at = line.find(['=', ':'])?;
     is_secret_key(&line[..at]).then_some(at + 1)
@@ -138,7 +138,7 @@ pub fn secret_values(text: &str) -> Vec<String> {
     values
 }
 
-/// Lists a secret value and the secrets inside it, except those that are too common to search for.
+/// Lists a secret without its quotes, and the passwords inside it; omits booleans, short numbers and masked texts.
 #[must_use]
 pub fn secret_parts(value: &str) -> Vec<String> {
     let inner = INNER.captures_iter(value).filter_map(|found| {

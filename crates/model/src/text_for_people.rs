@@ -1,4 +1,4 @@
-//! Words for people that many parts of the program need.
+//! Text helpers for messages that several crates share.
 
 /// Joins the first `most` items, and appends "and N more" for the others.
 pub fn join_first(items: impl IntoIterator<Item = String>, most: usize, between: &str) -> String {

@@ -1,5 +1,5 @@
-//! A package of a host's distribution, with all that the host lacks of what it needs: fetched here by the
-//! operator's own apt-get, for a host that can't reach its mirrors.
+//! Downloads a distribution package and the dependencies that a host lacks, for a host that can't reach its mirrors.
+//! It uses the operator's own apt-get.
 //!
 //! What apt-get has to know of the host comes from the host: what is installed there, which sources it has and
 //! which keys it trusts. It works in a folder of the cache, and touches nothing of this machine's own packages.
@@ -157,7 +157,7 @@ impl PackageCache {
         Err(last.unwrap_or(PackageError::Offline))
     }
 
-    /// Creates the folder that apt-get works in, and returns its path. Hosts of the same kind share it.
+    /// Creates and returns apt-get's work folder for this system, with the host's mirrors or else this machine's.
     fn prepare_apt_root(
         &self,
         system: &AptSystem,
@@ -212,7 +212,7 @@ async fn pack_debs(
         archive_writer::write_file(&new_file, |file| archive_writer::write_tar(&tree, file))?;
         let origin = format!("apt-get ({} packages)", names.len());
         let cached = CachedChecksum::compute(&new_file, origin)?.with_strip(0);
-        // Hosts of one kind need not lack the same: each set has a file of its own.
+        // Hosts with the same system may lack different dependencies: each set gets its own file.
         let place = root.join(format!(
             "{package}-{}.tar",
             &cached.checksums().sha256[..16]

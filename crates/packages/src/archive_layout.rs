@@ -85,7 +85,7 @@ fn count_components_to_strip(reader: impl Read) -> Result<usize, String> {
         if is_extra || file.starts_with(b"._") {
             continue;
         }
-        // A leading `./` counts as a component to tar; both ways in one file can't be served.
+        // tar counts a leading `./` as a component, so no single count fits an archive that mixes both forms.
         match name.as_os_str().as_encoded_bytes() {
             b"." | b"./" => continue,
             [b'.', b'/', ..] => dots = true,

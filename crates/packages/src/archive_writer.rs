@@ -1,5 +1,4 @@
-//! Tar files that come out the same, byte for byte, wherever and whenever they are made:
-//! sorted names, no times, no owners, two modes.
+//! Writes reproducible tar files: sorted names, no times, no owners, two modes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -84,7 +83,7 @@ fn write_entries<W: Write>(tree: &ArchiveTree, out: W) -> io::Result<W> {
     builder.into_inner()
 }
 
-/// Writes entries for a folder and those above it, except for `last_folder` and those above that.
+/// Writes tar entries for `next_folder` and its ancestors, except for `last_folder` and its ancestors.
 fn write_new_folders<W: Write>(
     builder: &mut Builder<W>,
     last_folder: &Path,

@@ -71,7 +71,7 @@ pub async fn write_bundle(
         let mut options = File::options();
         let options = options.write(true).create(true).truncate(false);
         let file = options.open(&part).map_err(io())?;
-        // It is let go with the file.
+        // Closing the file releases the lock.
         let locked = file.try_lock();
         locked.map_err(|_| bundle_error(&part, "another sdtd is writing it".to_owned()))?;
         file.set_len(0).map_err(io())?;
@@ -81,7 +81,7 @@ pub async fn write_bundle(
         let tree = manifest.archive_tree(&folder, aside.path(), &packages)?;
         archive_writer::write_tar(&tree, &file).map_err(io())?;
         file.sync_all().map_err(io())?;
-        // Where it is carried to, nothing could be fetched again.
+        // Verify the bundle now: the offline machine can't download a damaged package again.
         let read = manifest.extract_all(&part, |_| Ok(Box::new(io::sink())));
         read.inspect_err(|_| _ = fs::remove_file(&part))?;
         let size = fs::metadata(&part).map_err(io())?.len();
@@ -122,7 +122,7 @@ impl BundleManifest {
         }
     }
 
-    /// Writes the manifest to the folder `aside`, and returns the files of the bundle's tar file.
+    /// Writes the manifest into `aside`, and returns it and the packages as archive entries below `folder`.
     fn archive_tree(
         &self,
         folder: &Path,
@@ -177,7 +177,7 @@ impl BundleManifest {
         if parsed.sum != manifest_hash(&parsed.packages) {
             return Err(wrong(format!("is damaged: {MANIFEST} was changed")));
         }
-        // A name that leads elsewhere is never written to.
+        // Reject file names that lead out of the bundle's folder.
         let is_plain =
             |e: &BundleEntry| Path::new(&e.file).file_name() == Some(OsStr::new(&e.file));
         match parsed.packages.iter().find(|entry| !is_plain(entry)) {

@@ -25,7 +25,7 @@ pub(crate) struct BundleEntry {
 impl BundleEntry {
     /// Returns the name of the package's file in the bundle: name, version, and architecture if it fits only one.
     pub(crate) fn file_name(&self) -> String {
-        // The architecture is told where it matters.
+        // Name the architecture only if the package is for a single one.
         let arch = match self.archs[..] {
             [one] => format!("-{one}"),
             _ => String::new(),

@@ -55,16 +55,16 @@ impl CachedChecksum {
         })
     }
 
-    /// Reads the entry saved at `at`; `None` if `file` has another size or modification time.
+    /// Reads the entry saved at `at`; `None` if there is none, or `file` has another size or modification time.
     pub(crate) fn read_current(at: &Path, file: &Path) -> Option<Self> {
         let cached = Self::read_any(at, file)?;
         let now = length_and_mtime(file).ok()?;
         (now == (cached.size, cached.changed)).then_some(cached)
     }
 
-    /// Hashes `file` again; if it has the saved checksums, saves its new modification time and returns the entry.
+    /// Hashes `file` again and updates the time in its entry at `at`; `None` without an entry or for other content.
     ///
-    /// The entry is saved at `at`. Blocks the thread.
+    /// Blocks the thread.
     pub(crate) fn refresh(at: &Path, file: &Path) -> Option<Self> {
         let mut cached = Self::read_any(at, file)?;
         let (size, changed) = length_and_mtime(file).ok()?;
@@ -72,7 +72,7 @@ impl CachedChecksum {
             return None;
         }
         cached.changed = changed;
-        // A cache that can't be written to is read anew each time.
+        // If the cache is read-only, the file is hashed again each time.
         let _ = cached.write(at);
         Some(cached)
     }

@@ -171,7 +171,7 @@ impl NetworkAccess {
     }
 }
 
-/// Appends the body of a response to a file, and reports the progress.
+/// Appends a response's body to `part`, which has `have` bytes, and reports progress; returns whether it is complete.
 async fn receive_body(
     mut response: Response,
     part: &Path,
@@ -217,7 +217,7 @@ async fn receive_body(
 
 /// Creates the HTTP client, with its timeouts.
 fn create_client() -> Result<Client, String> {
-    // It fails where one is installed already, which serves as well.
+    // This fails only if a provider is installed already, which works as well.
     let _ = rustls::crypto::ring::default_provider().install_default();
     Client::builder()
         .user_agent(concat!("sdtd/", env!("CARGO_PKG_VERSION")))

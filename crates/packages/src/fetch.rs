@@ -28,7 +28,7 @@ const WORK: &str = ".work-";
 const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl PackageCache {
-    /// Downloads or builds a package from one source and stores it in the cache.
+    /// Downloads or builds a package from one source into the cache, unless it is there already, and returns it.
     ///
     /// Only one process at a time works on a package; the others wait and use its result.
     pub(super) async fn fetch_from(
@@ -100,7 +100,7 @@ impl PackageCache {
                 break sums;
             };
             delete_partial_file(&part)?;
-            // The beginning may have been of another time; from the start once, then no more.
+            // The resumed part may be from another version of the file: download it from the start, once.
             if !resumed {
                 return Err(error);
             }
@@ -141,7 +141,7 @@ impl PackageCache {
         }
     }
 
-    /// Downloads the jars of a lock file with Maven, and stores them in the cache as one package.
+    /// Downloads a lock file's jars with Maven, and packs them below the folder `into` in the cache file `place`.
     async fn assemble_jars(
         &self,
         lock: &JarLockFile,

@@ -103,7 +103,7 @@ pub enum PackageProgress {
 }
 
 impl PackageProgress {
-    /// Describes the progress for users, with the amount done and the total, if known.
+    /// Returns a text for users, the bytes or jars done so far (else 0), and their total if it is known.
     #[must_use]
     pub fn describe(&self) -> (String, u64, Option<u64>) {
         match self {

@@ -50,7 +50,7 @@ impl From<PackageError> for MavenFailure {
 }
 
 impl MavenClient {
-    /// Downloads the jars of a lock file into `work`, checks each, and packs them into the file `package` there.
+    /// Downloads and verifies a lock file's jars, and packs them below the folder `into` in the file `work/package`.
     pub(crate) async fn assemble_package(
         &self,
         lock: &JarLockFile,
@@ -191,7 +191,7 @@ fn classify_failure(errors: &[String], status: ExitStatus) -> MavenFailure {
     }
 }
 
-/// Checks each jar against its checksum in the lock file, and returns the files of the package.
+/// Verifies the jars in the folder `jars` against the lock file, and returns them as archive entries below `into`.
 fn check_jars(
     lock: &JarLockFile,
     jars: &Path,

@@ -70,7 +70,7 @@ impl PackageCache {
     /// Opens the user's bundle of packages, if there is one, and unpacks it into the cache.
     ///
     /// # Errors
-    /// When it is damaged or none, or the disk fails.
+    /// When the file is damaged or is not a bundle, or the disk fails.
     pub async fn open_bundle(&self, progress: ProgressListener<'_>) -> Result<(), PackageError> {
         let bundle = async || match &self.packages {
             Some(file) if file.is_file() => Ok(Some(
@@ -152,7 +152,7 @@ impl PackageCache {
                 Err(error) if error.allows_next_source() => error,
                 Err(error) => return Err(error),
             };
-            // Why is told only where no source has it: this is no failure as long as another one does.
+            // The reason is reported only if all sources fail.
             if let Some(next) = package_request.sources.get(n + 1) {
                 let (place, next) = (source.describe_briefly(), next.describe_briefly());
                 progress(PackageProgress::Passed { place, next });
@@ -175,7 +175,7 @@ impl PackageCache {
         }
     }
 
-    /// Lists the local places that do not have a package, each with the reason, for an error message.
+    /// Returns error lines saying that the user's bundle or folder and the cache lack a package; searches no files.
     fn searched_local_places(&self, package_request: &PackageRequest) -> Vec<FailedSource> {
         let line = |place: String, why: &str| FailedSource {
             place,
@@ -205,7 +205,7 @@ impl PackageCache {
             .bundle()
             .and_then(|bundle| bundle.find(package_request));
         match &package_request.given {
-            // What the inventory names may lie only where the bundle was made.
+            // The file that the inventory names may exist only on the machine that wrote the bundle.
             Some(given) if bundled.is_none() || given.exists() => {
                 return Ok(Some(UserPackage::named_by_user(given.clone())));
             }
@@ -294,7 +294,7 @@ impl PackageCache {
         renewed.await.ok()?.map(CachedChecksum::into_archive)
     }
 
-    /// Returns the path in the cache for the package of one source. Everything that decides its content is part of it.
+    /// Returns the cache path for a source's package: name, version, and a hash of what determines its content.
     pub(super) fn cache_path(
         &self,
         package_request: &PackageRequest,
@@ -344,7 +344,7 @@ impl PackageCache {
         Ok(self.cache.join(name.replace(['/', '\0'], "_")))
     }
 
-    /// Returns a local JDK that can build a Java runtime of the wanted version and architecture.
+    /// Returns a local JDK of the requested major version; fails without one, or for a foreign architecture.
     pub(super) fn find_jdk_for(
         &self,
         package_request: &PackageRequest,

@@ -20,7 +20,7 @@ pub(crate) struct RemoteFileVersion {
 }
 
 impl RemoteFileVersion {
-    /// Reads the version of a file from the headers of a response. A weak ETag is not enough to continue a download.
+    /// Reads a file's version from a response: its strong ETag, or else its `Last-Modified` time, if any.
     pub(crate) fn from_response(url: &str, response: &Response) -> Self {
         let header = |name| Some(response.headers().get(name)?.to_str().ok()?.to_owned());
         let strong = header(ETAG).filter(|tag| !tag.starts_with("W/"));

@@ -21,8 +21,7 @@ pub struct PackageRequest {
     pub sources: Vec<PackageSource>,
     /// The file that the user named for this package. If there is one, nothing else is tried.
     pub given: Option<PathBuf>,
-    /// Patterns (`*`, `?`) for the package's file in the user's folder, if its name does not start with
-    /// `<name>-<version>`.
+    /// Patterns (`*`, `?`) for the package's file in the user's folder, if it is not named `<name>-<version>…`.
     pub file_names: Vec<String>,
 }
 

@@ -78,7 +78,7 @@ pub(crate) fn sums(bytes: &[u8]) -> FileChecksums {
     FileChecksums::compute(file.path()).unwrap()
 }
 
-/// A shelf on an empty folder, and what it told.
+/// A package cache in an empty folder, and the progress that it reported.
 pub(crate) struct Bench {
     pub(crate) dir: tempfile::TempDir,
     pub(crate) package_cache: PackageCache,
@@ -122,7 +122,7 @@ impl Bench {
         self.package_cache.resolve(package_request, &listener).await
     }
 
-    /// Names of the cache's files but for locks and stamps.
+    /// Returns the names in the cache's folder, without lock files and the `stamps` folder of cached checksums.
     pub(crate) fn kept(&self) -> Vec<String> {
         let entries = std::fs::read_dir(self.dir.path().join("cache"))
             .into_iter()

@@ -12,7 +12,7 @@ const ENDINGS: [&str; 3] = [".tar", ".tgz", ".tar.gz"];
 /// Endings of archives that are published beside a release and are never installed.
 const OTHER: [&str; 5] = ["-src", "-source", "-sources", "-site-docs", "-javadoc"];
 
-/// Finds the file in the user's folder that fits a package best; fails if two fit equally well.
+/// Finds the file in the user's folder that fits a package best; `None` if none fits, an error if several tie.
 ///
 /// Upstream's own name fits best, then `<name>-<version>`, then the patterns.
 pub(crate) fn find_package_file(
@@ -75,7 +75,7 @@ fn strip_archive_ending(name: &str) -> Option<&str> {
     ENDINGS.iter().find_map(|ending| name.strip_suffix(ending))
 }
 
-/// Whether a file name is that of a binary archive that fits this architecture.
+/// Whether a file name is that of a tar archive, not of sources or docs, that names no other architecture.
 fn is_usable_archive(name: &str, arch: CpuArchitecture) -> bool {
     let fits = arch_in_file_name(name).is_none_or(|its| its == arch);
     fits && strip_archive_ending(name)

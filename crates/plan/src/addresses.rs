@@ -25,7 +25,8 @@ pub struct ChangedAddress {
 }
 
 impl ChangedAddress {
-    /// Creates the change from a recorded value with the key `INSTANCE PORT-NAME`; `None` for any other key.
+    /// Creates the change from a fixed value's old and new text; `None` unless its key names a stored address.
+    /// Such a key is `INSTANCE PORT-NAME`, with a port from the role's `stored_addresses`.
     pub(super) fn from_fixed_value(
         input: PlanInput<'_>,
         key: &str,

@@ -1,5 +1,4 @@
-//! Creates the view of the cluster that probes and drivers get: members with their addresses and ports, and the probes
-//! of their roles.
+//! Creates the view of the cluster that probes and drivers get: members, addresses, ports and the probes of roles.
 
 use sdtd_catalog::RoleSpec;
 use sdtd_inventory::Host;
@@ -28,8 +27,8 @@ pub(super) fn view_of_placement(input: PlanInput<'_>, placement: &Placement) -> 
         let Some(folder) = input.catalog.service_folder(service) else {
             continue;
         };
-        for (role, words) in folder.descriptor.roles_with(&wanted.settings) {
-            roles.push(role_view(service, role, words));
+        for (role, role_spec) in folder.descriptor.roles_with(&wanted.settings) {
+            roles.push(role_view(service, role, role_spec));
         }
         verify.push((service.clone(), folder.descriptor.verify.clone()));
     }

@@ -1,5 +1,4 @@
-//! The command line and the environment of an instance: those of its descriptor, with the options that the inventory
-//! adds.
+//! The command line and the environment of an instance: those of its descriptor, plus the inventory's options.
 
 use indexmap::IndexMap;
 

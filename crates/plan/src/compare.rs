@@ -90,7 +90,7 @@ impl StepCollector {
             .get(path)
             .map(|file| file.text.as_str())
             .unwrap_or_default();
-        // A damaged one was refused by the checks, and is refused by the step.
+        // The checks have refused a damaged block already, and the step refuses it, too.
         let before = read_block(text, name).unwrap_or_default();
         self.push_if(before != after, || Step::Block {
             path: path.to_owned(),
@@ -110,8 +110,7 @@ impl StepCollector {
         });
     }
 
-    /// Adds the step that changes the state of a unit, such as a restart.
-    /// `within` are the seconds that stopping may take.
+    /// Adds the step that changes a unit's state, such as a restart; stopping may take `within` seconds.
     pub fn add_unit_change(&mut self, unit: &str, to: UnitChange, within: u64) {
         self.steps.push(Step::Unit {
             unit: unit.to_owned(),
@@ -147,7 +146,7 @@ pub struct UnpairedBlockMark {
     pub is_begin: bool,
 }
 
-/// Returns a text without its marked blocks of this name, and with the new one at its end; `None` only removes them.
+/// Returns a text without its marked blocks of this name, and with a new block of `after`, if given, at its end.
 /// All other lines stay as they are.
 ///
 /// # Errors

@@ -1,5 +1,4 @@
-//! Fingerprints of configurations. They show whether an instance runs with its present files, and whether a change needs
-//! a restart.
+//! Fingerprints show whether an instance runs with its present files, and whether a change needs a restart.
 
 use sha2::{Digest, Sha256};
 
@@ -32,15 +31,14 @@ pub(super) fn config_fingerprint(files: &[DesiredFile], unit: &DesiredFile) -> S
     format!("{restart} {reload}{behind}\n")
 }
 
-/// Returns the hash of all files whose change requires this action, without the lines for which `left_out` is true.
-/// Member lists are left out, too.
+/// Hashes the files whose change requires this action, without member lists and the lines that `left_out` selects.
 fn hash_files<'a>(
     files: impl Iterator<Item = &'a DesiredFile>,
-    asks: FileChangeAction,
+    action: FileChangeAction,
     left_out: impl Fn(&DynamicKeys, &str) -> bool,
 ) -> String {
     let mut sum = Sha256::new();
-    for file in files.filter(|f| f.on_change == asks) {
+    for file in files.filter(|f| f.on_change == action) {
         let lists: Vec<&str> = file.member_list_lines().collect();
         let is_left_out = |line: &str| left_out(&file.dynamic_keys, line);
         let counts = |line: &&str| !lists.contains(&line.trim_end()) && !is_left_out(line);
@@ -79,18 +77,18 @@ impl ConfigFingerprint {
     /// Parses a fingerprint; parts that it lacks are empty.
     pub fn parse(text: &str) -> Self {
         let mut fields = text.split_whitespace().map(str::to_owned);
-        let mut print = Self {
+        let mut parsed = Self {
             restart: fields.next().unwrap_or_default(),
             reload: fields.next().unwrap_or_default(),
             ..Self::default()
         };
         for word in fields {
             match word.strip_prefix(STATIC_HASH_MARK) {
-                Some(rest) => print.static_hash = Some(rest.to_owned()),
-                None => print.lists.push(word),
+                Some(rest) => parsed.static_hash = Some(rest.to_owned()),
+                None => parsed.lists.push(word),
             }
         }
-        print
+        parsed
     }
 
     /// Formats the hash without dynamic keys as the last part of a fingerprint.
@@ -136,8 +134,8 @@ pub(super) fn compare_fingerprint(
     }
 }
 
-/// Computes the hash without dynamic keys for an instance that an earlier version of sdtd started.
-/// It comes from the files on the host; `None` if these have changed since the start.
+/// Hashes an instance's files on its host without dynamic keys; `None` if they are missing or changed since its start.
+/// It serves instances that an earlier version of sdtd started, whose fingerprint lacks this hash.
 fn static_hash_of_files(
     desired: &DesiredInstance,
     facts: &HostFacts,

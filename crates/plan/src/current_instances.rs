@@ -10,7 +10,7 @@ use sdtd_model::id::InstanceId;
 #[must_use]
 pub fn current_instance(cluster: &Cluster, id: &InstanceId) -> InstanceId {
     let mut host = cluster.renamed.get(&id.host).unwrap_or(&id.host);
-    // Each one that took a place may have died since; nobody takes the place of who took his.
+    // A replacement may have been replaced in turn; such a chain has no cycles.
     for _ in 0..=cluster.replaced.len() {
         match cluster.replaced.get(host) {
             Some(next) => host = &next.by,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::HostFacts;
 
-/// Names everything that changed on a host between two readings of its facts and on which plans depend.
+/// Names the files, folders, links, users, packages and units that differ between two readings of a host's facts.
 /// What changes by itself, such as free memory, is left out.
 #[must_use]
 pub fn describe_drift(before: &HostFacts, now: &HostFacts) -> Vec<String> {

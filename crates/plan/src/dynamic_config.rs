@@ -1,5 +1,4 @@
-//! Dynamic configuration: how the settings of a running instance differ from the desired ones, and whether it can get
-//! them without a restart. Pure.
+//! How the settings of a running instance differ from the desired ones, and whether it must restart for them. Pure.
 
 use std::collections::BTreeMap;
 

@@ -51,7 +51,7 @@ impl DynamicConfig {
         }
     }
 
-    /// Whether the running instance may have other dynamic values than the desired ones.
+    /// Whether the running values may differ: the inventory sets a dynamic key, or the new files change one.
     #[must_use]
     pub(super) fn may_differ(&self) -> bool {
         !self.set_by_inventory.is_empty() || self.wanted != self.before

@@ -124,7 +124,7 @@ fn extra_files_folder(catalog: &Catalog, service: &ServiceName, paths: &HostPath
     )
 }
 
-/// Returns the files that the inventory no longer adds and whose facts are still missing, by host.
+/// Returns, by host, the recorded paths of added text files that the facts lack, as the inventory no longer has them.
 /// Hosts are asked for them, to remove them or to restore them in a rollback.
 #[must_use]
 pub fn removed_extra_files(
@@ -143,7 +143,7 @@ pub fn removed_extra_files(
             .keys()
             .map(|service| extra_files_folder(catalog, service, &paths));
         let folders: Vec<String> = folders.collect();
-        // The record names what there shall be, the ledger also what a run that was cut off left there.
+        // The record lists the desired files; the ledger also lists those that an interrupted run left.
         let recorded = facts.record.iter().flat_map(|record| &record.owns);
         let recorded_paths = facts.ledger.iter().flat_map(|ledger| ledger.paths.keys());
         let recorded = recorded.chain(recorded_paths);

@@ -146,7 +146,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
             let guards = desired.guards.iter().map(|guard| guard.marker.clone());
             request.markers.extend(guards);
             ask_for_inner_folders(&mut request, &desired);
-            // Those of the first instance too: which one that is is known only after the records are read.
+            // Include the steps that only the first instance runs: only the records tell which instance that is.
             let role = context.catalog.role_spec(&id.service, &id.role);
             let state = paths.unit_state_folder(&desired.member.unit);
             let steps = role.into_iter().flat_map(|role| &role.init);
@@ -161,7 +161,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
     request
 }
 
-/// Adds folders inside the data folders to a request: an instance uses such a one if other files were there first.
+/// Also requests facts of `<data folder>/<unit>`, which an instance uses if its data folder existed before sdtd.
 fn ask_for_inner_folders(request: &mut FactsRequest, desired: &DesiredInstance) {
     for folder in &desired.data {
         let inner = format!("{folder}/{}", desired.member.unit);

@@ -26,7 +26,7 @@ impl<'a> RecordedVersions<'a> {
     }
 }
 
-/// Returns the different versions of a service in all records.
+/// Returns the distinct pairs of running and finalized version that the hosts' records have for a service.
 /// There are several while a change is under way, or if a host was unreachable during one.
 pub(super) fn recorded_versions<'a>(
     input: PlanInput<'a>,
@@ -37,7 +37,7 @@ pub(super) fn recorded_versions<'a>(
     known.collect()
 }
 
-/// Returns what a service's new version leaves as before until the upgrade is finalized; `None` if none needs that.
+/// Returns the descriptor's rules for finalizing a service's upgrades; `None` if none apply with its settings.
 pub(super) fn finalization_spec<'a>(
     catalog: &'a Catalog,
     service: &Service,

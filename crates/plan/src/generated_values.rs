@@ -40,10 +40,12 @@ pub fn with_generated_values(
         let units: Vec<String> = units.collect();
         let generated =
             applicable_settings(catalog, service).filter(|(_, s)| s.kind == SettingKind::Uuid);
-        let keys: Vec<String> = generated.map(|(word, _)| word.clone()).collect();
-        for word in keys {
-            let key = setting_key(name, &word);
-            let value = service.settings.entry(word).or_default();
+        let keys: Vec<String> = generated
+            .map(|(setting_name, _)| setting_name.clone())
+            .collect();
+        for setting_name in keys {
+            let key = setting_key(name, &setting_name);
+            let value = service.settings.entry(setting_name).or_default();
             match recorded_value(facts, &units, &key) {
                 Some(recorded) => *value = Json::from(recorded),
                 None if value.is_null() => {
@@ -56,17 +58,20 @@ pub fn with_generated_values(
     completed
 }
 
-/// Returns the values of the settings that can't change after the first deploy, by `<service>.<setting>`.
-/// Of secrets it only says that they exist.
+/// Returns the settings that can't change after the first deploy, by `<service>.<setting>`, without secrets' values.
+/// For a fixed secret there is only an entry that says that it exists.
 #[must_use]
 pub fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<String, String> {
     let mut fixed = fixed_secret_entries(cluster, catalog);
     for (name, service) in &cluster.services {
-        for (word, _) in applicable_settings(catalog, service)
+        for (setting_name, _) in applicable_settings(catalog, service)
             .filter(|(_, setting)| setting.fixed && setting.kind != SettingKind::Secret)
         {
-            let value = service.settings.get(word).filter(|value| !value.is_null());
-            fixed.extend(value.map(|value| (setting_key(name, word), json_to_text(value))));
+            let value = service
+                .settings
+                .get(setting_name)
+                .filter(|value| !value.is_null());
+            fixed.extend(value.map(|value| (setting_key(name, setting_name), json_to_text(value))));
         }
     }
     fixed
@@ -83,8 +88,8 @@ fn applicable_settings<'a>(
     all.filter(move |(_, setting)| setting.when.holds_with(&values))
 }
 
-/// Returns a setting's value in the hosts' records; `None` if no record has one.
-/// If hosts differ after an interrupted first deploy, a value that a host has used wins, then the most frequent one.
+/// Returns a fixed setting's recorded value, if any; hosts that initialized one of `units` win, then the majority.
+/// Hosts may differ after an interrupted first deploy.
 fn recorded_value(
     facts: &BTreeMap<HostName, HostFacts>,
     units: &[String],

@@ -170,8 +170,8 @@ impl HeapInput<'_> {
     }
 }
 
-/// Returns the heap of an instance in MiB, reduced if all instances together want more than `room`.
-/// `usual` and `least` are the sums of what all instances want and need.
+/// Returns an instance's heap in MiB, reduced towards its minimum if the sum of all usual heaps exceeds `room` MiB.
+/// `usual` and `least` are the sums of the usual and of the minimum heaps on the host.
 fn shrunk_heap(need: &HeapDemand, (usual, least): (u64, u64), room: u64) -> u64 {
     if usual <= room || need.usual == need.least {
         return need.usual;

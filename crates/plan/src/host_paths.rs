@@ -146,10 +146,10 @@ impl HostPaths {
         self.on_host(&format!("/var/log/{}{host_folder_name}", self.prefix))
     }
 
-    /// Returns the path of the link to an installed package: `link` from its descriptor, with the cluster's prefix.
+    /// Returns the path of the link to an installed package: the descriptor's `link` path with the cluster's prefix.
     #[must_use]
-    pub fn package_link(&self, into: &str) -> String {
-        let (above, name) = into.rsplit_once('/').unwrap_or_default();
+    pub fn package_link(&self, link: &str) -> String {
+        let (above, name) = link.rsplit_once('/').unwrap_or_default();
         self.on_host(&format!("{above}/{}{name}", self.prefix))
     }
 

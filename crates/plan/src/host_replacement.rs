@@ -22,9 +22,8 @@ use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 use crate::role_moves;
 
-/// Adds the host replacements in the hosts' records to a cluster.
-/// A replaced host that the inventory lists again counts as a new machine, unless it comes back with what its
-/// replacement runs.
+/// Adds the recorded host replacements to `cluster.replaced`, and drops those whose old host is back as a new machine.
+/// A host counts as new if the inventory lists it again, it answers, and it has nothing that its replacement runs.
 pub fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
     for (host, by) in recorded_replacements(facts) {
         let successor = HostReplacement {
@@ -84,7 +83,7 @@ pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostNa
     cluster.replaced.iter().filter_map(taken).collect()
 }
 
-/// Returns the instances that the hosts' lists name as having data, under the names that are written there.
+/// Returns the instances in the hosts' lists of data folders; renamed and replaced hosts keep their old names.
 fn instances_with_data(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
     let lines = InitializedData::data_list_texts(cluster, facts).flat_map(str::lines);
     lines
@@ -221,7 +220,7 @@ fn doubled_instance_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     problems.into_values().collect()
 }
 
-/// Returns the host replacements to record, and adds to `hosts` how the replaced hosts are reached.
+/// Returns the replacements to record (old host to new host), and adds to `hosts` how the old hosts are reached.
 /// They are kept as long as the replaced hosts may come back with old data.
 /// The record at the end of a stage no longer has those whose old host is clean.
 pub(super) fn replacements_to_record(
@@ -263,7 +262,7 @@ pub fn unknown_host_refusal(cluster: &Cluster, facts: &Facts) -> Option<Problem>
             );
             return Some(Problem::new(ErrorCode::NothingToReplace, cause).with_help(help));
         }
-        // One that was found to be clean, or is cleaned by this very run, is forgotten by the records in the end.
+        // The records drop a host that is clean already, or that this run cleans.
         if next.gone || cluster.hosts.get(host).is_some_and(|own| own.leaving) {
             return None;
         }

@@ -69,9 +69,8 @@ impl InitializedData {
         owners.any(|owner| owner.parse().is_ok_and(alike))
     }
 
-    /// Returns the folders of an instance whose data are missing.
-    /// They are empty now, or the instance no longer uses them and no new folder has their data. If it `runs`, its
-    /// present folders are not checked.
+    /// Returns an instance's folders that held data and are empty (unchecked if it `runs`) or no longer configured.
+    /// Those that are no longer configured don't count if at least as many new folders hold data.
     #[must_use]
     pub fn lost_folders(
         &self,
@@ -94,7 +93,7 @@ impl InitializedData {
         let mut lost: Vec<String> = empty.map(|guard| guard.folder.clone()).collect();
         let given = |folder: &&str| old.iter().any(|guard| guard.folder == **folder);
         let dropped: Vec<&str> = known.iter().copied().filter(|f| !given(f)).collect();
-        // Moved by hand, each has its data in a new one.
+        // If the user moved the data, there is a new folder with data for each dropped one.
         if dropped.len() > new.iter().copied().filter(full).count() {
             lost.extend(dropped.into_iter().map(str::to_owned));
         }

@@ -154,7 +154,7 @@ impl RenderContext<'_> {
         let host = &self.cluster.hosts[&member.id.host];
         let paths = HostPaths::new(self.cluster, host);
         let place = format!("{}/service.yaml (run)", service_context.folder.origin);
-        let words_of = |list: &[String]| -> Result<Vec<String>, RenderError> {
+        let render_args = |list: &[String]| -> Result<Vec<String>, RenderError> {
             let rendered = list
                 .iter()
                 .map(|text| self.renderer.render(&place, text, values));
@@ -168,7 +168,7 @@ impl RenderContext<'_> {
         for (key, text) in &role.run.env {
             env.insert(key.clone(), self.renderer.render(&place, text, values)?);
         }
-        let command = words_of(&role.run.command)?;
+        let command = render_args(&role.run.command)?;
         let mut line = CommandLine { command, env };
         self.add_process_options(service_context, (&member.id, role), &mut line);
         let guards: Vec<String> = guards
@@ -178,11 +178,11 @@ impl RenderContext<'_> {
         let mut writable = data.to_vec();
         writable.push(paths.log_folder(service_context.host_folder_name()));
         writable.push(paths.data_folder(service_context.host_folder_name()));
-        writable.extend(words_of(&role.run.writes)?);
+        writable.extend(render_args(&role.run.writes)?);
         let unit = json!({ "unit": {
             "title": service_context.folder.descriptor.title, "member": member.id.to_string(),
             "user": member.user.clone().unwrap_or_default(), "env": line.env,
-            "command": line.command, "reload": words_of(&role.run.reload)?,
+            "command": line.command, "reload": render_args(&role.run.reload)?,
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
             "nofile": role.run.open_files, "stop_within": role.run.stop_within,
             "capabilities": role.run.capabilities, "after": role.run.after_units,

@@ -1,5 +1,4 @@
-//! Creates plans: compares the inventory with the facts of the hosts, and returns the steps that lead from the one to
-//! the other. Pure and deterministic.
+//! Creates plans: the steps that lead from the facts of the hosts to the inventory. Pure and deterministic.
 
 pub mod addresses;
 pub mod check;

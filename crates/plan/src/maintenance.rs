@@ -62,8 +62,8 @@ pub fn plan_start_host(input: PlanInput<'_>, host: &HostName) -> Plan {
     plan_in_sequence(input, view, waves)
 }
 
-/// Creates the wave that waits for a role's gates, then drains its instances on a host and changes their units.
-/// Without `to` it only waits. `None` if the host has no such instance.
+/// Creates the wave that waits for a role's gates and, if `to` is given, drains and changes its units on a host.
+/// `None` if the host has no instance of the role.
 fn gated_wave(
     input: PlanInput<'_>,
     view: &ClusterView,

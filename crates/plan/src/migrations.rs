@@ -1,5 +1,5 @@
-//! Migrations: settings that get another value while the cluster runs, through intermediate values. Determines the
-//! phases between the recorded value and that of the inventory, and what forbids them.
+//! Migrations: settings that get another value while the cluster runs, through intermediate values.
+//! This module determines the phases between the recorded value and that of the inventory, and what forbids them.
 //!
 //! During a phase the records name both values, since some members still have the previous one.
 
@@ -70,9 +70,9 @@ fn migratable_settings<'a>(
 ) -> impl Iterator<Item = (&'a str, &'a SettingMigration)> {
     let folder = catalog.service_folder(&service.name);
     let all = folder.into_iter().flat_map(|f| &f.descriptor.settings);
-    all.flat_map(|(word, setting)| {
+    all.flat_map(|(setting_name, setting)| {
         let migrations = setting.migrations.iter();
-        migrations.map(move |migration| (word.as_str(), migration))
+        migrations.map(move |migration| (setting_name.as_str(), migration))
     })
 }
 
@@ -91,24 +91,27 @@ fn settings_in_migration<'a>(
 ) -> Vec<SettingInMigration<'a>> {
     let mut all = Vec::new();
     for (name, service) in &cluster.services {
-        for (word, way) in migratable_settings(catalog, service) {
-            let Some((at, from)) = recorded_migration_state(facts, &setting_key(name, word), way)
+        for (setting_name, migration) in migratable_settings(catalog, service) {
+            let Some((at, from)) =
+                recorded_migration_state(facts, &setting_key(name, setting_name), migration)
             else {
                 continue;
             };
-            let wanted = desired_value(service, word);
-            let over = at == way.to;
-            let goal = match (wanted == way.from, wanted == way.to) {
-                (true, _) if !over => way.from.as_str(),
-                (_, true) if over || migrations_to_finalize.contains(name) => way.to.as_str(),
-                (_, true) => way.last_reversible_value(),
+            let wanted = desired_value(service, setting_name);
+            let over = at == migration.to;
+            let goal = match (wanted == migration.from, wanted == migration.to) {
+                (true, _) if !over => migration.from.as_str(),
+                (_, true) if over || migrations_to_finalize.contains(name) => migration.to.as_str(),
+                (_, true) => migration.last_reversible_value(),
                 _ => continue,
             };
-            if way.position_of(&at).is_some() && (at != goal || goal != wanted || from.is_some()) {
+            if migration.position_of(&at).is_some()
+                && (at != goal || goal != wanted || from.is_some())
+            {
                 all.push(SettingInMigration {
                     service,
-                    setting: word,
-                    migration: way,
+                    setting: setting_name,
+                    migration,
                     at,
                     from,
                     goal,
@@ -124,8 +127,8 @@ impl SettingInMigration<'_> {
     fn remaining_values(&self) -> Vec<String> {
         let place = |value: &str| self.migration.position_of(value).unwrap_or_default();
         let forward = place(self.goal) >= place(&self.at);
-        // One that was not reached going forward need not be on the way back: what is wanted may be just that it
-        // is not. One that was not reached going back must be: some members may still be further along.
+        // An interrupted forward phase is not completed before going back: the user may want to avoid it.
+        // An interrupted backward phase must be completed: some members may still be further along.
         let again = match &self.from {
             Some(from) => forward || place(from) > place(&self.at),
             None => self.at == self.goal,
@@ -170,49 +173,50 @@ pub fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> {
         facts,
         &input.options.migrations_to_finalize,
     );
-    let with = |cluster: &Cluster, under: &SettingInMigration<'_>, value: &str| {
+    let with = |cluster: &Cluster, migrating: &SettingInMigration<'_>, value: &str| {
         cluster_with_value(
             (cluster, catalog),
             facts,
-            (under.service, under.setting),
+            (migrating.service, migrating.setting),
             value,
         )
     };
     let mut now = Cow::Borrowed(input.cluster);
-    for under in &all {
-        now = Cow::Owned(with(&now, under, &under.at));
+    for migrating in &all {
+        now = Cow::Owned(with(&now, migrating, &migrating.at));
     }
-    let mut legs = Vec::new();
-    for under in &all {
-        for (from, value) in under.remaining_transitions() {
-            let passage = from.map(|from| SettingTransition {
-                service: under.service.name.clone(),
-                key: setting_key(&under.service.name, under.setting),
-                gate: match under.migration.position_of(&from) < under.migration.position_of(&value)
+    let mut phases = Vec::new();
+    for migrating in &all {
+        for (from, value) in migrating.remaining_transitions() {
+            let transition = from.map(|from| SettingTransition {
+                service: migrating.service.name.clone(),
+                key: setting_key(&migrating.service.name, migrating.setting),
+                gate: match migrating.migration.position_of(&from)
+                    < migrating.migration.position_of(&value)
                 {
-                    true => under.migration.gate_for(&value).to_vec(),
+                    true => migrating.migration.gate_for(&value).to_vec(),
                     false => Vec::new(),
                 },
-                undo: under.migration.undo.clone(),
-                cluster_before: with(&now, under, &from),
+                undo: migrating.migration.undo.clone(),
+                cluster_before: with(&now, migrating, &from),
                 from,
             });
-            now = Cow::Owned(with(&now, under, &value));
+            now = Cow::Owned(with(&now, migrating, &value));
             let cluster = now.clone();
-            legs.push(MigrationPhase {
+            phases.push(MigrationPhase {
                 cluster,
-                transition: passage,
+                transition,
             });
         }
     }
-    if legs.is_empty() {
-        let (cluster, passage) = (now, None);
-        legs.push(MigrationPhase {
+    if phases.is_empty() {
+        let (cluster, transition) = (now, None);
+        phases.push(MigrationPhase {
             cluster,
-            transition: passage,
+            transition,
         });
     }
-    legs
+    phases
 }
 
 /// Returns a copy of the cluster for each value of a setting in migration, so that hosts report facts for all of them.
@@ -224,10 +228,15 @@ pub fn clusters_to_ask_about(
 ) -> Vec<Cluster> {
     let definitions = (cluster, catalog);
     let mut all = Vec::new();
-    for under in settings_in_migration(definitions, facts, &BTreeSet::new()) {
-        let between = under.migration.values().map(str::to_owned);
+    for migrating in settings_in_migration(definitions, facts, &BTreeSet::new()) {
+        let between = migrating.migration.values().map(str::to_owned);
         let at = |value: String| {
-            cluster_with_value(definitions, facts, (under.service, under.setting), &value)
+            cluster_with_value(
+                definitions,
+                facts,
+                (migrating.service, migrating.setting),
+                &value,
+            )
         };
         all.extend(between.map(at));
     }
@@ -302,8 +311,7 @@ fn setting_from_text(setting: &SettingSpec, text: &str) -> Json {
     }
 }
 
-/// Returns the fixed settings that no record has, for services with a setting in migration.
-/// Drivers ask the running services for them.
+/// Returns the unrecorded settings that drivers must read from migrating services, as (service, name, definition).
 #[must_use]
 pub fn values_to_discover<'a>(
     cluster: &'a Cluster,
@@ -311,17 +319,22 @@ pub fn values_to_discover<'a>(
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> Vec<(&'a ServiceName, &'a String, &'a SettingSpec)> {
     let mut all = Vec::new();
-    for under in settings_in_migration((cluster, catalog), facts, &BTreeSet::new()) {
-        let name = &under.service.name;
+    for migrating in settings_in_migration((cluster, catalog), facts, &BTreeSet::new()) {
+        let name = &migrating.service.name;
         let folder = catalog.service_folder(name);
         let settings = folder.into_iter().flat_map(|f| &f.descriptor.settings);
         let records = || facts.values().filter_map(|f| f.record.as_ref());
-        let new = |(word, setting): &(&String, &SettingSpec)| {
-            let known = records().any(|record| record.fixed.contains_key(&setting_key(name, word)));
+        let new = |(setting_name, setting): &(&String, &SettingSpec)| {
+            let known =
+                records().any(|record| record.fixed.contains_key(&setting_key(name, setting_name)));
             let can_be_discovered = setting.discovered_by.is_some() && !known;
-            can_be_discovered && setting.when.holds_with(&under.service.settings)
+            can_be_discovered && setting.when.holds_with(&migrating.service.settings)
         };
-        all.extend(settings.filter(new).map(|(word, s)| (name, word, s)));
+        all.extend(
+            settings
+                .filter(new)
+                .map(|(setting_name, s)| (name, setting_name, s)),
+        );
     }
     all
 }
@@ -343,12 +356,12 @@ pub fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
         let Some(service) = input.cluster.services.get(name) else {
             continue;
         };
-        refused.extend(migratable_settings(input.catalog, service).filter_map(|(word, way)| {
-            let (at, from) = recorded_migration_state(input.facts, &setting_key(name, word), way)?;
-            let is_complete = at == way.to || (at == way.last_reversible_value() && from.is_none());
+        refused.extend(migratable_settings(input.catalog, service).filter_map(|(setting_name, migration)| {
+            let (at, from) = recorded_migration_state(input.facts, &setting_key(name, setting_name), migration)?;
+            let is_complete = at == migration.to || (at == migration.last_reversible_value() && from.is_none());
             (!is_complete).then(|| {
-                Problem::new(ErrorCode::FinalizeRefused, format!("`{}` is `{at}`: there is nothing to finalize yet", setting_key(name, word)))
-                    .with_help(format!("run `sdtd migrate {}` first, watch the cluster under its usual load, then finalize", way.name))
+                Problem::new(ErrorCode::FinalizeRefused, format!("`{}` is `{at}`: there is nothing to finalize yet", setting_key(name, setting_name)))
+                    .with_help(format!("run `sdtd migrate {}` first, watch the cluster under its usual load, then finalize", migration.name))
             })
         }));
     }
@@ -356,35 +369,38 @@ pub fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
 }
 
 /// Returns the problems that forbid the migration of one setting now.
-fn setting_refusals(input: PlanInput<'_>, under: &SettingInMigration<'_>) -> Vec<Problem> {
-    // Held, and to be left so.
-    if under.at == under.goal && under.from.is_none() {
+fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) -> Vec<Problem> {
+    // The setting has reached this plan's target value, so no phase runs.
+    if migrating.at == migrating.goal && migrating.from.is_none() {
         return Vec::new();
     }
-    let (name, way) = (&under.service.name, under.migration);
+    let (name, migration) = (&migrating.service.name, migrating.migration);
     let mut all = Vec::new();
-    let end = match under.goal == way.from {
-        true => &way.from,
-        false => &way.to,
+    let end = match migrating.goal == migration.from {
+        true => &migration.from,
+        false => &migration.to,
     };
-    let (setting, at) = (under.setting, &under.at);
+    let (setting, at) = (migrating.setting, &migrating.at);
     let what = format!("{name} can't change from `{setting}: {at}` to `{end}`");
     let mut no = |why: String, help: String| {
         all.push(
             Problem::new(ErrorCode::MigrationRefused, format!("{what}: {why}")).with_help(help),
         )
     };
-    let back = format!("or write `{}: {}` again", under.setting, way.from);
-    let version = &under.service.version;
-    if !way.versions.contains(version) {
-        let known = way.versions.join(" or ");
+    let back = format!("or write `{}: {}` again", migrating.setting, migration.from);
+    let version = &migrating.service.version;
+    if !migration.versions.contains(version) {
+        let known = migration.versions.join(" or ");
         no(
             format!("{name} {version} does not support this migration, {known} does"),
             format!("run `sdtd upgrade {name} {known}` first, and finalize it; {back}"),
         );
     }
-    if !way.when.holds_with(&under.service.settings) {
-        no(format!("the migration needs `{}`", way.when), back.clone());
+    if !migration.when.holds_with(&migrating.service.settings) {
+        no(
+            format!("the migration needs `{}`", migration.when),
+            back.clone(),
+        );
     }
     let records = || input.facts.values().filter_map(|f| f.record.as_ref());
     let runs = |record: &HostRecord| {
@@ -395,7 +411,7 @@ fn setting_refusals(input: PlanInput<'_>, under: &SettingInMigration<'_>) -> Vec
                 .get(name.as_str())
                 .is_some_and(|v| v != version)
     };
-    if way.versions.contains(version) && records().any(runs) {
+    if migration.versions.contains(version) && records().any(runs) {
         no(
             format!("another version of {name} is not finalized"),
             format!("run `sdtd upgrade {name} --finalize` first; {back}"),
@@ -451,9 +467,11 @@ pub fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
     );
     let pending = all
         .iter()
-        .filter(|under| under.goal == under.migration.last_reversible_value());
+        .filter(|migrating| migrating.goal == migrating.migration.last_reversible_value());
     pending
-        .map(|under| finalizable_migration_note(under.service, under.setting, under.migration))
+        .map(|migrating| {
+            finalizable_migration_note(migrating.service, migrating.setting, migrating.migration)
+        })
         .collect()
 }
 
@@ -462,19 +480,28 @@ pub fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
 pub fn recorded_migration_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = Vec::new();
     for service in input.cluster.services.values() {
-        for (word, way) in migratable_settings(input.catalog, service) {
-            let known =
-                recorded_migration_state(input.facts, &setting_key(&service.name, word), way);
+        for (setting_name, migration) in migratable_settings(input.catalog, service) {
+            let known = recorded_migration_state(
+                input.facts,
+                &setting_key(&service.name, setting_name),
+                migration,
+            );
             let pending = known.filter(|(at, from)| {
                 from.is_some()
-                    || (*at != way.from && *at != way.to && way.position_of(at).is_some())
+                    || (*at != migration.from
+                        && *at != migration.to
+                        && migration.position_of(at).is_some())
             });
-            all.extend(pending.map(
-                |(at, from)| match (at == way.last_reversible_value(), from) {
-                    (true, None) => finalizable_migration_note(service, word, way),
-                    _ => interrupted_migration_note(&setting_key(&service.name, word), way, &at),
-                },
-            ));
+            all.extend(pending.map(|(at, from)| {
+                match (at == migration.last_reversible_value(), from) {
+                    (true, None) => finalizable_migration_note(service, setting_name, migration),
+                    _ => interrupted_migration_note(
+                        &setting_key(&service.name, setting_name),
+                        migration,
+                        &at,
+                    ),
+                }
+            }));
         }
     }
     all
@@ -517,14 +544,16 @@ pub fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
         &input.options.migrations_to_finalize,
     )
     .into_iter();
-    let ends = ends.filter(|under| under.goal == under.migration.to && under.at != under.goal);
-    let describe_migration = |under: SettingInMigration<'_>| {
-        let key = setting_key(&under.service.name, under.setting);
+    let ends = ends.filter(|migrating| {
+        migrating.goal == migrating.migration.to && migrating.at != migrating.goal
+    });
+    let describe_migration = |migrating: SettingInMigration<'_>| {
+        let key = setting_key(&migrating.service.name, migrating.setting);
         let problem = Problem::new(
             ErrorCode::FinalizeIsPermanent,
             format!(
                 "`{key}` becomes `{}` permanently: it can't return to `{}` afterwards",
-                under.goal, under.migration.from
+                migrating.goal, migrating.migration.from
             ),
         );
         problem.with_help("watch the cluster under its usual load first")

@@ -11,8 +11,7 @@ use crate::initialized_data::InitializedData;
 use crate::render_context::RenderContext;
 use crate::role_moves;
 
-/// Refuses instances that would start without their data, unless the user asked to reinitialize them.
-/// Refuses needless requests to reinitialize, too.
+/// Refuses instances that lost their data and are not to be reinitialized, and needless requests to reinitialize.
 #[must_use]
 pub fn empty_start_refusals(
     context: &RenderContext<'_>,

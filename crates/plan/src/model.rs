@@ -85,8 +85,8 @@ pub struct Wave {
     /// How unhealthy instances go first, with gates of their own instead of `before`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy_first: Option<UnhealthyRestartSpec>,
-    /// The members of its role during the wave, if they differ from those of the view. They do while members come and
-    /// go one at a time.
+    /// The members of its role during the wave, if they differ from those of the view.
+    /// They do while members join and leave one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<BTreeSet<InstanceId>>,
     /// The probe that decides whether a batch is done or skipped when its turn comes.
@@ -298,8 +298,8 @@ pub enum Step {
     Distribution {
         /// Its name.
         package: String,
-        /// The SHA-256 of what the operator's machine brings of it. No plan says so: a host that can get the
-        /// package itself does.
+        /// The SHA-256 of the offline package upload from this machine, if there is one.
+        /// Plans never set it: a host installs the package by itself if it can.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         brought: Option<String>,
         /// Units of its own that its installation would start, and that are not to run.
@@ -428,8 +428,8 @@ pub struct ClusterView {
     pub cluster: ClusterName,
     /// All instances, service by service in dependency order, then by number.
     pub members: Vec<InstanceView>,
-    /// Instances that are being removed, also those on hosts that the inventory no longer lists. They are still probed,
-    /// but no longer counted on.
+    /// Instances that are being removed, also those on hosts that the inventory no longer lists.
+    /// They are still probed, but no longer counted on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub leaving: Vec<InstanceView>,
     /// How the members of each role are probed.
@@ -594,7 +594,7 @@ pub struct MemoryBudget {
     pub usable_mb: u64,
     /// The sum of what the instances need.
     pub planned_mb: u64,
-    /// The need of each instance.
+    /// The memory that each instance needs.
     pub parts: Vec<MemoryDemand>,
 }
 

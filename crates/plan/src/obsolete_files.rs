@@ -1,5 +1,4 @@
-//! Finds the files of an instance that other versions of its service have at other paths, so that they can be removed
-//! after an upgrade.
+//! Finds the paths of an instance's files in other versions of its service, to remove them after an upgrade.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,7 +32,7 @@ fn needs_all_version_values(path: &str) -> bool {
     // Templates of earlier versions have `held` for `pinned`.
     ["release", "version", "pinned", "held"]
         .iter()
-        .any(|word| rest.contains(word))
+        .any(|name| rest.contains(name))
 }
 
 impl RenderContext<'_> {
@@ -49,19 +48,19 @@ impl RenderContext<'_> {
     ) -> Result<BTreeSet<String>, RenderError> {
         let service_context = self.service_context(&self.cluster.services[&id.service].name);
         let role = service_context.and_then(|w| w.folder.descriptor.roles.get(&id.role));
-        let (Some(words), Some(role)) = (service_context, role) else {
+        let (Some(current), Some(role)) = (service_context, role) else {
             return Ok(BTreeSet::new());
         };
-        let make = || Ok(Arc::new(self.other_versions(&words, role)));
+        let make = || Ok(Arc::new(self.other_versions(&current, role)));
         let other_versions = self
             .shared
             .other_versions
             .get_or_make(RoleRef::of_instance(id), make)?;
         let (host, mut paths) = (&self.cluster.hosts[&id.host], BTreeSet::new());
-        let place = format!("{}/service.yaml (path)", words.folder.origin);
+        let place = format!("{}/service.yaml (path)", current.folder.origin);
         for (service, release) in &other_versions.versions {
             let values = if other_versions.more {
-                let service_context = ServiceContext { service, ..words };
+                let service_context = ServiceContext { service, ..current };
                 let member = self.instance_view(id, &service_context, role, host);
                 self.template_values(&service_context, host, &member)
             } else {
@@ -93,7 +92,7 @@ impl RenderContext<'_> {
         let more = paths.iter().any(|path| needs_all_version_values(path));
         let said = |service: &Service| -> Vec<Option<String>> {
             let release = self.catalog.release_values(&service.name, &service.version);
-            let release_values = read.iter().map(|word| release.get(*word).cloned());
+            let release_values = read.iter().map(|name| release.get(*name).cloned());
             release_values
                 .chain([more.then(|| service.version.clone())])
                 .collect()

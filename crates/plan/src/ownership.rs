@@ -145,7 +145,7 @@ pub fn taken_host_refusals(
     taken.into_iter().map(problem).collect()
 }
 
-/// Returns the other cluster to which a host belongs; `None` if this one has or can have its own things there.
+/// Returns another cluster with the same prefix on a host, if any; `None` if this one has a record or ledger there.
 #[must_use]
 pub fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a str> {
     if facts.record.is_some() || facts.ledger.is_some() {

@@ -1,5 +1,4 @@
-//! Determines which package each host runs a service from: one that it has already, else one that this machine can
-//! send.
+//! Determines which package each host runs a service from: one that it has, else one that this machine can send.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,8 +84,8 @@ pub enum MissingPackage {
     Unfetched,
 }
 
-/// Returns the services whose packages a host needs: those with instances there, and the packages that these need.
-/// Packages in the inventory that no service needs go to every host.
+/// Returns the services whose packages a host needs: its instances' own, their dependencies, and standalone packages.
+/// Only dependencies without roles count. Standalone packages are those on which no service depends.
 #[must_use]
 pub fn packages_needed_on(
     host: &HostName,
@@ -174,7 +173,7 @@ fn is_package_name(tree: &str) -> bool {
     is_hash(last) || last.parse::<u32>().is_ok() && parts.next().is_some_and(is_hash)
 }
 
-/// Returns the unpacked packages that links on hosts point to, each with its host and its folder.
+/// Returns the packages in hosts' stores that links point to, as (host, service and architecture, folder).
 /// Packages from the hosts' Linux distribution are left out.
 #[must_use]
 pub fn packages_on_hosts(
@@ -244,7 +243,7 @@ pub fn package_for_host(
     let name = file.map_or(UNFETCHED, |file| &file.sha256);
     let name = name.get(..12).unwrap_or(name);
     let name = format!("{service}-{}-{name}", wanted.version);
-    // A user's own package must be the very one; else any of the version will do, the linked one first.
+    // A user package must match by hash; else any of the version will do, the linked one first.
     let fits = |tree: &str| match wanted.package {
         Some(_) => tree.strip_prefix(&name).is_some_and(is_name_suffix),
         None => is_package_of_version(tree, service, &wanted.version),
@@ -277,8 +276,7 @@ fn undamaged_name(name: &str, facts: &HostFacts) -> String {
     undamaged.unwrap_or_default()
 }
 
-/// Returns the apt packages from which a service may be installed. `None` if the descriptor has no such packages, or
-/// the inventory chose another source.
+/// Returns the apt packages that can install a service; `None` if it has none, or the inventory chose another source.
 #[must_use]
 pub fn apt_packages(
     catalog: &Catalog,
@@ -361,7 +359,7 @@ pub fn missing_packages(
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> BTreeSet<PackageKey> {
     let mut keys = BTreeSet::new();
-    // What still runs where nothing is to run needs nothing new.
+    // Hosts that leave the cluster need no new packages.
     for (name, host) in cluster.listed_hosts() {
         let Some(facts) = facts.get(name) else {
             continue;

@@ -6,8 +6,8 @@ use sdtd_model::id::InstanceId;
 
 use crate::model::RoleRef;
 
-/// The addresses of all members of all roles. The text with the others is a copy of the role's own but for one address,
-/// so that it costs little also in roles with hundreds of members.
+/// The addresses of the members of each role, from which an instance's list of peers is cut.
+/// Each role has a single text, so that this costs little even with hundreds of members.
 #[derive(Debug, Default)]
 pub(super) struct PeerAddresses {
     /// The addresses of each role's members, each followed by a blank.
@@ -29,8 +29,8 @@ impl PeerAddresses {
         all
     }
 
-    /// Returns the addresses of the other members of an instance's role, separated by blanks. An instance that is
-    /// leaving is no member, and gets those of all members.
+    /// Returns the addresses of the other members of an instance's role, separated by blanks.
+    /// A leaving instance is no member, and gets those of all members.
     pub(super) fn peers_of(&self, id: &InstanceId) -> String {
         let Some(all) = self.by_role.get(&RoleRef::of_instance(id)) else {
             return String::new();

@@ -87,9 +87,8 @@ fn describe_hosts_with_instances(removed: &BTreeMap<HostName, Vec<InstanceId>>) 
     removed.iter().map(describe_host).collect()
 }
 
-/// Decides where the instances of all roles run.
-/// Recorded instances stay where they are; new ones go to the hosts with the fewest instances, in the inventory's
-/// order.
+/// Decides the hosts and numbers of all instances, and which join or leave; problems go into the result's `refused`.
+/// Recorded instances stay where they are; new ones go to the hosts with the fewest instances, in inventory order.
 #[must_use]
 pub fn place_instances(
     cluster: &Cluster,
@@ -225,7 +224,7 @@ impl InstancePlacer<'_> {
             }
             placed.sort_by_key(|(_, number)| *number);
         }
-        // One that is recorded and was never ready has yet to join those that were.
+        // A recorded instance that was never ready still has to join the members that were.
         let before = existing.iter().map(id);
         let mut all = placed.iter().map(|(id, _)| id.clone()).chain(before);
         let has_peers_with_data = all.any(|id| self.initialized_data.has_instance(&id));
@@ -357,8 +356,7 @@ impl InstancePlacer<'_> {
         chosen
     }
 
-    /// Returns whether a running role gets other members; `false` if it does not support that.
-    /// Adds refusals of unsafe changes.
+    /// Returns whether a deployed role's members change and the role supports that; adds refusals of unsafe changes.
     fn check_resize(
         &mut self,
         (service, name, role): (&ServiceName, &RoleName, &RoleSpec),
@@ -408,7 +406,7 @@ impl InstancePlacer<'_> {
         })
     }
 
-    /// Lists the hosts that the inventory dropped, and refuses to drop those whose instances can't leave the cluster.
+    /// Fills `removed` with the hosts that the inventory dropped, and refuses those whose instances can't leave.
     fn refuse_removed_hosts(&mut self) {
         for id in self.recorded.keys() {
             if !self.cluster.is_listed(&id.host) {

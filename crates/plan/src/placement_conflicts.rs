@@ -10,7 +10,7 @@ use sdtd_model::id::{HostName, RoleName, ServiceName};
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 
-/// Returns the conflicts that exist since certain roles are not all on one host.
+/// Returns a problem for each rule from `list` that applies because its roles are not all on one host.
 /// `list` selects the rules of a descriptor: those that refuse, or those that warn.
 pub(super) fn placement_conflicts(
     input: PlanInput<'_>,

@@ -34,7 +34,7 @@ pub(super) fn plan_basis(input: PlanInput<'_>) -> String {
     add(serde_json::to_vec(&input.options.upgrades_to_finalize));
     add(serde_json::to_vec(&input.options.migrations_to_finalize));
     add(serde_json::to_vec(&input.options.roll_options));
-    // Where there is nothing of it the basis is that of versions that did not ask.
+    // Without drift, the hash equals that of earlier sdtd versions, which did not look for drift.
     let live: Vec<_> = input.live.iter().collect();
     if !live.is_empty() {
         add(serde_json::to_vec(&live));

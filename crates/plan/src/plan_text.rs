@@ -129,14 +129,14 @@ pub fn memory_text(plan: &Plan) -> String {
             format!("{}.{} {mb}", id.service, id.role)
         };
         let parts: Vec<String> = budget.parts.iter().map(part).collect();
-        let (host, planned, usable, board) = (
+        let (host, planned, usable, total) = (
             &budget.host,
             budget.planned_mb,
             budget.usable_mb,
             budget.board_mb,
         );
         let list = parts.join(", ");
-        let _ = writeln!(out, "  {host}  {planned} of {usable} of {board}: {list}");
+        let _ = writeln!(out, "  {host}  {planned} of {usable} of {total}: {list}");
         let shrunk = |part: &MemoryDemand| {
             let (id, heap) = (&part.instance, part.heap_mb);
             let usual = part.usual_heap_mb?;
@@ -173,7 +173,7 @@ fn write_wave(out: &mut String, wave: &Wave, view: &ClusterView, detail: PlanDet
     let _ = writeln!(out);
 }
 
-/// Groups the batches of a wave that have the same text; returns each text with the names of its hosts.
+/// Groups the batches of a wave that have the same text; returns pairs of the text and its comma-separated hosts.
 /// Paths of a local host are written without its root.
 fn group_equal_batches(
     wave: &Wave,

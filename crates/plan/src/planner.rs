@@ -52,21 +52,21 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     if !refused.is_empty() {
         return Err(PlanError::Refused(refused));
     }
-    let legs = migrations::migration_phases(input);
-    let mut plan = empty_plan(&legs, input);
+    let phases = migrations::migration_phases(input);
+    let mut plan = empty_plan(&phases, input);
     let mut facts = Cow::Borrowed(input.facts);
     let mut warnings = Vec::new();
     let (none, nobody) = (MovesByRole::new(), DriftByInstance::new());
-    for (n, leg) in legs.iter().enumerate() {
-        let last = n + 1 == legs.len();
+    for (n, phase) in phases.iter().enumerate() {
+        let last = n + 1 == phases.len();
         let input = PlanInput {
-            cluster: &leg.cluster,
-            transition: leg.transition.as_ref(),
+            cluster: &phase.cluster,
+            transition: phase.transition.as_ref(),
             facts: &facts,
             resources: if last { input.resources } else { &[] },
             moves: if last { input.moves } else { &none },
-            // A step on a way restarts whom it is about.
-            live: match leg.transition {
+            // A migration phase restarts the instances that it changes.
+            live: match phase.transition {
                 None => input.live,
                 Some(_) => &nobody,
             },
@@ -114,17 +114,17 @@ pub fn assumed_facts(cluster: &Cluster) -> Facts {
 }
 
 /// Creates a plan without waves, but with the warnings, notes and memory budgets for its end.
-fn empty_plan(legs: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
-    let last = legs
+fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
+    let last = phases
         .last()
-        .map_or(input.cluster, |leg| leg.cluster.as_ref());
+        .map_or(input.cluster, |phase| phase.cluster.as_ref());
     let then = PlanInput {
         cluster: last,
         ..input
     };
     let placement = planned_placement(last, input.catalog, input.facts);
     let mut warnings = versions::version_warnings(then);
-    warnings.extend(placement_conflicts(then, &placement, |words| &words.warns));
+    warnings.extend(placement_conflicts(then, &placement, |spec| &spec.warns));
     warnings.extend(migrations::migration_warnings(input));
     warnings.extend(renamed_hosts::describe_renamed_hosts(
         input.cluster,
@@ -144,8 +144,8 @@ fn empty_plan(legs: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
     }
 }
 
-/// Adds the waves of a migration phase to a plan; refuses unsafe changes.
-/// Returns the warnings for its end, and the predicted facts if another phase follows.
+/// Adds a migration phase's waves to a plan; returns its warnings and, unless it is the last, the predicted facts.
+/// Fails if a change is not safe.
 fn add_phase(
     input: PlanInput<'_>,
     is_last_phase: bool,
@@ -159,14 +159,11 @@ fn add_phase(
         input.cluster,
         input.facts,
     ));
-    refused.extend(placement_conflicts(input, &placement, |words| {
-        &words.refuses
+    refused.extend(placement_conflicts(input, &placement, |spec| &spec.refuses));
+    let transition = input.transition;
+    refused.extend(transition.and_then(|transition| {
+        migrations::resize_refusal_during_migration(transition, &placement)
     }));
-    let passage = input.transition;
-    refused.extend(
-        passage
-            .and_then(|passage| migrations::resize_refusal_during_migration(passage, &placement)),
-    );
     if !refused.is_empty() {
         return Err(PlanError::Refused(refused));
     }
@@ -192,7 +189,7 @@ fn add_phase(
         let done = with_render_context(input, &stage.placement, |input, context, trees| {
             plan_stage(input, (context, trees), stage, refused.clone())
         })?;
-        // What needs nothing was looked at in each stage; the last one sees to all.
+        // Each stage counts the unchanged things again; the last stage covers all of them.
         plan.unchanged = done.unchanged;
         warnings = done.warnings;
         plan.warnings
@@ -251,7 +248,7 @@ pub fn instances_with_lost_data(input: PlanInput<'_>) -> Result<BTreeSet<Instanc
 /// Members that run the version before would no longer understand the others.
 ///
 /// # Errors
-/// When there is no plan for what comes first.
+/// When the plan without the finalization can't be made.
 pub fn premature_finalization_refusals(input: PlanInput<'_>) -> Result<Vec<Problem>, PlanError> {
     let options = input.options.without_upgrade_finalization();
     let first = PlanInput {
@@ -263,11 +260,11 @@ pub fn premature_finalization_refusals(input: PlanInput<'_>) -> Result<Vec<Probl
         .keys()
         .filter(|name| input.options.upgrades_to_finalize.contains(*name))
         .collect();
-    // What is raised last is no reason to wait.
+    // Raising feature levels is part of the finalization, so it is no pending change.
     let raises = |change: &ResourceChange| {
         let service = &input.cluster.services[&change.service];
         let definitions =
-            finalization_spec(input.catalog, service).and_then(|words| words.raises.as_ref());
+            finalization_spec(input.catalog, service).and_then(|spec| spec.raises.as_ref());
         definitions.is_some_and(|raises| raises.action == change.action)
     };
     let resources: Vec<ResourceChange> = input.resources.to_vec();

@@ -41,7 +41,7 @@ pub fn planned_placement(
         catalog,
         (&records, &InitializedData::from_hosts(cluster, facts)),
     );
-    // One that can't be reached joins when it can.
+    // An instance on an unreachable host joins in a later run.
     placement.joining.retain(|id| facts.contains_key(&id.host));
     placement
 }
@@ -52,7 +52,7 @@ pub(super) fn with_final_phase<T>(
     work: impl FnOnce(PlanInput<'_>, &RenderContext<'_>) -> T,
 ) -> T {
     let last = migrations::migration_phases(input).into_iter().last();
-    let cluster = last.map_or(Cow::Borrowed(input.cluster), |leg| leg.cluster);
+    let cluster = last.map_or(Cow::Borrowed(input.cluster), |phase| phase.cluster);
     let input = PlanInput {
         cluster: &cluster,
         ..input

@@ -40,7 +40,7 @@ pub fn facts_after_waves(
     facts
 }
 
-/// Changes the predicted facts of a host as a step will change the host.
+/// Changes a host's predicted facts as a step will change the host; ignores unit, kernel and apt steps.
 /// Changes of units are made by [`apply_unit_change`].
 fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
     let who = |owner: &Option<String>| owner.clone().unwrap_or_else(|| host.user.clone());
@@ -65,7 +65,7 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             ..
         } => {
             let (text, mode, owner) = (after.clone(), mode.clone(), who(owner));
-            // What is read of it again is the record.
+            // The facts also hold the record and the ledger in parsed form.
             if path.ends_with(RECORD) {
                 host.record = parse_record(&text).ok();
             }
@@ -150,8 +150,9 @@ fn apply_unit_change(
                 ..UnitFact::default()
             };
             // Once it is ready its data are there.
-            let signs = of.into_iter().flat_map(|one| &one.guards);
-            host.markers.extend(signs.map(|guard| guard.marker.clone()));
+            let guards = of.into_iter().flat_map(|one| &one.guards);
+            host.markers
+                .extend(guards.map(|guard| guard.marker.clone()));
         }
         UnitChange::Reload | UnitChange::Adopt => unit.running = wanted,
         UnitChange::Enable => unit.enabled = true,

@@ -40,9 +40,9 @@ pub enum PreflightFix {
 }
 
 impl PreflightFix {
-    /// Returns the fix with which a host resolves its own name to its loopback.
-    /// `None` if others reach a host by that name, since they would find the loopback, too; or if the name has unusual
-    /// characters.
+    /// Returns the fix that maps a host's name to its loopback; `None` if the name is an inventory address or unusual.
+    /// Others that reach a host by that name would find the loopback, too.
+    /// Usual names have only letters, digits, dashes and dots.
     #[must_use]
     pub fn for_own_name(cluster: &Cluster, name: &str) -> Option<Self> {
         let is_reached = |host: &Host| host.address.eq_ignore_ascii_case(name);

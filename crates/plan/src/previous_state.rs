@@ -111,8 +111,8 @@ pub fn read_previous_state(paths: &HostPaths, facts: &HostFacts) -> Option<Previ
     Some(PreviousHostState::parse(&file.text))
 }
 
-/// Returns the previous state that each host must keep after the plan.
-/// A host on which nothing changes keeps the one that it has.
+/// Returns each host's rollback state: the present files and links that the plan changes, else its saved state.
+/// If an interrupted run of the same change saved a state, its entries win.
 #[must_use]
 pub fn states_to_keep(
     context: &RenderContext<'_>,
@@ -169,8 +169,8 @@ pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [Desire
                 file.text = text;
             }
         };
-        let brought = restored_extra_files((context.catalog, &paths), one, &previous.files);
-        one.files.extend(brought);
+        let restored = restored_extra_files((context.catalog, &paths), one, &previous.files);
+        one.files.extend(restored);
         one.files.iter_mut().chain([&mut one.unit]).for_each(was);
         one.fingerprint_file.1 = config_fingerprint(&one.files, &one.unit);
     }

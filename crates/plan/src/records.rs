@@ -26,7 +26,7 @@ use crate::render_context::RenderContext;
 /// The end of the key under which an instance's first data folder is recorded.
 const FIRST_FOLDER: &str = " first data folder";
 
-/// Refuses changes of values that are fixed since the first deploy.
+/// Refuses changes of values that are fixed since the first deploy, except migrations and updatable voter addresses.
 pub(super) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
     let mut refused = BTreeMap::new();
     let records: Vec<&HostRecord> = input
@@ -51,34 +51,38 @@ pub(super) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
         );
     }
     let fixed = current_fixed_values(input, placement);
-    let on_its_way = |word: &&String| input.transition.is_some_and(|way| &way.key == *word);
-    // Data that were never there can be elsewhere.
+    let is_migrating = |key: &&String| {
+        input
+            .transition
+            .is_some_and(|transition| &transition.key == *key)
+    };
+    // An instance that never had data may get another first data folder.
     let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
-    let is_unused = |word: &&String| {
-        let id = word
+    let is_unused = |key: &&String| {
+        let id = key
             .strip_suffix(FIRST_FOLDER)
             .and_then(|id| id.parse().ok());
         id.is_some_and(|id| !initialized_data.has_instance(&id))
     };
     let fixed: Vec<_> = fixed
         .iter()
-        .filter(|(word, _)| !on_its_way(word) && !is_unused(word))
+        .filter(|(key, _)| !is_migrating(key) && !is_unused(key))
         .collect();
     for record in records {
-        for (word, new) in fixed.iter().copied() {
-            let Some(old) = record.fixed.get(word).filter(|old| *old != new) else {
+        for (key, new) in fixed.iter().copied() {
+            let Some(old) = record.fixed.get(key).filter(|old| *old != new) else {
                 continue;
             };
-            let problem = match ChangedAddress::from_fixed_value(input, word, (old, new)) {
+            let problem = match ChangedAddress::from_fixed_value(input, key, (old, new)) {
                 Some(change) => change.address_change_refusal(input),
                 None => Some(Problem::new(
                     ErrorCode::FixedSettingChanged,
                     format!(
-                        "`{word}` can't change from `{old}` to `{new}` after the first deployment"
+                        "`{key}` can't change from `{old}` to `{new}` after the first deployment"
                     ),
                 )),
             };
-            refused.extend(problem.map(|problem| (word.clone(), problem)));
+            refused.extend(problem.map(|problem| (key.clone(), problem)));
         }
     }
     refused.into_values().collect()
@@ -90,11 +94,11 @@ pub fn changed_addresses(input: PlanInput<'_>, placement: &Placement) -> Vec<Cha
     let records = input.facts.values().filter_map(|f| f.record.as_ref());
     let mut changed = BTreeMap::new();
     for record in records {
-        for (word, new) in &fixed {
-            let old = record.fixed.get(word).filter(|old| *old != new);
+        for (key, new) in &fixed {
+            let old = record.fixed.get(key).filter(|old| *old != new);
             let change =
-                old.and_then(|old| ChangedAddress::from_fixed_value(input, word, (old, new)));
-            changed.extend(change.map(|change| (word.clone(), change)));
+                old.and_then(|old| ChangedAddress::from_fixed_value(input, key, (old, new)));
+            changed.extend(change.map(|change| (key.clone(), change)));
         }
     }
     changed.into_values().collect()
@@ -133,8 +137,8 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
                 .env
                 .get(hook_environment::DATA)
                 .and_then(|all| all.split(':').next());
-            let word = format!("{}{FIRST_FOLDER}", member.id);
-            all.extend(first.map(|first| (word, first.to_owned())));
+            let key = format!("{}{FIRST_FOLDER}", member.id);
+            all.extend(first.map(|first| (key, first.to_owned())));
         }
     }
     all
@@ -150,19 +154,19 @@ pub(super) fn new_records<'a>(
 ) -> BTreeMap<HostName, HostRecord> {
     let mut records = BTreeMap::new();
     let mut fixed = current_fixed_values(input, placement);
-    if let Some(way) = input.transition {
-        // Until it is reached, what goes with the value before is needed to take that off.
-        let cluster = &way.cluster_before;
-        for (word, value) in current_fixed_values(PlanInput { cluster, ..input }, placement) {
-            fixed.entry(word).or_insert(value);
+    if let Some(transition) = input.transition {
+        // Keep the previous phase's fixed values until this one ends: they are needed to remove obsolete roles.
+        let cluster = &transition.cluster_before;
+        for (key, value) in current_fixed_values(PlanInput { cluster, ..input }, placement) {
+            fixed.entry(key).or_insert(value);
         }
-        fixed.insert(earlier_value_key(&way.key), way.from.clone());
+        fixed.insert(earlier_value_key(&transition.key), transition.from.clone());
     }
     let finalized: BTreeMap<String, String> = versions_not_finalized(input)
         .into_iter()
         .map(|(name, version)| (name.to_string(), version))
         .collect();
-    // An older sdtd does not know what is held, and would raise it.
+    // An older sdtd does not know pinned settings, and would raise them.
     let format = if finalized.is_empty() {
         FINALIZED_FORMAT
     } else {

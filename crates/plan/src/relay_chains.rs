@@ -11,7 +11,7 @@ use crate::{Step, Wave};
 const LEAST: u64 = 4 << 20;
 /// The least number of bytes that this machine must save by a relay chain, which takes about a second to begin.
 const WORTH: u64 = 32 << 20;
-/// The least number of hosts: two gain next to nothing.
+/// The least number of hosts in a relay chain: two gain next to nothing.
 const FEWEST: usize = 3;
 
 /// Hosts that need the same package: this machine sends it to the first, and each passes it on to the next.
@@ -26,7 +26,7 @@ pub struct RelayChain {
 }
 
 impl RelayChain {
-    /// Whether passing the package on between hosts saves enough time.
+    /// Whether the chain has at least three hosts and a package of 4 MiB or more, and saves at least 32 MiB of uploads.
     fn is_worthwhile(&self) -> bool {
         let other_hosts = self.hosts.len().saturating_sub(1) as u64;
         let saved = self.size.saturating_mul(other_hosts);
@@ -37,7 +37,7 @@ impl RelayChain {
 /// Returns the relay chains for the packages of a plan, as far as they are worthwhile.
 #[must_use]
 pub fn plan_relay_chains(waves: &[Wave], cluster: &Cluster) -> Vec<RelayChain> {
-    let mut rows = Vec::new();
+    let mut chains = Vec::new();
     for wave in waves {
         let mut found: BTreeMap<&str, RelayChain> = BTreeMap::new();
         for batch in &wave.batches {
@@ -45,18 +45,18 @@ pub fn plan_relay_chains(waves: &[Wave], cluster: &Cluster) -> Vec<RelayChain> {
                 let Step::Package { sha256, size, .. } = step else {
                     continue;
                 };
-                let row = found.entry(sha256).or_insert_with(|| RelayChain {
+                let chain = found.entry(sha256).or_insert_with(|| RelayChain {
                     sha256: sha256.clone(),
                     size: *size,
                     hosts: Vec::new(),
                 });
-                row.hosts.push(batch.host.clone());
+                chain.hosts.push(batch.host.clone());
             }
         }
-        rows.extend(found.into_values().map(|row| sort_chain(row, cluster)));
+        chains.extend(found.into_values().map(|chain| sort_chain(chain, cluster)));
     }
-    rows.retain(RelayChain::is_worthwhile);
-    rows
+    chains.retain(RelayChain::is_worthwhile);
+    chains
 }
 
 /// Returns the chain with its hosts behind SSH only, sorted by rack and then by the inventory's order.

@@ -13,7 +13,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 
-/// Returns the hosts that have a new name in the inventory, by old name.
+/// Returns the hosts that were renamed in the inventory, now or earlier, as a map from old name to new name.
 /// If two hosts have the same record, one is a copy: neither counts as renamed.
 #[must_use]
 pub fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<HostName, HostName> {

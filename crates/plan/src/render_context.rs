@@ -215,7 +215,7 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// Returns the given data folder, or one inside it if the given one existed before sdtd used it (a mounted disk).
+    /// Returns the given data folder, or `<given>/<unit>` if the given one existed before sdtd (a mounted disk).
     fn data_folder(&self, id: &InstanceId, paths: &HostPaths, given: String) -> String {
         let inner = format!("{given}/{}", paths.unit_name(id));
         let Some(facts) = self.facts.get(&id.host) else {
@@ -228,7 +228,7 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// Returns the reachable hosts in the inventory's order, each with its paths and its facts.
+    /// Returns the reachable hosts that the inventory lists, in its order, each with its paths and its facts.
     pub fn asked_hosts(&self) -> impl Iterator<Item = (&'a HostName, HostPaths, &'a HostFacts)> {
         let (cluster, facts) = (self.cluster, self.facts);
         cluster.listed_hosts().filter_map(move |(name, host)| {
@@ -237,7 +237,7 @@ impl<'a> RenderContext<'a> {
         })
     }
 
-    /// Describes all instances that the cluster will have.
+    /// Returns the views of all instances that the cluster will have.
     #[must_use]
     pub fn planned_instances(&self) -> Vec<InstanceView> {
         let stays = |(id, _): &&(InstanceId, Option<u32>)| self.cluster.is_listed(&id.host);
@@ -245,13 +245,13 @@ impl<'a> RenderContext<'a> {
         there.filter_map(|one| self.view_of_id(one)).collect()
     }
 
-    /// Describes all placed instances, including those on hosts that the inventory no longer lists.
+    /// Returns the views of all placed instances, including those on hosts that the inventory no longer lists.
     pub(super) fn placed_instances(&self) -> impl Iterator<Item = InstanceView> {
         let there = self.placement.instances.iter();
         there.filter_map(|one| self.view_of_id(one))
     }
 
-    /// Describes all instances of the cluster that exist and are to be removed.
+    /// Returns the views of all instances that exist and are to be removed.
     #[must_use]
     pub fn leaving_instances(&self) -> Vec<InstanceView> {
         let goes = |(id, _): &&(InstanceId, Option<u32>)| !self.cluster.is_listed(&id.host);
@@ -260,7 +260,7 @@ impl<'a> RenderContext<'a> {
         leaving.filter_map(|one| self.view_of_id(one)).collect()
     }
 
-    /// Describes an instance; `None` if its service, role or host no longer exists.
+    /// Returns the view of an instance; `None` if its service, role or host no longer exists.
     fn view_of_id(&self, (id, _): &(InstanceId, Option<u32>)) -> Option<InstanceView> {
         let (name, _) = self.cluster.services.get_key_value(&id.service)?;
         let service_context = self.service_context(name)?;
@@ -281,7 +281,7 @@ impl<'a> RenderContext<'a> {
         placed.or_else(|| self.heap_input().usual_heap(id))
     }
 
-    /// Returns the memory of a host in MiB, from the inventory or else from its facts.
+    /// Returns the memory of a host in MiB: that of the inventory, else that of its facts, else 1024.
     #[must_use]
     pub fn host_memory_mb(&self, host: &HostName) -> u64 {
         self.heap_input().host_memory_mb(host)
@@ -308,8 +308,7 @@ impl<'a> RenderContext<'a> {
     }
 }
 
-/// Returns the `address:port` at which outside clients reach an instance; `None` if they can't.
-/// It is the `nth` of its role on the host.
+/// Returns the `address:port` at which outside clients reach a host's `nth` instance of a role; `None` if they can't.
 fn outside_endpoint(
     host: &Host,
     role: &RoleSpec,
@@ -320,8 +319,7 @@ fn outside_endpoint(
     Some(host.outside.as_ref()?.endpoint_of_instance(*own_port, nth))
 }
 
-/// Returns the address on which a service listens: 0.0.0.0, or the address of the inventory on a local host.
-/// With `to_reach`, returns the address at which the host reaches itself.
+/// Returns the listen address 0.0.0.0, or with `to_reach` 127.0.0.1; for a local host always its inventory address.
 pub(super) fn bind_address(host: &Host, to_reach: bool) -> String {
     match (&host.connection, to_reach) {
         (HostConnection::Local { .. }, _) => host.address.clone(),

@@ -1,5 +1,5 @@
-//! Moves of data between members, as plans contain them and as hosts keep them until they are complete: the next run
-//! continues what an interrupted one began.
+//! Moves of data between members, as plans contain them and as hosts keep them until they are complete.
+//! The next run continues what an interrupted one began.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -116,7 +116,7 @@ fn read_change(mut json: Json) -> Option<ResourceChange> {
     serde_json::from_value(json).ok()
 }
 
-/// Returns the present text of the list if it has the wanted moves in the format of an earlier version, else `wanted`.
+/// Returns the text of a host's moves file (`now`) if it has the same moves as `wanted` in any format, else `wanted`.
 pub(super) fn keep_earlier_move_records(wanted: &str, now: Option<&FileFact>) -> String {
     let now = now.map_or("", |file| &file.text);
     let text = if parse_move_records(now) == parse_move_records(wanted) {
@@ -127,7 +127,7 @@ pub(super) fn keep_earlier_move_records(wanted: &str, now: Option<&FileFact>) ->
     text.to_owned()
 }
 
-/// Returns the moves in the hosts' lists, by role: a run began them, and they may not be complete.
+/// Returns the data moves that hosts have recorded as begun and that may not be complete, by role.
 #[must_use]
 pub fn interrupted_moves(
     cluster: &Cluster,

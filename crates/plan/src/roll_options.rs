@@ -39,7 +39,7 @@ impl RollOptions {
     }
 }
 
-/// Refuses options for unknown roles, and widths with which a quorum would lose its majority.
+/// Refuses `--max-unavailable` for unknown roles, and values above one with which a quorum would lose its majority.
 #[must_use]
 pub fn refusals(plan: &Plan, catalog: &Catalog, roll_options: &RollOptions) -> Vec<Problem> {
     let known = |name: &&String| plan.view.roles.iter().any(|r| r.role.to_string() == **name);
@@ -60,7 +60,7 @@ pub fn refusals(plan: &Plan, catalog: &Catalog, roll_options: &RollOptions) -> V
         };
         let role_spec = catalog.role_spec(&role.service, &role.role);
         let odd =
-            role_spec.is_some_and(|words| matches!(words.count, CountRule::Key { odd: true, .. }));
+            role_spec.is_some_and(|spec| matches!(spec.count, CountRule::Key { odd: true, .. }));
         let members = plan.view.members_of_role(role).count();
         let most = members.saturating_sub(1) / 2;
         if odd && usize::from(width) > most.max(1) {

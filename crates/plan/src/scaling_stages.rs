@@ -1,5 +1,5 @@
-//! The stages in which the members of roles change. Members that have each other in their files join and leave one at a
-//! time, and each change is complete before the next begins.
+//! The stages in which the members of roles change.
+//! Members that are in each other's files join and leave one at a time; each change is complete before the next.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use sdtd_model::id::{InstanceId, RoleName, ServiceName};
 use crate::model::RoleRef;
 use crate::placement::Placement;
 
-/// A safe step from the present members to the wanted ones. A plan has at least one.
+/// A part of a plan that adds or removes members of one role, or the last part, which makes all other changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScalingStage {
     /// The instances at the end of the stage.
@@ -28,7 +28,7 @@ impl ScalingStage {
         self.only.as_ref().is_none_or(|only| only == role) || self.announced_to.contains(role)
     }
 
-    /// Whether this is the last stage: it changes everything that may change at once.
+    /// Whether this is the last stage, which is not limited to one role and makes all remaining changes.
     #[must_use]
     pub fn is_final(&self) -> bool {
         self.only.is_none()
@@ -60,9 +60,8 @@ impl ScalingStage {
     }
 }
 
-/// Whether members may change from one list to the other while some still have the old one.
-/// Each majority of the old list must share a member with each majority of the new one. With `q` for the size of a
-/// majority: `q(old) + q(new) > |old ∪ new|`.
+/// Whether each majority of the old members overlaps each majority of the new ones, so both lists can be in use.
+/// With `q` for the size of a majority: `q(old) + q(new) > |old ∪ new|`.
 ///
 /// Source: the proof sketch of "Dynamic Reconfiguration of Primary/Backup Clusters" (Shraer et al., USENIX ATC
 /// 2012) for the change of one member, enumerated by the test below.
@@ -106,7 +105,7 @@ pub fn scaling_stages(
             *highest = (*highest).max(one.1.unwrap_or_default());
             now = push_stage(&mut stages, &now, next, &role);
         }
-        // Voters leave one at a time too, once all others know better.
+        // Voters leave one at a time too, but in the last stage, once all others have their new files.
         for one in leaves.filter(|_| changes_one_by_one(catalog, &role)) {
             let mut next = now.clone();
             next.instances.retain(|other| other != one);
@@ -117,7 +116,7 @@ pub fn scaling_stages(
     let listed = |id: &InstanceId| changes_one_by_one(catalog, &RoleRef::of_instance(id));
     let voters = |id: &InstanceId| has_voter_list(catalog, &RoleRef::of_instance(id));
     let mut placement = wanted_placement.clone();
-    // Those that came and went in a stage of their own.
+    // Leave out the instances that joined or left in an earlier stage.
     let went = |id: &InstanceId| stages.iter().any(|stage| stage.announces_leaving(id));
     placement
         .joining
@@ -248,7 +247,7 @@ fn placement_before(wanted_placement: &Placement) -> Placement {
         let place = end_of_role(&now, &RoleRef::of_instance(&one.0));
         now.instances.insert(place, one.clone());
     }
-    // A number is given when the stage of its instance comes: a run that is cut off before gives it then.
+    // An instance's number is only recorded in its own stage, so a run that resumes before it assigns the same one.
     now.numbers.clone_from(&wanted_placement.numbers_before);
     now.joining.clear();
     now.leaving.clear();

@@ -22,7 +22,7 @@ impl RenderContext<'_> {
     /// Returns the number of an instance; `None` if its role has no numbers.
     pub(super) fn instance_number(&self, id: &InstanceId) -> Option<u32> {
         let numbers = self.shared.numbers.get_or_init(|| {
-            // Who stays comes last, and counts where an instance is named twice.
+            // Staying instances come last, so that their entry wins if an instance is listed twice.
             let leaving = self.placement.leaving.iter();
             let all = leaving.chain(self.placement.instances.iter().rev());
             all.cloned().collect()
@@ -152,7 +152,7 @@ impl RenderContext<'_> {
         self.shared.endpoints.get_or_init(make).clone()
     }
 
-    /// Returns the same as templates of earlier versions read them (`fronts`).
+    /// Returns the load-balanced endpoints as templates for earlier versions of sdtd read them (`fronts`).
     pub(super) fn earlier_endpoints_value(&self) -> Value {
         let endpoints = self.endpoint_list();
         let endpoints = endpoints.iter().map(earlier_endpoint_value);

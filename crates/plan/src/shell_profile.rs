@@ -1,5 +1,4 @@
-//! What the users of a host get: variables and paths in their login shells, and starters for the packages' command-line
-//! tools.
+//! What the users of a host get: variables and paths in login shells, and starters for command-line tools.
 
 use minijinja::value::{Serde, Value};
 

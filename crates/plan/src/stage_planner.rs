@@ -1,5 +1,4 @@
-//! Plans one stage: renders what should exist at its end, refuses what is not safe, and collects the operations that
-//! lead there.
+//! Plans one stage: renders what should exist at its end, refuses what is not safe, and collects the operations.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +41,7 @@ use crate::render_context::RenderContext;
 use crate::scaling_stages::ScalingStage;
 use crate::start_stop::removal_batch;
 
-/// Warns that a change between very few members interrupts the service; `None` if it does not.
+/// Warns of an outage if a stage restarts members to scale a role from or to at most two members; else `None`.
 /// Of two members neither can do without the other, and of three the new one does not count until all know it.
 pub(super) fn scaling_pause_warning(stage: &ScalingStage, waves: &[Wave]) -> Option<Problem> {
     let restart = |step: &Step| {
@@ -81,7 +80,7 @@ pub(super) fn unreachable_host_refusals(
     input: PlanInput<'_>,
     placement: &Placement,
 ) -> Vec<Problem> {
-    // One without data is started on its own, and stopped once it can be.
+    // An instance without data starts independently, and is stopped once its host is reachable.
     let holds = |role: &&RoleRef| {
         let role_spec = input.catalog.role_spec(&role.service, &role.role);
         role_spec.is_some_and(|role| role.data.is_some())
@@ -130,8 +129,7 @@ pub(super) struct PlannedStage {
     pub(super) desired: Vec<DesiredInstance>,
 }
 
-/// Plans one stage; fails if a change is not safe or a preflight check fails.
-/// `refused` are the problems that were found before.
+/// Plans one stage; fails if `refused` has earlier problems, a change is not safe, or a preflight check fails.
 pub(super) fn plan_stage(
     input: PlanInput<'_>,
     (context, trees): (&RenderContext<'_>, &PackageTrees),
@@ -165,7 +163,7 @@ pub(super) fn plan_stage(
         &input.options.instances_to_reinitialize,
     ));
     for one in &mut desired {
-        // Not for one that starts anew: it must learn from the others what there is.
+        // A reinitialized instance gets no first-start files: it must get the state from its peers.
         let begun = initialized_data.has_role(&one.member.id)
             && !joins_single_member(context, one, &initialized_data);
         one.files.retain(|file| !(begun && file.first_start_only));
@@ -319,7 +317,7 @@ fn are_hosts_dropped_from_records(cluster: &Cluster) -> bool {
     cluster.leaving_hosts().next().is_some() || cluster.replaced.values().any(gone)
 }
 
-/// Returns the batches that remove everything from hosts that the inventory no longer lists.
+/// Returns the batches that remove the cluster, with its data, from hosts that the inventory no longer lists.
 fn leaving_host_cleanup(input: PlanInput<'_>) -> Vec<Batch> {
     let hosts = input.cluster.leaving_hosts();
     hosts
@@ -327,7 +325,7 @@ fn leaving_host_cleanup(input: PlanInput<'_>) -> Vec<Batch> {
         .collect()
 }
 
-/// Whether an instance without data joins a single member, so that afterwards neither can do without the other.
+/// Whether an instance never had data and its role has exactly two members, as when it joins a single one.
 fn joins_single_member(
     context: &RenderContext<'_>,
     desired: &DesiredInstance,
@@ -361,7 +359,7 @@ fn context_before_transition<'a>(
     })
 }
 
-/// Renders the leaving instances.
+/// Renders the files, folders and units of the leaving instances, so that they can be removed.
 /// Those of roles that no longer exist are rendered with the previous value of the migrated setting.
 fn leaving_desired_instances(
     context: &RenderContext<'_>,

@@ -37,14 +37,14 @@ impl InstanceSelection {
             id.to_string(),
             id.host.to_string(),
         ];
-        self.0.is_empty() || self.0.iter().any(|word| names.contains(word))
+        self.0.is_empty() || self.0.iter().any(|name| names.contains(name))
     }
 
     /// Returns the first name that selects no instance of the cluster.
     #[must_use]
     pub fn first_unknown(&self, view: &ClusterView) -> Option<&str> {
-        let selects_nothing = |word: &&String| {
-            let selection = Self(vec![(*word).clone()]);
+        let selects_nothing = |name: &&String| {
+            let selection = Self(vec![(*name).clone()]);
             !view.members.iter().any(|member| selection.includes(member))
         };
         self.0.iter().find(selects_nothing).map(String::as_str)
@@ -107,7 +107,7 @@ pub fn plan_start(input: PlanInput<'_>, selection: &InstanceSelection) -> Plan {
     plan_in_sequence(input, view, waves)
 }
 
-/// Plans a rolling restart of the selected instances that run, behind their gates. The others are started first.
+/// Plans to start the selected instances that are stopped, then a gated rolling restart of those that were running.
 /// What drivers do after restarts follows, such as the election of preferred leaders.
 #[must_use]
 pub fn plan_restart(input: PlanInput<'_>, selection: &InstanceSelection) -> Plan {
@@ -156,7 +156,7 @@ pub fn plan_destroy(input: PlanInput<'_>, keep_data: bool) -> Plan {
     let mut all = view.clone();
     all.members.extend(view.leaving.iter().cloned());
     if !keep_data {
-        // What is written in a longer stop is deleted right after: who waits for others that are gone is ended.
+        // The data are deleted anyway, so don't wait long for an instance that waits for peers which have stopped.
         for role in &mut all.roles {
             role.stop_within = role.stop_within.min(END_WITHIN);
         }
@@ -197,8 +197,8 @@ pub(super) fn removal_batch(input: PlanInput<'_>, host: &Host, keep_data: bool) 
     })
 }
 
-/// Returns the steps that disable the cluster's units on a host, and remove all that its ledger lists and sdtd's state.
-/// With `keep_data`, users' data and the record stay.
+/// Returns the steps that remove the cluster's units, files and packages from a host, and its data unless `keep_data`.
+/// With `keep_data` the record stays, too. Empty if the host is unreachable or has no ledger.
 fn removal_steps(input: PlanInput<'_>, host: &Host, keep_data: bool) -> Vec<Step> {
     let Some(facts) = input.facts.get(&host.name) else {
         return Vec::new();
@@ -290,9 +290,7 @@ fn cluster_units(facts: &HostFacts) -> impl Iterator<Item = &String> {
     })
 }
 
-/// Returns the steps that delete the upload folder, and sdtd's other folders on a host if they are empty.
-/// All clusters on the host share these folders. The upload folder stays as long as there are other clusters: they may
-/// be using it.
+/// Returns the steps that delete sdtd's shared folders if empty, and the upload folder if no other cluster is there.
 fn sdtd_folder_removals(paths: &HostPaths, facts: &HostFacts) -> Vec<Step> {
     let mut steps = Vec::new();
     if facts.neighbours.is_empty() && facts.dirs.contains_key(&paths.incoming_folder()) {
@@ -311,8 +309,8 @@ fn sdtd_folder_removals(paths: &HostPaths, facts: &HostFacts) -> Vec<Step> {
     steps
 }
 
-/// Returns the steps that remove sdtd's state of the cluster from a host.
-/// With `keep_data` the record and the markers of initialization steps stay, since the data need them.
+/// Returns the steps that delete the cluster's state folder on a host; with `keep_data` only unit and rollback state.
+/// The record and the markers of initialization steps then stay, since the data need them.
 fn cluster_state_removals(paths: &HostPaths, facts: &HostFacts, keep_data: bool) -> Vec<Step> {
     if !facts.dirs.contains_key(&paths.state_folder()) {
         return Vec::new();

@@ -1,5 +1,4 @@
-//! Changes of service versions while the cluster runs: which version may follow which, and what stays at the earlier
-//! one until the upgrade is finalized.
+//! Upgrades of a running cluster: which version may follow which, and what stays pinned until finalization.
 
 use std::collections::BTreeMap;
 
@@ -101,7 +100,7 @@ fn version_change_refusal(
     let known_versions = descriptor.versions.iter();
     let fits = |version: &VersionSpec| {
         let mut settings = version.settings.iter();
-        settings.all(|(word, value)| service.settings.get(word) == Some(value))
+        settings.all(|(key, value)| service.settings.get(key) == Some(value))
     };
     let follows = |version: &VersionSpec| version.upgrade_from.iter().any(|from| from == runs);
     let possible = known_versions.filter(|(_, version)| fits(version) && follows(version));
@@ -186,7 +185,7 @@ fn finalization_note(catalog: &Catalog, service: &Service, (new, old): (&str, &s
     let pinned: Vec<String> = (pinned.iter())
         .map(|(key, value)| format!("{key} stays at {value}"))
         .collect();
-    let raises = finalization_spec(catalog, service).and_then(|words| words.raises.as_ref());
+    let raises = finalization_spec(catalog, service).and_then(|spec| spec.raises.as_ref());
     let stays = raises.map(|raises| format!("{} stay at those of {old}", raises.text));
     let pinned: Vec<String> = pinned.into_iter().chain(stays).collect();
     Problem::new(ErrorCode::VersionNotFinalized, format!(

@@ -22,8 +22,8 @@ pub fn installed_shells() -> Vec<Vec<&'static str>> {
     let sh = fs::canonicalize("/bin/sh").unwrap();
     let is_dash = sh.ends_with("dash");
     let mut shells = vec![vec!["dash"], vec!["busybox", "sh"], vec!["bash", "--posix"]];
-    shells.retain(|words| {
-        let tried = shell_command(words).args(["-c", ":"]).output();
+    shells.retain(|shell| {
+        let tried = shell_command(shell).args(["-c", ":"]).output();
         tried.is_ok_and(|out| out.status.success())
     });
     if !is_dash {
@@ -128,7 +128,7 @@ impl ShellTest {
         path
     }
 
-    /// Writes an executable shell script. At the top of the folder it replaces the program with its name in tests.
+    /// Writes an executable `sh` script and returns its path. At the top level it shadows a program of its name.
     pub fn write_program(&self, name: &str, text: &str) -> PathBuf {
         let path = self.write(name, &format!("#!/bin/sh\n{text}\n"));
         fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -162,7 +162,7 @@ impl ShellTest {
         found
     }
 
-    /// Hides these programs of this machine from scripts, instead of those of an earlier call.
+    /// Removes these programs from the `PATH` of scripts. Programs hidden by an earlier call become visible again.
     pub fn hide_tools(&mut self, names: &[&str]) {
         let tools = tempfile::tempdir().unwrap();
         let path = std::env::var_os("PATH").unwrap();
@@ -177,7 +177,7 @@ impl ShellTest {
         self.tools = Some(tools);
     }
 
-    /// Returns the `PATH` of scripts.
+    /// Returns the `PATH` of scripts: the test's folder first, then this machine's programs that are not hidden.
     fn search_path(&self) -> OsString {
         let mut path = self.folder.path().as_os_str().to_owned();
         path.push(":");

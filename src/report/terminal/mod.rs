@@ -17,7 +17,7 @@ use sdtd_model::id::HostName;
 use super::event_formatter::{EventFormatter, OutputLayout};
 use super::{Output, Reporter, Verbosity, style};
 
-/// A reason to wait that is not repeated for so long is over.
+/// The time after which a wait that was not reported again counts as ended.
 const WAIT_OVER_MS: u64 = 15_000;
 
 /// Shows a run on a terminal: finished things as lines, and what goes on as live rows below them.
@@ -62,9 +62,9 @@ impl TerminalReporter {
 
     /// Creates a live view that uses these rows.
     fn with_rows(rows: ProgressRows, output: Output, level: Verbosity) -> Self {
-        let story = EventFormatter::new(level, OutputLayout::Live);
+        let formatter = EventFormatter::new(level, OutputLayout::Live);
         Self {
-            formatter: story,
+            formatter,
             output,
             rows,
             waits: BTreeMap::new(),
@@ -208,7 +208,7 @@ impl TerminalReporter {
         });
     }
 
-    /// Removes the rows of all waits for which `is_over` holds, given the wave and who is waited for.
+    /// Removes the row of each wait for which `is_over(wave, awaited host or instance)` is true.
     fn remove_waits(&mut self, is_over: impl Fn(&str, &str) -> bool) {
         let over = |key: &RowKey| matches!(key, RowKey::Waiting(wave, who) if is_over(wave, who));
         self.waits.retain(|key, _| !over(key));
@@ -254,14 +254,14 @@ impl TerminalReporter {
 impl Reporter for TerminalReporter {
     /// Updates the live rows for an event, and writes its lines above them.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
-        let told = self.formatter.format_event(event);
+        let lines = self.formatter.format_event(event);
         self.remove_old_waits(event.at_ms);
         // Rows that are over go first, so that they never stand beside their own last line.
         self.update_rows(event);
-        if told.is_empty() {
+        if lines.is_empty() {
             return Ok(());
         }
         let out = &mut self.output;
-        self.rows.print_above(|| out.write_lines(&told))
+        self.rows.print_above(|| out.write_lines(&lines))
     }
 }

@@ -11,7 +11,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use sdtd_model::id::HostName;
 
-/// No more host rows than fit on a small screen; the status row tells how far the others are.
+/// The most host rows shown, to fit a small screen; the status row counts the other hosts too.
 const HOST_ROWS: usize = 12;
 /// How often spinners and clocks move.
 const TICK: Duration = Duration::from_millis(100);
@@ -220,7 +220,7 @@ impl Drop for RowTicker {
     fn drop(&mut self) {
         self.stop.take();
         if let Some(thread) = self.thread.take() {
-            // A ticker that broke down takes nothing with it.
+            // A panic of the animation thread must not end the run.
             let _ = thread.join();
         }
     }

@@ -1,4 +1,4 @@
-//! The load test of a drill, and what goes through it as plain data: a load's terms, and the verdict on it.
+//! The load test of a drill, and its data: the parameters of a load, and the verdict on it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -27,7 +27,7 @@ pub trait LoadTest: Send + Sync {
         load: &LoadSpec,
     ) -> Result<Box<dyn PreparedLoad>, Problem>;
 
-    /// Waits until the service is healthy, then reads a load's topic, and returns lost messages and other problems.
+    /// Waits for a healthy service, reads a load's topic with each replica made leader, and returns the verdict.
     ///
     /// # Errors
     /// When there is no record of the load, or the service does not answer. Lost messages are no error: the verdict
@@ -186,8 +186,7 @@ pub struct ReadPass {
     pub other: Vec<TopicPosition>,
     /// Positions of messages that the same producer has already stored earlier in the partition.
     pub duplicates: Vec<TopicPosition>,
-    /// The same for messages that the client sent again under a new producer ID or epoch: the server can't recognize
-    /// these.
+    /// Positions of duplicates that the client sent under a new producer ID or epoch, which the server can't detect.
     #[serde(default)]
     pub resent: Vec<TopicPosition>,
     /// How many messages are damaged or come from no load.
@@ -205,7 +204,7 @@ pub struct LoadPhase {
     pub took_ms: u64,
     /// Messages that were acknowledged in the phase.
     pub acked: u64,
-    /// The same for the partition with the fewest.
+    /// Messages that were acknowledged in the phase on the partition with the fewest.
     pub least: u64,
     /// The longest time without an acknowledgement, in milliseconds.
     pub producer_pause_ms: u64,

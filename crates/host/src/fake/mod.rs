@@ -360,7 +360,7 @@ impl FakeHost {
         let Some(state) = cluster.hosts.get_mut(&self.host) else {
             return Err(cut_link_error());
         };
-        // What is there is gone on from, right or wrong: only unpacking looks at the sum.
+        // Continue a partial upload even if it is damaged: only unpacking verifies the checksum.
         let have = state.incoming.entry(upload.sha256.to_owned()).or_insert(0);
         let sent = upload.size.saturating_sub(*have);
         *have += sent;
@@ -387,12 +387,12 @@ impl FakeHost {
         let (near, mut far) = tokio::io::duplex(64 << 10);
         let cluster = Arc::clone(&self.cluster);
         tokio::spawn(async move {
-            let mut word = vec![0; 1024];
-            let n = far.read(&mut word).await.unwrap_or(0);
-            let word = String::from_utf8_lossy(&word[..n]).into_owned();
+            let mut request = vec![0; 1024];
+            let n = far.read(&mut request).await.unwrap_or(0);
+            let request = String::from_utf8_lossy(&request[..n]).into_owned();
             let answer = {
                 let cluster = cluster.lock().unwrap_or_else(PoisonError::into_inner);
-                responder(&cluster, &host, port, word.trim())
+                responder(&cluster, &host, port, request.trim())
             };
             let _ = far.write_all(answer.unwrap_or_default().as_bytes()).await;
         });

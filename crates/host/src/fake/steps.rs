@@ -184,7 +184,7 @@ impl FakeHostState {
         }
     }
 
-    /// Records in the ledger that sdtd created a path, except inside sdtd's own state folder.
+    /// Records `claim` for a path in the ledger; does nothing for `None`, or inside sdtd's state folder.
     fn claim_path(&mut self, state_paths: &HostStatePaths, path: &str, claim: Option<PathClaim>) {
         let is_state =
             path == state_paths.state || path.starts_with(&format!("{}/", state_paths.state));

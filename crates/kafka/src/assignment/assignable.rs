@@ -5,8 +5,8 @@
 pub struct AssignableBroker {
     /// Its id.
     pub id: i32,
-    /// Its rack, or its host if it has no rack: brokers with the same value can fail together. `None`: it shares
-    /// neither with another broker.
+    /// Its rack, or its host if it has no rack; `None` if it shares neither with another broker.
+    /// Brokers with the same value can fail together.
     pub unit: Option<String>,
     /// Whether it must have no replicas in the end.
     pub leaving: bool,

@@ -1,4 +1,4 @@
-//! The state while it is decided: who holds what, and how much.
+//! The assignment while it is computed: the replicas of each broker, and their totals.
 
 use std::collections::BTreeMap;
 
@@ -159,7 +159,7 @@ impl<'a> AssignmentState<'a> {
         other_slots.any(|s| self.unit[*s] == unit)
     }
 
-    /// Returns how many more replicas are copied if one moves from `from` to `to` (-1 to 1); `None` if it must not.
+    /// Returns the change in replicas to copy (-1 to 1) if partition `n` moves between two slots; `None` if forbidden.
     pub(super) fn shift_cost(&self, n: usize, from: usize, to: usize) -> Option<i32> {
         let part = &self.parts[n];
         if part.given.under_way || part.chosen.contains(&to) {
@@ -175,13 +175,13 @@ impl<'a> AssignmentState<'a> {
         Some(i32::from(!part.had_replica_on(to)) - i32::from(!part.had_replica_on(from)))
     }
 
-    /// Returns the new replica list of each partition. Replicas that stay keep their position in the list.
+    /// Returns each partition's new replica list as broker slots. Replicas that stay keep their position in the list.
     pub(super) fn replica_lists(&self) -> Vec<Vec<usize>> {
         self.parts.iter().map(replica_list).collect()
     }
 }
 
-/// Returns the new replica list of one partition: new replicas take the positions of those that are removed.
+/// Returns a partition's new replica list as broker slots: new replicas take the positions of removed ones.
 fn replica_list(part: &PartitionAssignment<'_>) -> Vec<usize> {
     let mut fresh = part
         .chosen

@@ -1,10 +1,10 @@
-//! The fewest replicas copied: what single steps left to be done better.
+//! Minimizes the number of copied replicas where single moves can't improve the assignment any more.
 //!
 //! Brokers are the nodes of a network. A partition that may go from one to another is an edge between them; it
 //! costs a replica copied, nothing, or saves one (when it goes back where it is now). A hub stands for the
 //! loads: taking from a broker that has too many, or giving to one that has too few, is worth more than
 //! all replicas. A choice is best when no cycle in this network is worth anything (Klein 1967); so such cycles
-//! are looked for (Bellman and Ford) and gone, one after another, until there is none.
+//! are found (Bellman and Ford) and applied, one after another, until there is none.
 
 use super::assignment_state::AssignmentState;
 use super::even::best_shift;
@@ -58,8 +58,8 @@ fn lower_bound(assignment: &AssignmentState<'_>, least: usize) -> usize {
     missing.max(lacking)
 }
 
-/// Returns the cost of moving a replica between two brokers; `None` if no replica can move between them.
-/// The node after the last broker is a hub: edges to and from it change how many replicas a broker has.
+/// Returns the cost of an edge: the cheapest move between two brokers (`None` if none), or a load change via the hub.
+/// The hub is the node after the last broker: edges to and from it change how many replicas a broker has.
 fn edge_cost(
     assignment: &AssignmentState<'_>,
     edges: &ShiftEdges,

@@ -1,4 +1,4 @@
-//! Loads evened out, one replica after another, from the fullest broker to the emptiest.
+//! Balances the brokers' replica counts by moving one replica at a time from the fullest broker to the emptiest.
 
 use std::cmp::Reverse;
 
@@ -70,7 +70,7 @@ fn next_shift(
     None
 }
 
-/// Returns the partition whose replica is best moved between two brokers; `None` if none can be moved.
+/// Returns the index of the best partition to move from slot `from` to slot `to`; `None` if none can be moved.
 /// `at` restricts the choice to a given cost and excludes partitions. The cheapest move wins, then the one that
 /// spreads replicas over more racks, then the topic that is spread worst, then what evens out the bytes.
 pub(super) fn best_shift(

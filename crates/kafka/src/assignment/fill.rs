@@ -1,4 +1,4 @@
-//! What must be done: as many copies as wanted, none on a broker that leaves.
+//! The mandatory changes: each partition gets its desired number of replicas, none of them on a leaving broker.
 
 use std::cmp::Reverse;
 
@@ -28,7 +28,8 @@ pub(super) fn fill_partitions(assignment: &mut AssignmentState<'_>) {
     }
 }
 
-/// Returns the broker to lose a replica: preferably in a shared rack, then not the preferred leader, then the fullest.
+/// Returns the slot of the broker that should lose its replica of partition `n`; `None` if there is no replica.
+/// Prefers a broker in a shared rack, then one that is not the preferred leader, then the fullest.
 fn replica_to_drop(assignment: &AssignmentState<'_>, n: usize) -> Option<usize> {
     let part = &assignment.parts[n];
     let key = |slot: &usize| {
@@ -44,7 +45,8 @@ fn replica_to_drop(assignment: &AssignmentState<'_>, n: usize) -> Option<usize> 
     part.chosen.iter().copied().max_by_key(key)
 }
 
-/// Returns the broker for one more replica: if possible in a rack without one, then with the fewest replicas.
+/// Returns the slot of the broker that should get a new replica of partition `n`; `None` if all have one.
+/// Prefers a rack without a replica, then the broker with the fewest replicas.
 fn broker_for_new_replica(assignment: &AssignmentState<'_>, n: usize) -> Option<usize> {
     let part = &assignment.parts[n];
     let free = (0..assignment.ids.len()).filter(|slot| !part.chosen.contains(slot));

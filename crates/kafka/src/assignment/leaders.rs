@@ -1,11 +1,12 @@
-//! Leaders evened out by changing the order of replicas, which copies nothing.
+//! Balances preferred leaders by changing the order of replicas, which copies nothing.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
 use super::assignment_state::AssignmentState;
 
-/// Balances preferred leaders by reordering replicas in the lists: of `all` partitions, or only of changed ones.
+/// Balances preferred leaders by reordering the replica `lists` of changed partitions, or of all if `all` is set.
+/// Skips partitions that are being moved.
 pub(super) fn even_out_leaders(
     assignment: &AssignmentState<'_>,
     lists: &mut [Vec<usize>],
@@ -23,7 +24,7 @@ pub(super) fn even_out_leaders(
             led[*first].push(n);
         }
     }
-    // Whom nothing can be taken from may be reached by another way once others have changed.
+    // A broker that could not hand over a leadership may be able to once others have changed.
     while hand_over_leaderships(lists, &mut led, &mut count) {}
 }
 
@@ -57,8 +58,8 @@ fn hand_over_leaderships(
     changed
 }
 
-/// Returns the fewest leader changes that move a leadership from `from` to a broker with at least two fewer.
-/// Each is a partition, its old leader and its new one; the last change comes first. `None` if there is no way.
+/// Finds the shortest chain of (partition, old leader, new leader) that relieves slot `from` of one leadership.
+/// It ends at a broker with at least two fewer; the last change comes first. `None` if there is no such chain.
 fn shortest_handover(
     lists: &[Vec<usize>],
     led: &[Vec<usize>],
@@ -84,7 +85,7 @@ fn shortest_handover(
     None
 }
 
-/// Returns the leader changes on the way from `from` to `to`, the last one first.
+/// Returns the chain of (partition, old leader, new leader) from slot `from` to slot `to`, the last change first.
 fn trace_chain(
     came: &[Option<(usize, usize)>],
     from: usize,

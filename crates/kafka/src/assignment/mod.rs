@@ -1,21 +1,21 @@
-//! Which replicas go where when brokers join or leave, or a topic's number of copies changes. Pure.
+//! Assigns replicas to brokers when brokers join or leave, or a topic's replication factor changes. Pure.
 //!
 //! What is chosen is, for each partition, the set of brokers that hold it. Among all choices that keep the
 //! rules (below) one is taken that copies the fewest replicas; it is found as a flow of least cost ([`cycles`]),
 //! not by rules of thumb. Which partitions these are is decided by the spread of topics, then of bytes.
 //!
 //! Rules, the first ones first:
-//! 1. A partition has as many copies as wanted, each on another broker that stays.
-//! 2. Copies are in as many failure units (racks, or hosts where no rack is named) as there are, when loads
-//!    are evened out; otherwise in no fewer than before: else nothing is moved.
-//! 3. When loads are evened out, every broker holds the floor or the ceiling of copies / brokers.
-//! 4. As few replicas as possible are copied. Where nothing leaves and no number of copies changes, and units
+//! 1. A partition has as many replicas as wanted, each on another broker that stays.
+//! 2. Replicas are in as many failure units (racks, or hosts where no rack is named) as there are, when loads
+//!    are balanced; otherwise in no fewer than before: else nothing is moved.
+//! 3. When loads are balanced, every broker holds the floor or the ceiling of replicas / brokers.
+//! 4. As few replicas as possible are copied. Where nothing leaves and no replication factor changes, and units
 //!    do not matter, that is the sum over all brokers of max(0, target - current).
-//! 5. A replica that stays keeps its place in the list, so that leaders stay. Then leaders are evened out by
+//! 5. A replica that stays keeps its place in the list, so that leaders stay. Then leaders are balanced by
 //!    changing the order alone, which copies nothing.
 //!
-//! Rule 4 is exact wherever a partition's copies have to be in units of their own, or units do not matter. For
-//! partitions with more copies than there are units it may miss the least number: then the network is no plain
+//! Rule 4 is exact wherever a partition's replicas have to be in units of their own, or units do not matter. For
+//! partitions with more replicas than there are units it may miss the least number: then the network is no plain
 //! flow any more; the tests measure how often, against every choice there is. In clusters of hundreds of brokers
 //! the search for better choices ends after a while.
 
@@ -49,9 +49,9 @@ pub struct AssignmentOutcome {
     pub bytes: u64,
 }
 
-/// Computes which brokers should have which replicas, so that as few as possible are copied. Moves nothing.
-/// With `even`, replicas are balanced over all brokers that stay; otherwise only leaving brokers are emptied and
-/// replication factors corrected. The result does not depend on the order of the input.
+/// Computes a replica assignment that copies as little as possible and, with `even`, is balanced. Moves nothing.
+/// Without `even`, only leaving brokers are emptied and replication factors corrected. The result does not depend on
+/// the order of the input.
 ///
 /// # Errors
 /// All obstacles at once, such as too few brokers or too little disk space.
@@ -68,7 +68,7 @@ pub fn assign_replicas(
     fill::fill_partitions(&mut assignment);
     fill::separate_racks(&mut assignment);
     if even {
-        // Single steps need no network where units are in nobody's way.
+        // Single moves need the edge counts only if brokers share a rack or host.
         let mut edges = assignment
             .has_shared_units()
             .then(|| ShiftEdges::new(&assignment));

@@ -1,4 +1,4 @@
-//! What stands against a spread.
+//! Finds the obstacles that prevent a replica assignment.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -164,7 +164,7 @@ fn lost_rack_separation(
     (!topics.is_empty()).then_some(MoveObstacle::TooFewUnits { units, topics })
 }
 
-/// Returns how many bytes the moves copy to each broker.
+/// Returns how many bytes the moves copy to each broker, by broker ID.
 pub(super) fn incoming_bytes(moves: &[MovedPartition]) -> BTreeMap<i32, u64> {
     let mut incoming: BTreeMap<i32, u64> = BTreeMap::new();
     for moved in moves {

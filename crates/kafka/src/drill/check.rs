@@ -1,4 +1,4 @@
-//! The check of a load that is over: the cluster whole again, the topic read under every leader, the oracle.
+//! Checks a finished load: waits for a healthy cluster, reads the topic under every leader, and computes the verdict.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,8 +23,8 @@ const LOOK: Duration = Duration::from_secs(10);
 /// How long to wait for a healthy cluster after the original leaders were restored.
 const PUT_BACK: Duration = Duration::from_secs(30);
 
-/// Waits for a healthy cluster, then reads the topic with each replica as the leader, and returns the verdict.
-/// The original leaders are restored in any case.
+/// Returns the verdict on a load, after reading its topic with each replica made leader (once only, if unhealthy).
+/// Waits for a healthy cluster first, and restores the preferred leaders afterwards.
 ///
 /// # Errors
 /// When the record can't be read, or brokers of a healthy cluster can't be reached from this machine.
@@ -50,7 +50,7 @@ pub async fn check_load(
         wrong.extend(trouble);
         readings
     } else {
-        // Leaders are not moved in a cluster that is not whole; what can be read is.
+        // In an unhealthy cluster, read under the current leaders without moving them.
         vec![read_topic(&client, &record).await]
     };
     let verdict = oracle::judge_load(&LoadEvidence {
@@ -92,7 +92,7 @@ async fn unsuitable_settings(
     }
 }
 
-/// Reads the topic once with each replica as the leader, then restores the leaders. Also returns all failures.
+/// Reads the topic with each replica made leader, restores the leaders, and returns (read results, failure messages).
 async fn read_under_each_leader(
     client: &KafkaClient,
     record: &LoadRecord,

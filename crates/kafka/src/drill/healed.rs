@@ -1,4 +1,4 @@
-//! Whether a cluster is whole again: leaders, copies, one controller, and nothing left behind.
+//! Checks that a cluster is healthy again: leaders, in-sync replicas, one controller, and no leftovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -92,7 +92,7 @@ fn problems_seen_by(id: i32, view: &ClusterMetadata, expected: &[i32]) -> Vec<St
     wrong
 }
 
-/// Returns a problem if the brokers do not all report the same controller.
+/// Returns a problem if the brokers report different controllers, or none.
 fn controller_disagreement(state: &ClusterSnapshot) -> Option<String> {
     let all: Vec<String> = state
         .controllers
@@ -178,7 +178,7 @@ pub async fn take_snapshot(
         .topics
         .iter()
         .map(|t| ConfigResource::Topic(t.name.clone()));
-    // Only those that answer: that another does not is told of by itself.
+    // Only brokers that answer: the others are reported separately.
     let answering = state.views.keys().map(|id| ConfigResource::Broker(*id));
     let all: Vec<ConfigResource> = topics.chain(answering).collect();
     state.configs = client.describe_configs(&all, &[]).await?;

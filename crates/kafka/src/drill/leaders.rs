@@ -40,7 +40,7 @@ pub fn rotate_replicas(replicas: &ReplicasByPartition, by: usize) -> ReplicasByP
     replicas.iter().map(turn).collect()
 }
 
-/// Reorders replicas as in `wanted`, waits until the first of each partition leads, and returns the leaders.
+/// Reorders replicas as in `wanted`, elects the first of each list, and returns the leader's ID by partition.
 ///
 /// # Errors
 /// When the cluster refuses the order, or a first replica does not become the leader within a minute.
@@ -58,7 +58,7 @@ pub async fn make_first_replicas_lead(
         })
     };
     let moves: Vec<ReplicaMove> = wanted.iter().filter_map(change).collect();
-    // A broker that lost its controller without a word waits for that one's answer, and has none for others meanwhile.
+    // A broker whose controller vanished silently waits for its answer, and answers no other request meanwhile.
     let what = || format!("the order of the replicas of topic {topic} did not change");
     let alter = || async { client.alter_reassignments(&moves).await.map(Some) };
     client.poll_until_found(ELECTED, what, alter).await?;
@@ -82,7 +82,7 @@ pub async fn make_first_replicas_lead(
     }
 }
 
-/// Returns the leader of each partition of a topic, without partitions that have none.
+/// Returns the leader's broker ID by partition index for a topic, without partitions that have no leader.
 #[must_use]
 pub fn current_leaders(metadata: &ClusterMetadata, topic: &str) -> BTreeMap<i32, i32> {
     let partitions = metadata.topic(topic).map(|t| t.partitions.as_slice());

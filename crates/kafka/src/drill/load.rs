@@ -1,4 +1,4 @@
-//! The load: made ready while the hosts are connected, then a process that needs nothing but the brokers.
+//! Prepares a load while the hosts are connected, and then runs it with connections to the brokers only.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};

@@ -5,8 +5,8 @@
 //! check ─ record + fresh readings under every leader + settings + state of the cluster ─▶ oracle ─▶ Verdict
 //! ```
 //! [`oracle`], [`healed::find_cluster_problems`] and the reading of a [record](sdtd_driver::drill::record) are pure.
-//! Producing and consuming is librdkafka's work, as in users' own clients; what is asked of the cluster goes through the
-//! thin client.
+//! Producing and consuming is librdkafka's work, as in users' own clients; what is asked of the cluster goes through
+//! the thin client.
 
 #[cfg(feature = "rdkafka")]
 mod check;

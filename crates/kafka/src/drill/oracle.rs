@@ -192,7 +192,7 @@ fn summarize_pass(reading: &TopicReadResult, acknowledged: &AcknowledgedMessages
         match reading.found.get(place) {
             Some(StoredMessage::Ours(found)) if found == sequence => {}
             Some(_) => round.other.push(*place),
-            // That it was not read is told as trouble; what is missing there is not known.
+            // The incomplete read is reported in `trouble`; whether the message is lost is unknown.
             None if reading.unread.contains(&place.partition) => {}
             None => round.lost.push(*place),
         }

@@ -1,4 +1,4 @@
-//! The producer of a load: a fixed rate, every copy in sync, each message at most once.
+//! The producer of a load: it sends at a fixed rate, with acks=all and idempotence.
 
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
@@ -110,11 +110,11 @@ fn create_producer(
         .set("client.id", "sdtd-drill")
         .set("acks", "all")
         .set("enable.idempotence", "true")
-        // With more, librdkafka may write a message twice where leaders change: requests that are sent again overtake each
-        // other, and it begins anew under another epoch (https://github.com/confluentinc/librdkafka/issues/4953).
+        // With more, librdkafka may write a message twice where leaders change: requests that are sent again overtake
+        // each other, and it starts again under another epoch (https://github.com/confluentinc/librdkafka/issues/4953).
         .set("max.in.flight.requests.per.connection", "1")
-        // librdkafka looks again and again, on a whole core, whether it may send while five messages of a partition are on
-        // their way, which lasts as long as a broker is silent. Small batches keep it below that.
+        // librdkafka busy-waits on a whole core while five messages of a partition are in flight, which lasts as long
+        // as a broker is silent. Small batches keep it below that.
         .set("batch.num.messages", (load.rate / 100).max(4).to_string())
         .set("socket.timeout.ms", REQUEST_MS)
         .set("message.timeout.ms", load.timeout.as_millis().to_string())
@@ -126,8 +126,8 @@ fn create_producer(
     })
 }
 
-/// Sends messages at a steady rate until the load ends, then waits for outstanding acknowledgements.
-/// Returns when sending ended, in milliseconds since 1970.
+/// Sends messages at a steady rate until the load ends, and returns when sending ended, in milliseconds since 1970.
+/// Waits for outstanding acknowledgements before it returns.
 ///
 /// # Errors
 /// When no producer can be created. Messages that fail are no error: they are recorded.

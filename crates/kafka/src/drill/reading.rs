@@ -1,4 +1,4 @@
-//! Reading a drill's topic: along with the load, and afresh from its beginning.
+//! Reads a drill's topic: concurrently with the load, and afterwards from its beginning.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,7 +47,8 @@ impl ConsumerContext for SilentContext {}
 /// The librdkafka consumer of a drill, which logs nothing.
 type LoadConsumer = BaseConsumer<SilentContext>;
 
-/// Creates a consumer of all partitions that starts at these offsets, or at 0. An offset that is missing is an error.
+/// Creates a consumer of all partitions that starts at the offsets in `from`, or at 0 for partitions not listed.
+/// If an offset does not exist on the broker, polling fails instead of skipping ahead.
 fn create_consumer(
     bootstrap: &str,
     header: &LoadRecordHeader,
@@ -82,7 +83,7 @@ pub fn read_concurrently(
     let header = &shared.header;
     let mut next: BTreeMap<i32, i64> = BTreeMap::new();
     while !over.load(Ordering::SeqCst) {
-        // One that broke is made anew, from where the last one was.
+        // A failed consumer is replaced by one that continues at the same offsets.
         let why = match create_consumer(&shared.bootstrap, header, &next) {
             Ok(consumer) => follow_topic(&consumer, shared, (entries, over), &mut next),
             Err(error) => Some(error.to_string()),
@@ -95,7 +96,7 @@ pub fn read_concurrently(
     }
 }
 
-/// Reads and records messages until `over` is set, or until the consumer can't continue; then returns why.
+/// Records received messages and advances `next`. Returns `None` once `over` is set, or the consumer's fatal error.
 fn follow_topic(
     consumer: &LoadConsumer,
     shared: &SharedLoadState,
@@ -178,7 +179,7 @@ fn partition_end(consumer: &LoadConsumer, topic: &str, index: i32) -> Result<i64
             Ok((first, _)) => {
                 return Err(format!("begins at offset {first}: messages were deleted"));
             }
-            // Who leads has just changed: the consumer learns it by and by.
+            // The leader has just changed, and the consumer needs a moment to learn that.
             Err(_) if Instant::now() < until => std::thread::sleep(POLL),
             Err(error) => return Err(format!("does not report its end offset: {error}")),
         }
@@ -192,7 +193,7 @@ fn read_until_ends(
     (ends, known): (&BTreeMap<i32, i64>, &BTreeMap<i32, i64>),
     reading: &mut TopicReadResult,
 ) {
-    // Where each partition stands, while it is not at both ends.
+    // The next offset of each partition that has not reached both its reported and its acknowledged end.
     let mut open: BTreeMap<i32, i64> = ends.keys().map(|index| (*index, 0)).collect();
     let at = |of: &BTreeMap<i32, i64>, index: &i32| of.get(index).copied().unwrap_or_default();
     let (mut last, mut trouble) = (Instant::now(), String::new());
@@ -225,7 +226,7 @@ fn read_until_ends(
             *next = offset + 1;
         }
     }
-    // What was acknowledged beyond the end that the partition tells is lost, not unread.
+    // Acknowledged messages beyond the partition's reported end are lost, not unread.
     for (index, next) in open.iter().filter(|(index, next)| **next < at(ends, index)) {
         let end = at(ends, index);
         let cause = format!("partition {index} was read to offset {next} of {end}{trouble}");

@@ -8,7 +8,7 @@ use super::super::{KafkaClient, NewTopic, Result};
 /// Returns the topic settings that a drill needs, with which no acknowledged message may be lost or deleted.
 #[must_use]
 pub fn required_settings(replication: usize) -> BTreeMap<String, String> {
-    // With one copy there is nobody else to wait for.
+    // With one replica there is no other to wait for.
     let min_isr = if replication > 1 { "2" } else { "1" };
     [
         ("min.insync.replicas", min_isr),

@@ -96,7 +96,7 @@ impl SingleBrokerClient {
                 Err(error @ BrokerError::Refused(_)) => error,
                 Err(error) => return Err(error),
             };
-            // What a restart does not bring has to be reached, however far away.
+            // A restart would not set this value, so approach it in steps.
             let next = alter.next_value(&now).filter(|_| alter.is_restart_useless);
             let Some(next) = next else {
                 return Err(refused);
@@ -108,7 +108,7 @@ impl SingleBrokerClient {
         }
     }
 
-    /// Waits up to 30 s until the broker reports that this value is set on it, or that none is.
+    /// Waits up to 30 s until the broker's own dynamic value of `key` is `value`; for `None`, until it has none.
     async fn wait_for_value(&self, key: &str, value: Option<&str>) -> Result<()> {
         let what = || format!("broker {} does not use its new {key} yet", self.id);
         let look = || async {
@@ -126,8 +126,8 @@ impl SingleBrokerClient {
     }
 }
 
-/// Compares a running broker's settings with the desired ones, and asks it which changes it would accept.
-/// `None` if it does not answer.
+/// Returns which settings of a broker differ, and which of them need a restart; `None` if it does not answer.
+/// The broker validates the changes without making them.
 pub async fn compare_broker_config(
     driver_request: DriverRequest<'_>,
     dynamic_config: &DynamicConfig,
@@ -135,7 +135,7 @@ pub async fn compare_broker_config(
     let broker = SingleBrokerClient::for_member(driver_request, driver_request.member?)?;
     let judged = decide_changes(&broker.fetch_settings().await.ok()?, dynamic_config);
     let mut not = judged.not;
-    // What is only in the way of the file is taken away step by step; the rest has to be possible at once.
+    // Changes that a restart would not make can be made in steps; the broker must accept the others at once.
     let own_changes: Vec<&SettingAlteration> = judged
         .alter
         .iter()
@@ -159,8 +159,8 @@ pub async fn compare_broker_config(
     })
 }
 
-/// Changes a running broker's settings to the desired ones and waits until it uses them. Safe to repeat.
-/// Changes that the broker refuses are skipped if a restart makes them.
+/// Applies the desired settings to a running broker and waits for them, but skips those that need a restart.
+/// Safe to repeat.
 ///
 /// # Errors
 /// When the broker does not answer or refuses.
@@ -179,7 +179,7 @@ pub async fn apply_broker_config(
     };
     for one in decide_changes(&broker.fetch_settings().await?, dynamic_config).alter {
         match broker.change_setting(&one).await {
-            // It is what the broker is restarted for.
+            // The broker's restart makes this change.
             Err(BrokerError::Refused(_)) if !one.is_restart_useless => {}
             done => done?,
         }

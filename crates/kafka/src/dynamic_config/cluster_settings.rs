@@ -1,5 +1,5 @@
-//! Settings that the cluster keeps for all brokers: there they count more than the brokers' files, so a value that
-//! was kept at the first deploy would hide every later one of the inventory.
+//! Compares and changes the settings that the cluster stores for all brokers.
+//! They override the brokers' files, so a value stored at the first deploy would hide later ones of the inventory.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ pub async fn compare_cluster_settings(
     Ok(keys.iter().filter_map(change).collect())
 }
 
-/// Returns a change if the value that the cluster stores for all brokers differs from `to`.
+/// Returns a change if the cluster stores a value other than `to` for all brokers; `None` also if it stores none.
 fn compare_setting(key: &str, to: &str, entries: &[ConfigEntry]) -> Option<ClusterSettingChange> {
     let entry = entries.iter().find(|entry| entry.name == key)?;
     let from = entry.value.as_ref()?;

@@ -39,8 +39,8 @@ pub struct SettingAlteration {
     pub to: Option<String>,
     /// The value in effect after the change.
     pub end: String,
-    /// Whether a restart would not have the same effect: the value set on the broker overrides its file, or the broker
-    /// was started with the right value already.
+    /// Whether a restart would not have the same effect as this change.
+    /// Either the value set on the broker overrides its file, or the broker was started with the right value already.
     pub is_restart_useless: bool,
 }
 
@@ -177,20 +177,20 @@ impl<'a> SettingSynonyms<'a> {
         }
     }
 
-    /// Adds to `judged` how this setting must change, or that it can't be changed while the broker runs.
+    /// Adds this setting's change, or its need for a restart, to `judged`. Skips overrides that sdtd does not manage.
     fn decide(&self, judged: &mut DynamicConfigDecision) {
         if !self.takes {
             let differs = self.moves && !are_equivalent(&self.wanted, &self.started);
             judged.not.extend(differs.then(|| self.key.to_owned()));
             return;
         }
-        // The cluster keeps it by itself, and its driver compares it.
+        // The cluster stores this setting by itself; `compare_cluster_settings` handles it.
         let keeps_value = KEPT.contains(&self.key) && self.all.is_some() && self.own.is_none();
         let theirs = !self.in_inventory && self.own.is_some() && !self.ours;
         if keeps_value || theirs {
             return;
         }
-        // What somebody gave all brokers and the inventory does not name.
+        // Somebody else set a value for all brokers, and the inventory does not name the setting.
         let hidden = !self.in_inventory && self.all.is_some();
         judged.left |= self.own.is_some() || self.all.is_some() && !hidden;
         let below = self.all.as_ref().or(self.started.as_ref());

@@ -1,8 +1,8 @@
-//! Settings that brokers take while they run (KIP-226): compared with what the inventory and their files say, and changed.
+//! Compares the dynamic settings of running brokers (KIP-226) with the inventory and their files, and changes them.
 //!
-//! What the cluster keeps for a broker counts more than the broker's file, for ever: so a value goes into the file
-//! too, and what is kept is taken away as soon as the broker was started with that. What it keeps for all brokers
-//! ([`apply_setting_change`]) would hide a later value of the inventory.
+//! A dynamic value overrides the broker's file permanently. So each value also goes into the file, and the dynamic one
+//! is removed once the broker has started with that file. A value stored for all brokers would hide later values of
+//! the inventory, so it is updated too ([`apply_setting_change`]).
 
 mod broker_config;
 mod cluster_settings;
@@ -35,7 +35,7 @@ impl DynamicConfiguration for KafkaDriver {
     ) -> Result<Vec<ResourceChange>, Problem> {
         let client = client_of_service(request);
         let changes = match cluster_settings::compare_cluster_settings(&client, wanted).await {
-            // They run and do not serve yet: the next run compares them.
+            // The brokers run but do not serve yet: the next run compares the settings.
             Err(e) if e.is_retriable() => Vec::new(),
             other => other.map_err(|e| Problem::new(e.code(), format!("settings: {e}")))?,
         };

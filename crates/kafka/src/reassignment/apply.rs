@@ -1,4 +1,4 @@
-//! Makes changes of where replicas are.
+//! Applies changes of replica placement: moves, throttles, cancellations and leader elections.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -123,7 +123,7 @@ async fn move_batch(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
 /// Requests the moves that have not started, until all have. Fails if somebody has changed the replicas.
 /// A busy controller may answer too late: what it started shows in the next look, and the rest is requested again.
 async fn start_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
-    // What the last look found to be otherwise than when this was planned.
+    // How the last observation differed from the state that the plan assumed.
     let changed = Mutex::new(None);
     let what = || match &*lock_ignoring_poison(&changed) {
         Some(why) => format!("somebody else changed the partitions to move: {why}"),
@@ -200,7 +200,7 @@ async fn wait_for_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
         match observe_moves(client, &batch.moves).await {
             Ok(seen) if seen.pending.is_empty() => return Ok(()),
             Ok(seen) => {
-                // What passes is tried again with the next look, and all that is left goes at the end.
+                // After a temporary error the next round tries again; the rest of the throttle is removed at the end.
                 let behind = seen.replicas_behind();
                 let released =
                     throttle::unthrottle_in_sync_replicas(client, &mut slow, &behind).await;

@@ -1,4 +1,4 @@
-//! Tells moves that sdtd began from those of somebody else.
+//! Distinguishes moves that sdtd started from those of other tools.
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;

@@ -50,7 +50,7 @@ fn joint_throttle(interrupted: &[ResourceChange]) -> ReplicationThrottle {
     for change in replica_changes(interrupted) {
         let throttle = match change {
             ReplicaChange::Move(batch) => batch.throttle.as_ref(),
-            // One that was to be removed may still be there.
+            // A throttle that was to be removed may still be set.
             ReplicaChange::SetThrottle(throttle)
             | ReplicaChange::RemoveThrottle(throttle)
             | ReplicaChange::Cancel { throttle, .. } => Some(throttle),

@@ -1,9 +1,10 @@
-//! Replicas moved between brokers that run: what is asked first, the changes that follow, and how they are made.
+//! Plans and applies moves of replicas between running brokers.
 //!
-//! `planning.rs` asks the cluster, lets [`assign_replicas`](super::assignment::assign_replicas) decide, and answers with
-//! changes: batches of a few partitions, then one that puts leaders back. [`apply_change`] makes one: it limits the speed
-//! where that is wanted (KIP-73), starts the moves (KIP-455), waits until every replica is in sync, and removes the limits.
-//! Each change is data that says all it does. Made twice it finds nothing to do; half made it goes on.
+//! `planning.rs` asks the cluster, lets [`assign_replicas`](super::assignment::assign_replicas) decide, and answers
+//! with changes: batches of a few partitions, then one that puts leaders back. [`apply_change`] makes one: it limits
+//! the speed where that is wanted (KIP-73), starts the moves (KIP-455), waits until every replica is in sync, and
+//! removes the limits. Each change is self-contained data. Applying it again does nothing if it is complete, and
+//! continues it otherwise.
 
 mod apply;
 mod batches;
@@ -67,7 +68,7 @@ impl ReplicaPlacement for KafkaDriver {
         Some(replica_change(request, change))
     }
 
-    /// Returns the change that cancels the unfinished moves of these changes, and removes their throttles.
+    /// Returns the change that cancels these changes' unfinished moves and throttles; `None` if they move nothing.
     fn plan_cancellation(
         &self,
         request: DriverRequest<'_>,

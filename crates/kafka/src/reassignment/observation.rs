@@ -1,4 +1,4 @@
-//! How far moves are.
+//! Observes the progress of replica moves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -72,7 +72,7 @@ impl PendingPartition<'_> {
             .map(i32::to_string)
             .collect();
         if late.is_empty() {
-            // The controller ends a move some time after the last copy has caught up.
+            // The controller ends a move some time after the last replica has caught up.
             return format!("{}; everything is copied, the move ends soon", self.state);
         }
         format!(

@@ -1,4 +1,4 @@
-//! What the cluster is asked before replicas move, and the changes that follow.
+//! Fetches the state of the cluster, and plans the changes that move replicas.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -72,7 +72,7 @@ pub async fn plan_placement(
             .help(),
         ));
     }
-    // What somebody else moves would be limited, waited for and called off as if it were ours.
+    // Moves by other tools would be throttled, waited for and canceled as if they were ours.
     let foreign = foreign_reassignments(&known, wanted);
     if let Some(problem) =
         foreign_reassignments_problem(&foreign, "more moves would conflict with them")
@@ -123,7 +123,7 @@ impl KnownCluster {
 /// Fetches metadata, ongoing reassignments and disk usage of the cluster, once the former two agree.
 pub(super) async fn fetch_known_cluster(client: &KafkaClient) -> Result<KnownCluster> {
     let (metadata, under_way) = fetch_consistent_metadata(client).await?;
-    // One that does not answer now is no reason to stop: the others have the same partitions.
+    // A broker that does not answer is no reason to stop: other brokers have the same partitions.
     let ask = |id: i32| async move { (id, client.describe_log_dirs(id).await.unwrap_or_default()) };
     let dirs = join_all(metadata.brokers.iter().map(|b| ask(b.id))).await;
     Ok(KnownCluster {
@@ -175,7 +175,7 @@ fn is_consistent(
     })
 }
 
-/// Returns all brokers for the replica assignment: members, others that are registered, and dead ones as leaving.
+/// Returns all brokers for the assignment: members, other registered ones, and dead non-members marked as leaving.
 fn assignable_brokers(
     driver_request: DriverRequest<'_>,
     wanted: &ReplicaPlacementGoal,
@@ -280,7 +280,7 @@ fn assignable_partitions(
     all
 }
 
-/// Returns the ongoing reassignments that somebody else started, rather than sdtd.
+/// Returns the ongoing reassignments that belong neither to an interrupted run nor to a topic named in the goal.
 fn foreign_reassignments<'a>(
     known_cluster: &'a KnownCluster,
     wanted: &ReplicaPlacementGoal,
@@ -344,7 +344,7 @@ pub(super) fn obstacles_problem(obstacles: &[MoveObstacle]) -> Problem {
     Problem::new(code, causes.join("; ")).with_help(help.join("; "))
 }
 
-/// Returns the changes of `min.insync.replicas` to make before and after replicas are added or removed.
+/// Returns the changes of `min.insync.replicas` for topics whose replica count changes: (before the moves, after them).
 /// Fails if a topic would have fewer replicas than its `min.insync.replicas` requires.
 async fn min_isr_changes(
     client: &KafkaClient,
@@ -379,7 +379,7 @@ async fn min_isr_changes(
         if topic == TRANSACTIONS && to < now {
             before.push(change(to));
         } else if to > now && (topic == TRANSACTIONS || raised(&topic)) {
-            // What is kept at few copies' min ISR would gain nothing by more of them.
+            // More replicas add no safety while `min.insync.replicas` stays low.
             after.push(change(to));
         } else if now > copies {
             let shrinks = partitions

@@ -50,7 +50,7 @@ pub async fn plan_refill(
     };
     let batch = create_batch(moves, goal.throttle);
     let limit = batch.throttle.clone().map(|mut limit| {
-        // They can't be told before they run.
+        // The empty brokers can't be configured before they run.
         limit.brokers.retain(|id| !ids.contains(id));
         ReplicaChange::SetThrottle(limit)
     });

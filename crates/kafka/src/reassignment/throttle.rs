@@ -1,8 +1,8 @@
-//! Limits of speed while replicas move (KIP-73), put on so that they are known again and taken off.
+//! Sets and removes replication throttles for replica moves (KIP-73).
 //!
-//! A limit has two parts: topics list the replicas that it is for, brokers have the rate. Both are listed in
-//! the change itself, so whoever has the change (a plan, a journal) can take off what a run left behind and
-//! nothing else: entries that others put into the same lists stay, and so do rates of another value.
+//! A throttle has two parts: topics list the throttled replicas, and brokers have the rate. The change contains both,
+//! so a plan or journal is enough to remove exactly what a run left behind. List entries that others added stay, and
+//! so do rates with another value.
 
 use std::collections::BTreeSet;
 
@@ -64,7 +64,7 @@ pub(super) async fn set_throttle(
         let changes: Vec<ConfigAlteration> = fetch_throttle_rates(client, broker)
             .await?
             .into_iter()
-            // A rate that somebody set is his, and obeyed.
+            // A rate that is already set is kept.
             .filter(|(_, found)| found.is_none())
             .map(|(key, _)| ConfigAlteration::Set(key.to_owned(), rate.clone()))
             .collect();
@@ -77,7 +77,7 @@ pub(super) async fn set_throttle(
     update_throttle_lists(client, throttle, with).await
 }
 
-/// Removes new replicas that are in sync, all but those in `behind`, from the throttle and the topics' lists.
+/// Stops throttling the new replicas that are not in `behind`, both in the cluster and in `throttle`.
 /// Writes with acks=all wait for replicas that are in sync, yet Kafka limits them whenever they lag
 /// (`RemoteLeaderEndPoint.shouldFollowerThrottle`): while others are copied they would fetch nothing for seconds.
 ///
@@ -98,7 +98,7 @@ pub(super) async fn unthrottle_in_sync_replicas(
             caught_up.fetching.insert(topic.clone(), here);
         }
     }
-    // Whoever was asked may not know yet what was set a moment ago: the others must not lose it.
+    // The broker's answer may be stale: add the lagging replicas again, so that they stay throttled.
     let without_these = |topic: &str, have: &BTreeSet<String>, ours: &BTreeSet<String>| {
         let left = have.difference(ours).chain(&rest[topic]);
         Some(left.cloned().collect())
@@ -108,7 +108,7 @@ pub(super) async fn unthrottle_in_sync_replicas(
     Ok(())
 }
 
-/// Removes the throttle's replicas from the topics' lists, and its rate from the brokers. Keeps those of others.
+/// Removes this throttle from the settings of its topics and live brokers; keeps throttles that others have set.
 ///
 /// # Errors
 /// When a broker does not answer or refuses.
@@ -116,7 +116,7 @@ pub(super) async fn remove_throttle(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
 ) -> Result<()> {
-    // Whoever was asked may not know yet what was set a moment ago: it is taken away whether it shows or not.
+    // The broker's answer may be stale: write the list even if it does not show our entries.
     let without = |_: &str, have: &BTreeSet<String>, ours: &BTreeSet<String>| {
         Some(have.difference(ours).cloned().collect())
     };

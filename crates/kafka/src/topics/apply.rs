@@ -59,7 +59,7 @@ pub async fn apply_planned_change(client: &KafkaClient, change: &TopicChange) ->
     }
 }
 
-/// Applies a change of a topic. After creating a topic or partitions, waits until all brokers know them.
+/// Applies a topic change and waits until all brokers know any new partitions. Refuses a new replication factor.
 async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Result<()> {
     match change {
         TopicChange::Create(spec) => {
@@ -82,12 +82,12 @@ async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Resul
         TopicChange::RemoveConfig { topic, key, .. } => {
             alter_topic(client, topic, ConfigAlteration::Delete(key.clone())).await
         }
-        // Where replicas go takes more than a client: a change of its own does it.
+        // Placing replicas needs more than a client: `change_replication` does it.
         TopicChange::SetReplication { .. } => Err(BrokerError::Unsafe(change.to_string())),
     }
 }
 
-/// Creates a topic, or corrects the existing one; fails if it can't be changed as `spec` wants it.
+/// Creates a topic, or corrects the existing one; fails if it has too many partitions or another replication factor.
 async fn ensure_topic(client: &KafkaClient, spec: &TopicSpec) -> Result<()> {
     for finding in find_differences(client, std::slice::from_ref(spec)).await? {
         match finding {

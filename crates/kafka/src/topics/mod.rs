@@ -33,7 +33,7 @@ impl Topics for KafkaDriver {
         Ok(topic_list::list_topics(&client_of_service(request)).await?)
     }
 
-    /// Lists the changes that create or correct the desired topics; if no broker answers yet, ones that compare later.
+    /// Lists the changes that create or correct the desired topics; if no broker answers yet, an `Ensure` for each.
     async fn compare_topics(
         &self,
         request: DriverRequest<'_>,
@@ -41,7 +41,7 @@ impl Topics for KafkaDriver {
     ) -> Result<Vec<ResourceChange>, Problem> {
         let specs = topic_specs(topics);
         let findings = match apply::find_differences(&client_of_service(request), &specs).await {
-            // They run and do not serve yet, as after a run that was cut off: told then, not now.
+            // The brokers do not serve yet, as after an interrupted run: compare when the change is applied.
             Err(e) if e.is_retriable() => {
                 let ensured = specs.into_iter().map(TopicChange::Ensure);
                 return Ok(topic_changes(request, ensured));

@@ -1,4 +1,4 @@
-//! The topics that there are, described for people.
+//! Lists the existing topics for display to users.
 
 use sdtd_driver::{PartitionInfo, TopicInfo};
 
@@ -45,7 +45,7 @@ fn topic_info(topic: &TopicMetadata, configs: &ConfigsByResource) -> TopicInfo {
     };
     TopicInfo {
         name: topic.name.clone(),
-        // A probe's topic goes by itself, be it that a later run deletes it.
+        // A probe's topic counts as internal: the probe or a later run deletes it.
         internal: topic.internal || topic.name.starts_with(message_probe::PREFIX),
         replication: topic.replication_range().map_or(0, |(_, most)| most),
         config: own_settings.map(value).collect(),

@@ -1,5 +1,5 @@
-//! Writes values into files of directives: a line each, `keyword argument argument`, where blanks separate the
-//! arguments, quotes and backslashes keep them together, and `#` begins a comment. Load balancers are configured so.
+//! Writes values into files of `keyword argument argument` lines, such as a load balancer's configuration.
+//! Blanks separate the arguments, quotes and backslashes keep them together, and `#` begins a comment.
 
 use super::UnwritableValue;
 

@@ -1,5 +1,4 @@
-//! Writes and reads Java properties files, as `java.util.Properties` reads them from a stream: in Latin-1, with
-//! backslash escapes.
+//! Writes and reads Java properties files as `java.util.Properties` does with a stream: Latin-1 with backslash escapes.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

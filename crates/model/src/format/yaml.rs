@@ -3,8 +3,6 @@
 use std::fmt::Write as _;
 
 /// Writes a value as a YAML scalar, in quotes only if necessary. Numbers and booleans get no quotes.
-///
-/// A number stays one: it is written as it was given.
 #[must_use]
 pub fn write_scalar(text: &str) -> String {
     let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '/');

@@ -11,8 +11,8 @@ use crate::render_context::RenderContext;
 
 use super::HostCheck;
 
-/// Seconds by which a clock may differ from the median of all before the check fails, and before it warns. Hosts answer
-/// at different moments, so a few mean nothing.
+/// Seconds by which a clock may differ from the median of all before the check fails, and before it warns.
+/// Hosts answer at different moments, so a few seconds mean nothing.
 const SKEW_S: (u64, u64) = (60, 10);
 
 /// Compares the hosts that sdtd reaches over SSH: checks their clocks, and looks for copies of one system image.

@@ -45,8 +45,8 @@ pub enum ConnectionFailure {
     Refused,
 }
 
-/// Returns the connections between hosts that instances need, at most eight to each port.
-/// Local and unreachable hosts are left out. `concerns` selects the instances; one end of a connection is enough.
+/// Returns the connections to test between reachable SSH hosts: those that instances use, at most eight to each port.
+/// `concerns` selects the instances; one end of a connection is enough.
 #[must_use]
 pub fn required_connections(
     (cluster, catalog): (&Cluster, &Catalog),
@@ -96,8 +96,8 @@ fn stores_data(catalog: &Catalog, member: &InstanceView) -> bool {
     role.is_some_and(|role| role.data.is_some())
 }
 
-/// Returns the instances, with their client ports, of the services that a client's service needs.
-/// A service with several roles is left out: only the client's files tell which it connects to.
+/// Returns the instances, with their client ports, of the single-role services on which a client's service depends.
+/// If a service has several roles, only the client's files tell which one it connects to.
 fn needed_servers<'a>(
     cluster: &'a Cluster,
     members: &'a [&'a InstanceView],

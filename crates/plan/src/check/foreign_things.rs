@@ -1,5 +1,5 @@
-//! Looks for things of others where this cluster needs its own: sdtd overwrites nothing, so each of them stops the
-//! plan.
+//! Looks for files, units and ports of others where this cluster needs its own.
+//! sdtd overwrites nothing, so each of them stops the plan.
 
 use std::collections::BTreeSet;
 
@@ -217,12 +217,12 @@ impl ForeignThingFinder<'_> {
         links.filter_map(|link| self.foreign_path(&link)).collect()
     }
 
-    /// Returns the marked block in the login shell's profile that another cluster of the same name left, if any.
+    /// Returns the login profile's marked block with this cluster's name, if the host's ledger does not list it.
     fn foreign_block(&self) -> Option<ForeignObstacle> {
         let path = self.paths.profile_file();
         let ledger = self.facts.ledger.as_ref();
         let file = self.facts.files.get(&path)?;
-        // One with a mark missing is told of by itself.
+        // A block that lacks a mark is reported by its own check.
         read_block(&file.text, &self.paths.block_name()).ok()??;
         let is_own = ledger.is_some_and(|ledger| ledger.blocks.contains(&path));
         (!is_own).then(|| ForeignObstacle {

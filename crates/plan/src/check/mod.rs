@@ -78,9 +78,9 @@ impl HostCheck {
 
     /// Adds the fix that `sdtd check --apply` can make, and mentions the command in the help. Does nothing for `None`.
     fn with_fix(self, fix: Option<PreflightFix>) -> Self {
-        let word = "; `sdtd check --apply` does this";
+        let hint = "; `sdtd check --apply` does this";
         let help = self.help.map(|help| match fix {
-            Some(_) => help + word,
+            Some(_) => help + hint,
             None => help,
         });
         Self { help, fix, ..self }

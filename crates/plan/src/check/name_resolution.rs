@@ -19,7 +19,7 @@ pub(super) fn name_resolution_checks(
     (host, facts): (&Host, &HostFacts),
     desired: &[DesiredInstance],
 ) -> Vec<HostCheck> {
-    // A local host's address is always a number of this machine.
+    // A local host's address is always an IP address of this machine.
     if !facts.looks_up || !matches!(host.connection, HostConnection::Ssh { .. }) {
         return Vec::new();
     }

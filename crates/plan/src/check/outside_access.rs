@@ -1,5 +1,4 @@
-//! Checks the access of clients outside the cluster's network: who else can reach the services, and which instances
-//! they can't reach.
+//! Checks access from outside the cluster's network: which services are exposed, and which instances are unreachable.
 
 use std::collections::BTreeSet;
 

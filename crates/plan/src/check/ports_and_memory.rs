@@ -87,14 +87,14 @@ pub(super) fn memory_check(
         true => String::new(),
         false => format!(" ({})", parts.join(", ")),
     };
-    let (sum, room, board) = (budget.planned_mb, budget.usable_mb, budget.board_mb);
+    let (sum, room, total) = (budget.planned_mb, budget.usable_mb, budget.board_mb);
     let has_shrunk = budget.parts.iter().any(|part| part.usual_heap_mb.is_some());
     let least = match has_shrunk && sum > room {
         true => "at least ",
         false => "",
     };
     let found =
-        format!("its instances need {least}{sum}M, and {room}M of its {board}M may be used{list}");
+        format!("its instances need {least}{sum}M, and {room}M of its {total}M may be used{list}");
     let check = HostCheck::pass("memory", host, found);
     if sum > room {
         return check.fail(

@@ -68,17 +68,17 @@ fn own_name_check(
     if !facts.looks_up {
         return None;
     }
-    let mend = PreflightFix::for_own_name(context.cluster, name);
-    let mend = mend.filter(|mend| mend.can_write(facts));
+    let fix = PreflightFix::for_own_name(context.cluster, name);
+    let fix = fix.filter(|fix| fix.can_write(facts));
     // Where others reach a host by that name, it must not be its loopback.
-    let line = match mend {
+    let line = match fix {
         Some(_) => format!("`127.0.1.1 {name}`"),
         None => format!("its real address and `{name}`"),
     };
     let found = format!("it can't resolve its own name `{name}`");
     let help = format!("add {line} to its /etc/hosts; otherwise each sudo may take seconds");
     let check = HostCheck::pass("host name", &host.name, found);
-    Some(check.warn(ErrorCode::NameNotResolved, help).with_fix(mend))
+    Some(check.warn(ErrorCode::NameNotResolved, help).with_fix(fix))
 }
 
 /// Fails if a host resolves the name by which others reach it to its own loopback; `None` if it can't resolve it.
@@ -106,11 +106,11 @@ fn swappiness_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
         return Some(check);
     }
     let help = "set `vm.swappiness=1` in its /etc/sysctl.d, or Java processes pause when their memory was swapped out";
-    let mend = Some(PreflightFix::Swappiness { now }).filter(|mend| mend.can_write(facts));
-    Some(check.warn(ErrorCode::SwappinessHigh, help).with_fix(mend))
+    let fix = Some(PreflightFix::Swappiness { now }).filter(|fix| fix.can_write(facts));
+    Some(check.warn(ErrorCode::SwappinessHigh, help).with_fix(fix))
 }
 
-/// Returns the free space in MiB below which the disk check fails. It is lower if the host's instances run already.
+/// Returns the free MiB below which the disk check fails: 16 if a unit keeps crashing, else 0 if one runs, else 500.
 fn least_free_mb<'a>(units: impl Iterator<Item = &'a UnitFact>) -> u64 {
     let of_one = |unit: &UnitFact| if unit.is_crash_looping() { FULL_MB } else { 0 };
     let running = units.filter(|unit| unit.active || unit.is_crash_looping());

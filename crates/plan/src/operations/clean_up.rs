@@ -15,7 +15,7 @@ use super::host_preparation::{RecordTexts, sdtd_file_step};
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds an operation with these steps on hosts. It waits for all operations that the scheduler places before it.
+/// Adds an operation with these batches, if there are any, that waits for all operations scheduled before it.
 pub fn push_final_operation(
     kind: OperationKind,
     title: &str,

@@ -23,7 +23,7 @@ pub struct DataFolderLists<'a> {
 }
 
 impl<'a> DataFolderLists<'a> {
-    /// Creates the lists with the texts that the hosts have now.
+    /// Starts to track each host's list of data folders, from the text that it has now.
     pub fn new(context: &'a RenderContext<'a>) -> Self {
         Self {
             context,
@@ -31,7 +31,7 @@ impl<'a> DataFolderLists<'a> {
         }
     }
 
-    /// Returns the text of a host's list after the steps planned so far; `None` if it has none yet.
+    /// Returns the text of a host's list of data folders after the steps planned so far; `None` if it has none yet.
     fn list_text(&self, host: &HostName, facts: &HostFacts) -> Option<String> {
         let cluster = self.context.cluster;
         let path = HostPaths::new(cluster, &cluster.hosts[host]).initialized_data_file();
@@ -52,7 +52,7 @@ impl<'a> DataFolderLists<'a> {
         }
     }
 
-    /// Inserts a step before an instance's start that removes its data folders from its host's list.
+    /// Inserts a step that drops an instance from its host's list of data folders, before the last step (its start).
     /// Otherwise its unit would refuse to start without its data.
     pub(super) fn remove_before_start(
         &mut self,

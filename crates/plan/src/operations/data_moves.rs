@@ -7,7 +7,7 @@ use super::stage_context::RoleContext;
 use super::{Dependency, FoundOperations, OperationKind};
 
 impl RoleContext<'_> {
-    /// Adds the operation that moves data to joining members or away from leaving ones, or restores lost data.
+    /// Adds, in the last stage, the operation that moves data to joining or from leaving members, or restores data.
     /// Joining members get theirs before the others restart, whose new settings may want more replicas; leaving members
     /// hand theirs over afterwards, when the others want fewer.
     pub(super) fn push_data_moves(&self, found: &mut FoundOperations) {

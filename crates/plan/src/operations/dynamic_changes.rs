@@ -13,7 +13,7 @@ use super::instance_changes::InstanceChange;
 use super::stage_context::RoleContext;
 use super::{FoundOperations, Operation, OperationKind};
 
-/// Seconds in which such changes must take effect.
+/// Seconds in which changes of dynamic settings must take effect.
 const WITHIN: u64 = 60;
 
 impl RoleContext<'_> {
@@ -24,7 +24,7 @@ impl RoleContext<'_> {
         drift.filter(|_| self.stage.stage.is_final())
     }
 
-    /// Returns `Some` if a configuration difference requires a restart; inside, a special reason if there is one.
+    /// Returns `None` if a difference needs no restart, else `Some` with an optional extra explanation for people.
     pub(super) fn restart_reason(
         &self,
         desired: &DesiredInstance,
@@ -84,7 +84,7 @@ impl RoleContext<'_> {
             (InstanceChange::Restart, Some(drift)) if drift.left => {
                 Some(dynamic_value_removal(&config, action))
             }
-            // It can't be asked now.
+            // Its present dynamic values are unknown.
             (InstanceChange::Restart | InstanceChange::Start, None)
                 if has_run && config.may_differ() =>
             {
@@ -106,8 +106,8 @@ impl RoleContext<'_> {
         found.push(self.dynamic_operation(kind, title, changes));
     }
 
-    /// Adds the operation that removes dynamic values which would override the new files, before instances restart.
-    /// An instance that starts with values too far apart may fail.
+    /// Adds the operation that removes dynamic values before a restart, for instances whose running values are known.
+    /// They would override the new files, and an instance that starts with values too far apart may fail.
     pub(super) fn push_preparation_for_restart(
         &self,
         changes: &[ResourceChange],

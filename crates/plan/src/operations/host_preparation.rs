@@ -99,7 +99,7 @@ pub fn push_host_preparation(
     Ok(())
 }
 
-/// Adds the steps that write the hook scripts of these services to a host.
+/// Adds the steps that write the hook scripts which these services use to a host, where they are missing or differ.
 fn push_hooks(
     stage: &StageContext<'_>,
     services: &BTreeSet<ServiceName>,

@@ -145,10 +145,10 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Returns the members of the role while a change is made; `None` if they are the same as after the plan.
+    /// Returns the role's members while a change is made; `None` unless the stage adds or removes a single member.
     pub(super) fn members_during(&self, change: InstanceChange) -> Option<BTreeSet<InstanceId>> {
         let mut members = self.stage.stage.members_after()?;
-        // Until all others know better, a leaving member follows as before. Beside a single one it can't.
+        // A leaving member stays a follower until all others have restarted, unless only one member remains.
         if change == InstanceChange::Restart && members.len() > 1 {
             let leaving = self.leaving_members().into_iter();
             members.extend(leaving.map(|one| one.member.id.clone()));

@@ -120,7 +120,7 @@ impl RoleContext<'_> {
                     steps.unchanged += 1;
                     continue;
                 }
-                // What it made is lost with the data, or a new folder needs it too.
+                // The step's result was lost with the data, or a new folder needs it too.
                 steps.steps.push(Step::Remove {
                     path: once.marker.clone(),
                     data: false,

@@ -16,8 +16,8 @@ use super::stage_context::{RoleContext, StageContext, unit_batch};
 use super::{FoundOperations, Operation, OperationKind};
 
 impl RoleContext<'_> {
-    /// Adds the operation in which a leaving leader restarts, so that another member leads.
-    /// After that the others can remove it from their files.
+    /// Adds the operation that restarts a leaving member of a static quorum if it leads and at least three remain.
+    /// Another member then leads, and the others can remove the leaving one from their files.
     pub(super) fn push_leadership_move(&self, found: &mut FoundOperations) {
         if self.spec.join_rules().is_none() || !self.uses_rolling_checks() {
             return;
@@ -42,8 +42,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Creates the operation that drains, stops and removes members, one after another.
-    /// `are_last_to_leave` says that no others leave after them: the service then forgets all that left.
+    /// Creates the operation that drains and stops members and deletes their files and data, one after another.
+    /// `are_last_to_leave` says that no others leave after them: the service then unregisters all that left.
     pub(super) fn member_removal(
         &self,
         kind: OperationKind,
@@ -54,7 +54,7 @@ impl RoleContext<'_> {
         let scale = self.spec.scale.as_ref();
         let before = match self.spec.join_rules() {
             None => scale.map(|scale| scale.before_removal.clone()),
-            // The others agree without it.
+            // The others must have a quorum without it.
             Some(_) if self.member_count() == 1 => Some(vec![Probe::Quorum]),
             Some(_) => Some(vec![Probe::QuorumOfOthers]),
         };

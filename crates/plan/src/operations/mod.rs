@@ -276,8 +276,7 @@ impl FoundOperations {
         }
     }
 
-    /// Turns collected steps into a batch for a host; `None` if there are none.
-    /// Also counts the things that need no change.
+    /// Turns collected steps into a host's batch (`None` without steps), and adds their `unchanged` count to the total.
     pub fn batch_on(&mut self, host: &HostName, steps: StepCollector) -> Option<Batch> {
         self.unchanged += steps.unchanged;
         let StepCollector { steps, .. } = steps;

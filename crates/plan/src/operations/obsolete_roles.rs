@@ -12,8 +12,7 @@ use super::member_removal::removal_steps;
 use super::stage_context::{StageContext, unit_batch};
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds the operations that stop and remove the members of roles which no longer exist, all at once.
-/// In a migration, its undo hook follows.
+/// Adds the operations that stop and delete all members of roles which no longer exist, then any migration undo hook.
 pub fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let leaving = stage.leaving.iter();
     let roles = leaving.map(|one| RoleRef::of_instance(&one.member.id));
@@ -37,7 +36,10 @@ pub fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOpe
             ..Operation::new(OperationKind::RemoveObsoleteRole, wave)
                 .after([Dependency::HostPreparation])
         });
-        let undo = stage.input.transition.and_then(|way| way.undo.as_ref());
+        let undo = stage
+            .input
+            .transition
+            .and_then(|change| change.undo.as_ref());
         if let Some(undo) = undo {
             found.push(Operation {
                 position: [position, 0],
@@ -47,7 +49,7 @@ pub fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOpe
     }
 }
 
-/// Returns the operation that runs a migration's undo hook on one host of the service. The hook may have run before.
+/// Returns the operation that runs a migration's undo hook on the service's first instance, even if it ran before.
 fn undo_operation(stage: &StageContext<'_>, role: &RoleRef, undo: &MigrationUndoHook) -> Operation {
     let mut desired = stage.desired.iter();
     let first = desired.find(|one| one.member.id.service == role.service);

@@ -132,7 +132,7 @@ fn push_package(
     Ok(())
 }
 
-/// Adds the step that installs the inventory's binary files for a service on a host, unless the host has them.
+/// Adds the step that installs a service's binary, large or secret added files on a host, unless the host has them.
 fn push_extra_files(
     stage: &StageContext<'_>,
     host: &Host,

@@ -4,7 +4,7 @@ use sdtd_catalog::descriptor::Probe;
 
 use super::stage_context::RoleContext;
 
-/// With fewer members a restart always interrupts the service: no gate could prevent it.
+/// The fewest members for which gates help: with fewer, a restart always interrupts the service.
 const MEMBERS_FOR_GATES: usize = 3;
 
 impl<'a> RoleContext<'a> {
@@ -13,8 +13,8 @@ impl<'a> RoleContext<'a> {
         self.member_count() >= MEMBERS_FOR_GATES
     }
 
-    /// Whether the role's gates apply to restarts. False for one or two members that are listed in each other's files:
-    /// no gate could prevent that their restart interrupts the service.
+    /// Whether the role's gates apply to restarts: false for one or two members that are listed in each other's files.
+    /// No gate could prevent that their restart interrupts the service.
     pub(super) fn uses_rolling_checks(&self) -> bool {
         self.spec.join_rules().is_none() || self.has_enough_members_for_gates()
     }
@@ -40,7 +40,7 @@ impl<'a> RoleContext<'a> {
     /// Returns the probes that must pass before a member restarts.
     pub(super) fn probes_before_restart(&self) -> Vec<Probe> {
         if self.grows_from_two_to_three() {
-            // All of them, or the others, led by one whom it does not know.
+            // Either all members form a quorum, or the others do, with a leader that this member does not know.
             return vec![Probe::AnyOf(vec![Probe::Quorum, Probe::QuorumOfOthers])];
         }
         let join_rules = self.spec.join_rules();
@@ -63,7 +63,7 @@ impl<'a> RoleContext<'a> {
             && !self.leaving_members().is_empty()
             && self.member_count() + 1 == MEMBERS_FOR_GATES
         {
-            // One of two that knows the other only finds the old three agreed without it.
+            // A restarted member knows only one peer, which may still be in the old quorum of three without it.
             return join_rules.second_joined.clone();
         }
         let mut ready = self.spec.ready.clone();
@@ -73,7 +73,7 @@ impl<'a> RoleContext<'a> {
         ready
     }
 
-    /// Returns how many members may be down at once. The user's options only count in the last stage.
+    /// Returns how many members may be down at once: what the user's options say in the last stage, else one.
     pub(super) fn rolling_width(&self) -> u16 {
         match self.stage.stage.is_final() {
             true => self.stage.input.options.roll_options.width_for(self.role),
@@ -84,8 +84,8 @@ impl<'a> RoleContext<'a> {
     /// Returns the probes that the present migration phase requires before an instance restarts; else none.
     pub(super) fn transition_gate(&self) -> &'a [Probe] {
         let transition = self.stage.input.transition;
-        let transition = transition.filter(|way| way.service == self.role.service);
-        transition.map_or(&[], |way| &way.gate)
+        let transition = transition.filter(|change| change.service == self.role.service);
+        transition.map_or(&[], |change| &change.gate)
     }
 
     /// Returns the probes that an empty member must pass before its data are restored; `None` if nothing is restored.

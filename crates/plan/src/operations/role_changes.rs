@@ -1,5 +1,4 @@
-//! Changes the instances of a role: those that do not run start together, and running ones with a change restart one
-//! after another behind the role's gates.
+//! Changes a role's instances: stopped ones start together, changed ones get a rolling restart behind its gates.
 
 use std::collections::BTreeSet;
 
@@ -63,8 +62,8 @@ struct RoleChanges {
 }
 
 impl RoleChanges {
-    /// Compares the instances of a role with their hosts, and collects the changes that they need.
-    /// Instances that start empty are removed from their hosts' lists of data folders.
+    /// Collects the changes that a role's instances need, and drops reinitialized ones from the data folder `lists`.
+    /// It adds no operations to `found`, but counts the unchanged things there.
     fn compare(
         role: &RoleContext<'_>,
         lists: &mut DataFolderLists<'_>,
@@ -104,7 +103,7 @@ impl RoleChanges {
         changes
     }
 
-    /// Turns the starts of new members into joins if other members restart in this stage.
+    /// Turns the starts of new members of a static quorum into joins, if other members restart in this stage.
     fn mark_joining(&mut self, role: &RoleContext<'_>) {
         if self.probes_before_restarts(role).is_none() {
             return;
@@ -119,9 +118,8 @@ impl RoleChanges {
         }
     }
 
-    /// Returns the readiness conditions of members that start before others restart.
-    /// They can't wait for the whole quorum, which may need these restarts. `None` if no member restarts, or if members
-    /// are not listed in each other's files.
+    /// Returns the readiness probes for starting members of a static quorum if others restart afterwards; else `None`.
+    /// They can't wait for the whole quorum, which may need these restarts.
     fn probes_before_restarts(&self, role: &RoleContext<'_>) -> Option<Vec<Probe>> {
         let mut changes = self.batches.iter().map(|(change, _)| *change);
         let restarts = changes.any(|change| change == InstanceChange::Restart);

@@ -13,7 +13,7 @@ use super::host_preparation::{sdtd_file, system_file_owner};
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds the operation that saves the present files and links of hosts for a rollback, before any of them changes.
+/// Adds the operation that writes each host's `previous` state to it for a rollback, unless it has that already.
 pub fn push_rollback_state_saving(
     stage: &StageContext<'_>,
     previous: &BTreeMap<HostName, PreviousHostState>,
@@ -36,7 +36,7 @@ pub fn push_rollback_state_saving(
     push_rollback_state_update("save the state for a rollback", batches, found);
 }
 
-/// Adds the operation that removes the saved states: once members change, a rollback is no longer possible.
+/// Adds the operation that deletes the hosts' saved rollback states, for a change that can't be rolled back.
 pub fn push_rollback_state_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {

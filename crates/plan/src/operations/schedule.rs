@@ -45,8 +45,7 @@ struct Scheduler<'a> {
 }
 
 impl Scheduler<'_> {
-    /// Appends an operation, with the waves that it follows.
-    /// Files of a start that has to wait get a wave of their own before it.
+    /// Appends an operation and resolves its dependencies; a start's files may get a wave of their own before it.
     fn add(&mut self, mut operation: Operation) {
         let after = self.waves_of(&operation.after);
         let splits = match operation.early_configuration {
@@ -131,7 +130,7 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Returns the scheduled waves that write files of a service's instances.
+    /// Returns the scheduled operations that may write files of a service's instances, each with its wave index.
     /// If the files of a start were split off, it is the wave with these.
     fn waves_with_files(
         &self,

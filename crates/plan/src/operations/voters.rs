@@ -1,5 +1,5 @@
-//! Changes the votes of members in a list that their service keeps: a member gets its vote once it follows the leader,
-//! and gives it up before it leaves.
+//! Changes the votes of members in a list that their service keeps.
+//! A member gets its vote once it follows the leader, and gives it up before it leaves.
 
 use sdtd_catalog::descriptor::DynamicQuorumSpec;
 use sdtd_model::id::InstanceId;
@@ -26,8 +26,8 @@ impl<'a> RoleContext<'a> {
         stage.is_final() || self.spec.voter_list().is_none() || joins
     }
 
-    /// Marks the changes of new voters as joins, so that they count as ready as soon as they follow the leader.
-    /// They have no vote yet.
+    /// Marks all batches as joins if the role has a voter list and this is not the last stage; else does nothing.
+    /// New voters have no vote yet, so they count as ready as soon as they follow the leader.
     pub(super) fn mark_joining_voters(&self, batches: &mut [(InstanceChange, Batch)]) {
         if self.stage.stage.is_final() || self.spec.voter_list().is_none() {
             return;
@@ -38,7 +38,7 @@ impl<'a> RoleContext<'a> {
         }
     }
 
-    /// Adds the driver changes that give members their votes to a wave that starts new or reinitialized members.
+    /// Makes a wave of joining or reinitialized voters give them their votes once they follow; others stay unchanged.
     pub(super) fn with_vote_changes(&self, change: InstanceChange, wave: Wave) -> Wave {
         let Some(votes) = self.dynamic_voter_list() else {
             return wave;
@@ -72,7 +72,7 @@ impl<'a> RoleContext<'a> {
         }
     }
 
-    /// Adds the operation that removes the votes of members that start empty, before they start.
+    /// Adds, in the last stage, the operation that removes the votes of members before they start empty.
     pub(super) fn push_lost_vote_removal(&self, found: &mut FoundOperations) {
         if !self.stage.stage.is_final() {
             return;
@@ -82,7 +82,7 @@ impl<'a> RoleContext<'a> {
         found.push(self.vote_removal(OperationKind::RemoveLostVotes, &lost));
     }
 
-    /// Adds the operation that gives members missing votes and corrects old addresses in the list of voters.
+    /// Adds, in the last stage, the operation that gives missing votes and corrects old addresses in the voter list.
     pub(super) fn push_missing_votes(&self, found: &mut FoundOperations) {
         let moves = self.data_moves();
         let wave = Wave {

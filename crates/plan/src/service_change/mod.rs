@@ -43,7 +43,7 @@ pub enum ServiceChange {
     ClusterSetting(ClusterSettingChange),
 }
 
-/// An election of partition leaders: all preferred replicas, or ones that may lack messages where none leads.
+/// An election of partition leaders: preferred for all partitions, or unclean for some that have no leader.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LeaderElection {

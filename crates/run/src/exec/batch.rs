@@ -69,9 +69,9 @@ impl Executor {
         })
     }
 
-    /// Uploads the packages of the steps that are not done yet, and runs these steps. `reporter` records their results.
+    /// Uploads and runs the steps that are not done yet; a failed step is no error, and is only recorded in `reporter`.
     ///
-    /// Calls `on_uploaded` in between. A failed step is no error here: only `reporter` has it.
+    /// Calls `on_uploaded` when the packages are on the host.
     async fn run_remaining_steps(
         &self,
         reporter: &mut StepReporter<'_>,
@@ -201,7 +201,7 @@ impl<'a> StepReporter<'a> {
         }
     }
 
-    /// Remembers the result of a step. Sends it as an event, too, unless the step's package is damaged or unavailable.
+    /// Records the result of step `number` (from 1), and emits it unless the step's package is damaged or unavailable.
     fn record_step_result(&mut self, number: usize, answer: StepResult) {
         let batch = self.batch;
         let Some(step) = number.checked_sub(1).and_then(|n| batch.steps.get(n)) else {

@@ -80,7 +80,7 @@ impl CompletionTracker {
         true
     }
 
-    /// Waits until the earlier batches of the same wave and host have ended, so that they don't interfere.
+    /// Waits until the batches before batch `n` on the same host have ended; `index` is the wave's index in the plan.
     async fn wait_for_earlier_batches(&self, wave: &Wave, index: usize, n: usize) {
         let host = &wave.batches[n].host;
         let earlier = wave.batches[..n].iter().filter(|batch| &batch.host == host);
@@ -171,7 +171,7 @@ impl Executor {
         report
     }
 
-    /// Waits until the waves before this one are done, runs it, and reports the outcome. Skips it if one failed.
+    /// Runs a wave after those it depends on, and emits the outcome; skips it if one failed or the run is interrupted.
     async fn run_wave(
         self: &Arc<Self>,
         plan: &Arc<Plan>,
@@ -199,7 +199,7 @@ impl Executor {
                 .await
         };
         for batch in &wave.batches {
-            // What was not reached is over too; what was done keeps its own end.
+            // Mark batches that never ran as failed; finished batches keep their result.
             if completion.batches[index]
                 .get(&batch_key(batch))
                 .is_some_and(|(_, s)| s.borrow().is_none())
@@ -312,7 +312,7 @@ impl Executor {
             .wait_for_earlier_uploads(index, &batch.host)
             .await;
         let end_uploads = || completion.end_uploads(index, &batch.host);
-        // No work of this host's, and it waits for others': not counted among the forks.
+        // A download from a peer mostly waits for other hosts, so it does not count towards `--forks`.
         if self.fetch_packages_from_peers(batch).await {
             end_uploads();
         }
@@ -338,7 +338,7 @@ impl Executor {
         batch: &Batch,
     ) -> Result<(), Problem> {
         match self.instance_of_batch(batch) {
-            // Nothing that can be asked tells that it has started.
+            // Without readiness probes, only the unit's state shows that the instance has started.
             Some(member) if wave.ready.is_empty() && batch.starts_instance() => {
                 self.wait_until_running(wave, member).await
             }
@@ -380,13 +380,13 @@ impl Executor {
         }
     }
 
-    /// Applies a wave's changes to services by their drivers, one after another; returns how many failed.
+    /// Applies a wave's driver changes in order and returns how many failed; a role's wave ends at the first failure.
     ///
-    /// If the wave concerns a role, the first failure ends it. So does an interruption, which counts as a failure.
+    /// An interruption also ends a role's wave, and counts as a failure.
     async fn apply_resource_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
         let mut problems = 0;
         for change in &wave.resources {
-            // What members hold moves for hours, in many steps: each is a good place to end.
+            // Data moves take hours, in many steps: the run can end safely between any two.
             if wave.role.is_some() && self.is_stopped() {
                 return problems + 1;
             }
@@ -413,7 +413,7 @@ impl Executor {
             };
             let (who, what) = (change.service.to_string(), change.text.clone());
             self.events.emit(EventKind::Checked { who, what, outcome });
-            // What comes next counts on it.
+            // The following changes depend on this one.
             if problems > 0 && wave.role.is_some() {
                 break;
             }
@@ -421,9 +421,7 @@ impl Executor {
         problems
     }
 
-    /// Applies a driver's change and reports its progress; an interrupted run does not wait for the rest of it.
-    ///
-    /// It then returns an error that says so.
+    /// Applies a driver's change and emits its progress; after an interruption, fails at the next progress report.
     async fn apply_with_progress(
         &self,
         wave: &Wave,

@@ -64,7 +64,7 @@ impl Executor {
         Ok(artifact)
     }
 
-    /// Uploads an apt package to the batch's host, and changes the step to install that file.
+    /// Uploads an apt package to the batch's host and makes a [`Step::Distribution`] install it; ignores other steps.
     ///
     /// # Errors
     /// When the connection is lost.

@@ -30,7 +30,7 @@ struct LogMessage<'a> {
     lines: Vec<&'a str>,
 }
 
-/// Compiles the patterns of log lines that probes cause; leaves out invalid ones.
+/// Compiles regular expressions, and silently leaves out invalid ones.
 ///
 /// Patterns are checked when the catalog is loaded.
 #[must_use]
@@ -39,9 +39,7 @@ pub fn compile_patterns(patterns: &[String]) -> Vec<Regex> {
     compiled.filter_map(Result::ok).collect()
 }
 
-/// Selects up to `most` lines of a log that explain a failure: errors, then warnings, else its end.
-///
-/// Messages that match `probe_lines` are left out.
+/// Selects up to `most` log lines: errors, then warnings, else the log's end; skips messages that match `probe_lines`.
 #[must_use]
 pub fn select_log_lines(log: &[String], probe_lines: &[Regex], most: usize) -> Vec<String> {
     let mut messages = group_into_messages(log);

@@ -12,7 +12,7 @@ const SLOW: Duration = Duration::from_secs(60);
 
 /// Notices when a long change, such as moving data, makes no progress for a minute.
 pub(super) struct ProgressPace {
-    /// The least that was left so far.
+    /// The lowest number of remaining bytes so far.
     least: Option<u64>,
     since: Instant,
     told: bool,
@@ -28,7 +28,7 @@ impl ProgressPace {
         }
     }
 
-    /// Records how much is left. Returns a warning, once, if that has not become less for a minute.
+    /// Records the remaining bytes; returns the driver's stall warning, once, if they have not decreased for a minute.
     pub(super) fn note_progress(&mut self, now: &ChangeProgress) -> Option<Problem> {
         let left = now.remaining_bytes.filter(|left| *left > 0)?;
         if self.least.is_none_or(|least| left < least) {

@@ -61,7 +61,7 @@ impl Executor {
         }
         let mut deadline = WaitDeadline::new(wave.within);
         let mut unit_watches = BTreeMap::new();
-        // That it does not run itself is why such a gate is asked.
+        // This gate is for restarting an unhealthy instance, so the instance's own failure must not close it.
         let unhealthy_first = wave.unhealthy_first.as_ref();
         let is_unhealthy_restart = unhealthy_first.is_some_and(|spec| spec.before == probes);
         let excluded = is_unhealthy_restart.then_some(&member.id);
@@ -121,7 +121,7 @@ impl Executor {
         }
     }
 
-    /// Returns a member of an instance's role whose unit has been failing for 25 seconds, if any, but not `excluded`.
+    /// Returns a member of the role, not `excluded`, that has been failing for 25 seconds; may restart pid-file units.
     ///
     /// It can be the instance itself: some gates wait until all members are healthy.
     async fn find_failed_peer<'a>(
@@ -181,9 +181,7 @@ impl Executor {
             .await
     }
 
-    /// Repeats a probe until it answers yes; fails if the instance dies or the deadline passes.
-    ///
-    /// In a wave without turns, it also returns `Ok` when the run is interrupted.
+    /// Repeats `ask` until yes, or until a non-rolling wave is interrupted; fails if the instance dies or time is up.
     async fn poll_until_yes<F: Future<Output = ProbeAnswer>>(
         &self,
         wave: &Wave,
@@ -204,7 +202,7 @@ impl Executor {
                 return Err(self.problem_with_log(member, what, since).await);
             }
             if wave.width.is_none() && self.is_stopped() {
-                // What it waits for may be what was not started any more.
+                // It may be waiting for an instance that the interrupted run no longer starts.
                 return Ok(());
             }
             if deadline.is_expired() {

@@ -125,7 +125,7 @@ impl Executor {
         (turn, failed)
     }
 
-    /// Returns the first batch and those whose instances may be stopped at the same time.
+    /// Returns `first` and those batches of `left` whose instances may be stopped at the same time as its instance.
     ///
     /// These are as many as the wave's width allows, none that must go last, and only if enough members remain. The
     /// gate of the first one is open already.
@@ -148,7 +148,7 @@ impl Executor {
             if turn.len() >= width {
                 break;
             }
-            // Those of one host share its files.
+            // Instances on the same host share files, so they are not changed together.
             if turn.iter().any(|other| other.host == batch.host) {
                 continue;
             }
@@ -245,9 +245,9 @@ impl Executor {
         }
     }
 
-    /// Waits until all remaining instances serve clients. Returns those that don't after 20 seconds: they go first.
+    /// Waits for the instances of `left` to serve clients; returns those that don't after 20 s, or `None` if all do.
     ///
-    /// `None` if all serve, the wave has no `unhealthy_first`, or the wait ends early. Instances that are still
+    /// Also `None` if the wave has no `unhealthy_first`, or the wait ends early. Instances that are still
     /// starting get more time, up to the wave's deadline. If no member of the role serves clients, no gate is needed:
     /// there is nothing to protect.
     async fn wait_until_all_serve_clients<'a>(
@@ -280,8 +280,7 @@ impl Executor {
         }
     }
 
-    /// Returns the batches whose instances serve no clients now, with the reasons, and whether the whole role serves
-    /// none.
+    /// Returns the batches whose instances serve no clients, each with the reason, and whether no member serves any.
     async fn find_silent_batches<'a, 'b>(
         &'b self,
         restart_spec: &UnhealthyRestartSpec,
@@ -306,7 +305,7 @@ impl Executor {
         (silent.collect(), is_role_silent)
     }
 
-    /// Whether an instance has run for longer than its start may take, or does not run, or keeps crashing.
+    /// Whether an instance is past its time limit for starting, stopped, or crashing; false if its host is lost.
     async fn had_time_to_start(&self, member: &InstanceView) -> bool {
         let Some(unit) = self.fetch_unit_state(member).await else {
             return false;

@@ -108,9 +108,7 @@ pub fn ssh_options(host: &Host, accept_new: bool) -> Option<SshOptions> {
     })
 }
 
-/// Asks the user about the unknown keys of hosts that failed, and connects to the accepted ones.
-///
-/// These move from the failed hosts to the connected ones.
+/// Asks the user about unknown host keys, connects to accepted hosts, and moves them from `failed` to the connected.
 pub async fn accept_host_keys(
     hosts: &[Host],
     access: &ConnectOptions,

@@ -30,10 +30,9 @@ pub(super) const DEFAULT_REPLICAS: usize = 3;
 type FreeBytes = BTreeMap<InstanceId, u64>;
 
 impl RequestPlanner<'_> {
-    /// Asks the services which data to move because members join, leave or start empty, or for a rebalance.
+    /// Plans each role's data moves for scaling, reinitialization or a rebalance, or their cancellation if requested.
     ///
-    /// It also continues the moves of an interrupted run. For a request that cancels moves, it returns the changes that
-    /// cancel them.
+    /// It asks the running services, and also continues the moves of an interrupted run.
     ///
     /// # Errors
     /// When a service does not answer, or there is no place for its data.
@@ -93,7 +92,7 @@ impl RequestPlanner<'_> {
                 .await;
             let mut changes =
                 found.map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
-            // Limits that are still on go first: they would hold up what comes now.
+            // Remove leftover throttles first: they would slow down the new moves.
             let left = begun
                 .and_then(|begun| placement_driver.plan_throttle_removal(driver_request, begun));
             changes.splice(0..0, left);
@@ -113,7 +112,7 @@ impl RequestPlanner<'_> {
     /// Returns the changes that cancel the data moves of an interrupted run. Fails if members are joining or leaving.
     ///
     /// # Errors
-    /// When members come or go: what was begun is part of that.
+    /// When members join or leave: the interrupted moves are part of that change.
     fn plan_move_cancellation(
         &self,
         placement: &Placement,
@@ -254,7 +253,7 @@ impl RequestPlanner<'_> {
             if answer.is_err() {
                 let mut changed = changed_addresses(self.input(), placement);
                 changed.retain(|one| role.includes(&one.member));
-                // Most of them still find each other: they have a leader again before long.
+                // A majority kept its addresses, so it will soon elect a leader again.
                 let can_elect = !changed.is_empty() && 2 * changed.len() < running_members.len();
                 let began = Instant::now();
                 while answer.is_err() && can_elect && began.elapsed() < ELECTION {
@@ -279,14 +278,14 @@ impl RequestPlanner<'_> {
                     return Err(CommandFailure::new(FailureKind::Refused, problem));
                 }
                 Ok(VoterStatus::Fixed(_)) => moves.entry(role.clone()).or_default().fixed = true,
-                // Whoever is to change voters finds out then; all others need no answer.
+                // A step that changes voters reports the error itself; other plans do not need the answer.
                 Err(_) => {}
             }
         }
         Ok(())
     }
 
-    /// Asks a role's driver for the moves that put data on joining members and take them off leaving ones.
+    /// Asks a role's driver for moves that drain leaving members, or else balance the data; fails if no member runs.
     async fn plan_replica_placement(
         &self,
         (role, scale): (&RoleRef, &ScalingSpec),

@@ -9,9 +9,7 @@ use crate::verify::Prober;
 use super::request_planner::RequestPlanner;
 
 impl RequestPlanner<'_> {
-    /// Asks a service with a finalized version which of its features can be raised to the new version's level.
-    ///
-    /// Returns nothing if the version is not finalized, or the service has no such features.
+    /// Asks a service for the changes that raise its feature levels; empty unless its version is finalized.
     ///
     /// # Errors
     /// When this request finalizes the version, and the service refuses to raise its features.

@@ -38,7 +38,7 @@ impl RequestPlanner<'_> {
             let most = view.members_of_role(role).count().min(DEFAULT_REPLICAS);
             let prober = self.session.create_prober(view.clone());
             let driver_request = prober.driver_request(&action.action, &role.service, None);
-            // That none answers is told by whoever must know.
+            // Ignore a service that does not answer: the code that depends on its answer reports that.
             let topics = driver.list_topics(driver_request).await.unwrap_or_default();
             let named = |topic: &TopicInfo| self.session.cluster.topics.contains_key(&topic.name);
             let few = topics

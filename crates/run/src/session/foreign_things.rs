@@ -8,15 +8,15 @@ use sdtd_plan::{PlanInput, check, ownership, planner};
 use super::{Facts, Session, plan_failure};
 
 impl Session {
-    /// Fails if a host has nothing of this cluster but belongs to another one that uses the same names for its things.
+    /// Fails if a host has nothing of this cluster, but has another cluster with the same folder and unit names.
     ///
     /// # Errors
-    /// When there are any, with the ways on.
+    /// With a problem and advice for each such host.
     pub(super) fn refuse_taken_hosts(&self, facts: &Facts) -> Result<(), CommandFailure> {
         refuse_if_any(ownership::taken_host_refusals(&self.cluster, facts))
     }
 
-    /// Fails if nothing of the cluster is on any host, but foreign files are where it would be.
+    /// Fails if no host has a ledger of this cluster, but files that sdtd did not create are at the cluster's paths.
     ///
     /// This may be the wrong inventory.
     ///

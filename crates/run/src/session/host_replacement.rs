@@ -42,7 +42,7 @@ impl Session {
         Ok(())
     }
 
-    /// Tries to connect to a host's services from the other hosts, and fails if any port answers.
+    /// Fails if another host reaches `host` on a port of the instances that its replacement `by` will run.
     async fn check_is_dead(
         &self,
         (host, by): (&HostName, &HostName),

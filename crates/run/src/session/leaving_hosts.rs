@@ -55,7 +55,7 @@ impl Session {
         let (connected, failed) = self.host_connector.connect(hosts.clone()).await;
         self.lost.extend(failed);
         let Some(connected_hosts) = Arc::get_mut(&mut self.connected_hosts) else {
-            // Only a flow that nothing was made of yet is asked first, so this is a second time.
+            // The connections are shared only after the first collection of facts, which has added these hosts.
             return;
         };
         let names: BTreeSet<HostName> = connected.keys().cloned().collect();
@@ -72,7 +72,7 @@ impl Session {
             });
             match recorded_host {
                 Some(found) => _ = facts.insert(name, found.clone()),
-                // Out of reach, or by now another machine, or one that was set up anew.
+                // The host is unreachable, was reinstalled, or is another machine by now.
                 None => {
                     self.cluster.hosts.shift_remove(&name);
                     let lost = self.lost.iter().any(|(lost, _)| lost == &name);
@@ -136,7 +136,7 @@ impl Session {
 /// Returns the hosts that records list and the cluster does not, with their connections from the records.
 fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {
     let records = || facts.values().filter_map(|f| f.record.as_ref());
-    // One that has only got another name is asked under that.
+    // A renamed host is asked under its new name.
     let renamed = |name: &HostName| records().any(|record| &record.host == name);
     let mut hosts = BTreeMap::new();
     for (name, access) in records().flat_map(|record| record.hosts.iter()) {
@@ -170,9 +170,7 @@ pub(super) fn host_from_record(
     }
 }
 
-/// Returns the SSH settings for a host that is only in a record, which has its user and port.
-///
-/// The others, such as the key, are those of the inventory's first host over SSH.
+/// Returns the SSH settings of the inventory's first SSH host, or the defaults, with the recorded user and port.
 fn connection_from_record(host_access: &HostAccess, cluster: &Cluster) -> HostConnection {
     let is_ssh = |host: &&Host| matches!(host.connection, HostConnection::Ssh { .. });
     let mut connection = cluster

@@ -53,11 +53,11 @@ struct BootState {
 }
 
 impl Session {
-    /// Starts the stopped instances of these hosts, then runs a command on each of them in turn.
+    /// Maintains hosts in turn: stops a host's instances, runs the command, and starts them; ends at the first failure.
     ///
-    /// A host's instances are stopped while the command runs there. Leaders go last, which is asked again before each
-    /// host. The first host that is not healthy afterwards ends it. Stopped instances are started first because an
-    /// interrupted run may have left them so. Those on other hosts stay as they are: no record tells who stopped them.
+    /// Leaders go last, which is asked again before each host. Stopped instances of these hosts are started first,
+    /// because an interrupted run may have left them so. Those on other hosts stay as they are: no record says who
+    /// stopped them.
     ///
     /// # Errors
     /// What was not done, or the host that did not come back.
@@ -71,7 +71,7 @@ impl Session {
         let selection = InstanceSelection(hosts.iter().map(ToString::to_string).collect());
         let start = start_stop::plan_start(self.plan_input(&facts), &selection);
         fail_if_incomplete(&self.execute_plan(start, Default::default()).await)?;
-        // Again: what was started only now was not asked for before.
+        // Assess again: the first assessment left out the instances that were just started.
         self.assess_maintenance(hosts, policy).await?;
         let mut left = hosts.to_vec();
         while !left.is_empty() {
@@ -83,9 +83,7 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the warnings about what becomes unavailable while hosts are stopped one after another.
-    ///
-    /// Fails if a service forbids it, or `policy` refuses an outage.
+    /// Returns warnings of what stopping these hosts makes unavailable; fails if a service or `policy` forbids it.
     ///
     /// # Errors
     /// As [`Session::check_outage`], and when a host can't be asked.
@@ -119,7 +117,7 @@ impl Session {
         0
     }
 
-    /// Stops a host's instances, runs the command there, and starts them again, even if the command fails.
+    /// Stops a host's instances, runs the command, and starts them again even if it failed, unless the host is lost.
     async fn maintain_host(
         &self,
         host: &HostName,
@@ -155,7 +153,7 @@ impl Session {
         if matches!(&ran, Err(failure) if failure.kind == FailureKind::Unreachable) {
             return ran;
         }
-        // Whatever came of it, nothing stays down for it.
+        // Start the instances even if the command failed.
         let started = self.execute_plan(start, Default::default()).await;
         ran.and(fail_if_incomplete(&started))
     }
@@ -196,7 +194,7 @@ impl Session {
             ))
         };
         let rebooted = match &ended {
-            // What took too long was ended before it could tell.
+            // A command that timed out was killed before the script could print the boot state.
             Ok(code) if after == Some(false) || *code == Some(TIMED_OUT) => false,
             Ok(_) => {
                 self.wait_for_return(host, remote, (&before, true), task)
@@ -232,9 +230,9 @@ impl Session {
         }
     }
 
-    /// Waits until a host answers again; returns whether it rebooted.
+    /// Waits until a host answers again, with `must` until it has rebooted; returns whether it rebooted.
     ///
-    /// `must` says that it is known to go down.
+    /// Fails if that takes longer than `task.back_within`.
     async fn wait_for_return(
         &self,
         host: &HostName,
@@ -287,7 +285,7 @@ impl Session {
 pub fn shell_line(arguments: &[String]) -> String {
     match arguments {
         [line] => line.clone(),
-        words => words.iter().map(|w| quote(w)).collect::<Vec<_>>().join(" "),
+        args => args.iter().map(|w| quote(w)).collect::<Vec<_>>().join(" "),
     }
 }
 

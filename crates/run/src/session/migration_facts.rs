@@ -30,7 +30,7 @@ impl Session {
     ) {
         let variants = migrations::clusters_to_ask_about(&self.cluster, &self.catalog, facts);
         let no_longer_added = removed_extra_files(&self.cluster, &self.catalog, facts);
-        // Nothing is, most of the time: what was asked need not be made out again.
+        // The usual case: return before the requests are computed again.
         if variants.is_empty() && no_longer_added.is_empty() {
             return;
         }

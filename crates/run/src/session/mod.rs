@@ -111,9 +111,9 @@ impl Session {
         }
     }
 
-    /// Collects the facts of all reachable hosts, and adds leaving, renamed and replaced hosts to the cluster.
+    /// Returns the facts of reachable hosts and the others' errors; adds leaving and renamed hosts to the cluster.
     ///
-    /// Also returns the errors of the inventory's hosts that failed.
+    /// It also adds recorded host replacements. The errors are only those of hosts in the inventory.
     pub async fn fetch_reachable_facts(&mut self) -> (Facts, Vec<(HostName, HostError)>) {
         let (mut facts, mut failed) = self.fetch_facts_of(|_| true).await;
         failed.retain(|(host, error)| {
@@ -193,9 +193,7 @@ impl Session {
         Ok(facts)
     }
 
-    /// Collects the facts of reachable hosts, and the errors of the others. Fails unless most hosts answer.
-    ///
-    /// It also fails if a host refuses for another reason than being unreachable.
+    /// Returns the hosts' facts and the errors of unreachable ones; fails on other errors, or unless most answer.
     ///
     /// # Errors
     /// When a host refuses for another reason, or no majority of the hosts is within reach.

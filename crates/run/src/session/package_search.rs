@@ -43,7 +43,7 @@ impl FoundPackage {
     }
 }
 
-/// Finds a package on this machine, or downloads or builds it if `fetch` is given; else falls back to apt packages.
+/// Finds a package locally, or fetches it if `fetch` is given; else returns `apt_packages`, `None` or the error.
 async fn find_package(
     package_cache: &PackageCache,
     request: &PackageRequest,
@@ -60,7 +60,7 @@ async fn find_package(
             .map(FoundPackage::File)
             .or(distribution_package));
     };
-    // Whoever brings a bundle along has no distribution within reach either.
+    // A user with a bundle is offline, so the distribution's mirrors are unreachable too.
     let distribution_package =
         distribution_package.filter(|_| request.given.is_none() && !package_cache.has_bundle());
     let package = format!("{} {}", request.name, request.version);
@@ -170,7 +170,7 @@ fn to_package_file(archive: &PackageArchive) -> PackageFile {
 }
 
 impl Session {
-    /// Finds all these packages at once; downloads or builds missing ones if the policy says so.
+    /// Finds these packages at once; missing ones are downloaded or built, or left out under `PackagePolicy::OnlyName`.
     pub(super) async fn find_packages(
         &self,
         keys: BTreeSet<PackageKey>,
@@ -225,7 +225,7 @@ impl Session {
         })
     }
 
-    /// Packs the binary files that the inventory adds to services and that hosts lack, and offers them to the planner.
+    /// Packs the inventory's extra binary files that hosts lack, and adds the archives to `packages` and `files`.
     pub(super) async fn pack_extra_files(
         &self,
         (facts, placement): (&Facts, &Placement),

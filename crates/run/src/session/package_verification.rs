@@ -90,7 +90,7 @@ impl Session {
         Ok(())
     }
 
-    /// Finds or downloads the archives of these packages, and returns them with the checksums of their files.
+    /// Returns the checksums of these packages' archives and files; may download them, and omits those without archive.
     async fn local_archives(
         &self,
         keys: BTreeSet<PackageKey>,

@@ -6,9 +6,9 @@ use sdtd_plan::{PlanError, PlanInput, planner};
 
 use super::plan_failure;
 
-/// Fails if a host can't run what the plan will put there, before packages are downloaded for it.
+/// Fails if a host does not pass the preflight checks; for a deployed cluster, only the memory check counts.
 ///
-/// For a running cluster only memory is checked: what else is in the way may be its own and is removed by the plan.
+/// Whatever else is in the way there may belong to the cluster, and be removed by the plan.
 ///
 /// # Errors
 /// When a check fails.

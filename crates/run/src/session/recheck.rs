@@ -97,7 +97,7 @@ impl Session {
                     ]
                 }
             };
-            // The run's own lock may have made it.
+            // This run's lock may have created the state folder.
             let state = state_paths.get(host).map(|state_paths| &state_paths.state);
             found.retain(|change| Some(change) != state);
             if !found.is_empty() {

@@ -13,7 +13,7 @@ impl Session {
     /// A host that only has a copy of another one's disk is not renamed: the original still answers at its old address.
     pub(super) async fn follow_renamed_hosts(&mut self, facts: &mut Facts) {
         let mut renamed = renamed_hosts::find_renamed_hosts(&self.cluster, facts);
-        // At another address there may still be the host itself, and this one has a copy of its disk.
+        // The original host may still be at its old address, and this one only a copy of its disk.
         let mut elsewhere: Vec<Host> = Vec::new();
         for (old, new) in &renamed {
             let record = facts.get(new).and_then(|facts| facts.record.as_ref());

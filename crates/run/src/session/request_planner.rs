@@ -91,9 +91,7 @@ impl Session {
         }
     }
 
-    /// Makes the plan that changes the cluster to what the inventory and the request say.
-    ///
-    /// Unreachable hosts are left as they are.
+    /// Makes the plan that changes the cluster to what the inventory and the request say; skips unreachable hosts.
     async fn prepare_deployment(
         &mut self,
         request: &Request,
@@ -165,8 +163,8 @@ impl Session {
             RequestedAction::Stop(_) => start_stop::plan_stop(planner.input(), selection),
             _ => start_stop::plan_restart(planner.input(), selection),
         };
-        if let Some(word) = selection.first_unknown(&plan.view) {
-            let cause = format!("`{word}` matches no instance of this cluster");
+        if let Some(selector) = selection.first_unknown(&plan.view) {
+            let cause = format!("`{selector}` matches no instance of this cluster");
             return Err(CommandFailure::from_cause(
                 FailureKind::Usage,
                 ErrorCode::UnknownInstance,
@@ -180,7 +178,7 @@ impl Session {
         Ok(PreparedPlan::without_packages(request.clone(), plan, facts))
     }
 
-    /// Makes the plan that removes the cluster from its hosts; fails if only foreign files are there.
+    /// Makes the plan that removes the cluster; fails if hosts have only foreign files, or a marked block is damaged.
     async fn prepare_destruction(
         &mut self,
         request: &Request,
@@ -295,9 +293,9 @@ impl<'s> RequestPlanner<'s> {
         Ok((plan, files))
     }
 
-    /// Checks hosts and connections, then finds or downloads the packages that hosts lack; also returns their files.
+    /// Checks the hosts and finds the packages they lack; returns the planner's offers, and the local files by SHA-256.
     ///
-    /// The checks come first, since downloads take time. The files are listed by SHA-256.
+    /// The checks come first, since downloads take time.
     async fn offer_packages(
         &self,
         placement: &Placement,

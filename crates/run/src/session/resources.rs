@@ -6,9 +6,9 @@ use sdtd_plan::ResourceChange;
 use super::request_planner::RequestPlanner;
 
 impl RequestPlanner<'_> {
-    /// Asks the services for the changes that topics, cluster-wide settings and feature levels need.
+    /// Returns the changes that make topics, cluster-wide settings and feature levels match the inventory.
     ///
-    /// The changes are what differs from the inventory. For services that do not run, only new topics are planned.
+    /// It asks the running services. For services that do not run, only new topics are planned.
     pub(super) async fn compare_resources(&self) -> Result<Vec<ResourceChange>, CommandFailure> {
         let mut changes = Vec::new();
         let prober = self.create_prober();

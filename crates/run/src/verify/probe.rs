@@ -134,8 +134,7 @@ impl Prober {
         first.unwrap_or(ProbeAnswer::Yes(None))
     }
 
-    /// Runs a probe on the members of a role in the instance's service until one answers yes.
-    /// Otherwise returns not yet, or broken if all of them are broken.
+    /// Returns yes if a probe holds on any member of `role` in the instance's service; broken if all are, else not yet.
     async fn probe_any_of_role(
         &self,
         role: &RoleName,
@@ -189,7 +188,7 @@ impl Prober {
         }
     }
 
-    /// Runs a probe on an instance that will be stopped together with others. Only drivers consider these.
+    /// Runs a probe on an instance that will be stopped together with `companions`; only driver probes consider them.
     pub async fn probe_with_companions(
         &self,
         probe: &Probe,
@@ -319,7 +318,7 @@ impl Prober {
         self.send_and_read(member, port, request.as_bytes()).await
     }
 
-    /// Returns how long a hook with a limit of so many seconds may take.
+    /// Returns a hook's time limit: `seconds` multiplied by the `--patience` factor.
     fn hook_time_limit(&self, seconds: u64) -> Duration {
         Duration::from_secs(seconds) * self.patience
     }
@@ -399,7 +398,7 @@ struct ClusterDialer {
 
 #[async_trait]
 impl Dialer for ClusterDialer {
-    /// Connects through the host of the member with this address, or else through any host that can.
+    /// Connects through the host of the member with this address; through any host if there is no such connected one.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
         let mut all = self.view.members.iter().chain(&self.view.leaving);
         let member = all.find(|m| m.address == host);
@@ -417,9 +416,7 @@ impl Dialer for ClusterDialer {
 }
 
 impl ClusterDialer {
-    /// Connects to an address that belongs to no member, from one host after another until one gets an answer.
-    ///
-    /// A refusal is an answer too.
+    /// Tries to connect to an address from each host in turn, until the connection is accepted or refused.
     async fn dial_from_any(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let mut first = None;
         for remote in self.connected_hosts.values() {

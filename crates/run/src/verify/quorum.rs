@@ -41,7 +41,7 @@ impl Prober {
         if other_members.len() <= (other_members.len() + own_member.len()) / 2 {
             return ProbeAnswer::Broken("the other members are no majority".to_owned());
         }
-        // Their leader counts it too, as long as it follows; one that does not say so may follow or not.
+        // The leader also counts this member while it follows. If it does not answer, it may follow or not.
         let mode = Box::pin(self.probe_instance(&quorum.probe, member)).await;
         let more: &[usize] = match mode.value() {
             Some(mode) if mode == quorum.follower => &[1],
@@ -51,9 +51,7 @@ impl Prober {
         self.probe_agreement(quorum, &other_members, more).await
     }
 
-    /// Checks that these members have one leader, and that all others follow it in sync.
-    ///
-    /// `more` lists how many further followers the leader may count.
+    /// Checks that `members` follow one leader in sync; `more` lists the accepted counts of followers besides them.
     async fn probe_agreement(
         &self,
         quorum: &QuorumStateSpec,

@@ -50,7 +50,7 @@ impl RelayAccess {
 
     /// Ends the scripts on all hosts, which removes the run's SSH keys there, and waits for that.
     pub(super) async fn revoke(&self) {
-        // Held until all is over: who comes second waits too.
+        // Hold the lock until all scripts have ended, so that a second caller waits too.
         let mut scripts = self.scripts.lock().await;
         let all: JoinSet<()> = scripts.drain(..).map(InteractiveScript::close).collect();
         all.join_all().await;

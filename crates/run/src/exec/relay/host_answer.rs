@@ -50,7 +50,7 @@ impl RelayHostAnswer {
         false
     }
 
-    /// Returns the addresses from which the host may connect to a peer at `to`.
+    /// Returns the host's addresses, without the loopback ones unless the peer's address `to` is loopback too.
     fn source_addresses(&self, to: &str) -> impl Iterator<Item = &str> {
         let local = to.starts_with("127.") || to == "localhost";
         let all = self.addresses.iter().map(String::as_str);
@@ -104,10 +104,9 @@ fn serve_command(incoming: &str, run: &str) -> String {
     lines.collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the line for `authorized_keys` that lets a host's peers download packages with the run's key.
+/// Returns the `authorized_keys` line that lets `children` download packages; `None` if none has a usable address.
 ///
-/// The key works from the peers' addresses only, and for one command. The host itself adds when it expires. `None` if
-/// no peer has an address.
+/// The key works from their addresses only, and for one command. The host itself adds when it expires.
 #[must_use]
 pub fn authorized_key_line(
     (address, incoming): (&str, &str),

@@ -27,7 +27,7 @@ const CLEARLY: u64 = 2;
 /// The seconds up to which this machine uploads alone: preparing a relay takes a login on every host.
 const ALONE: u64 = 15;
 
-/// Whether this machine alone would need 15 seconds or more at `uplink` bytes per second; true if that is 0 (unknown).
+/// Whether uploading all packages to all hosts takes 15 seconds or more at `uplink` bytes/s; true for 0 (unknown).
 #[must_use]
 pub fn is_large_upload(chains: &[RelayChain], uplink: u64) -> bool {
     let all = chains
@@ -83,7 +83,7 @@ impl UplinkSpeed {
         self.burst = Some(burst);
     }
 
-    /// Returns the speed in bytes per second; 0 if nothing was uploaded yet.
+    /// Returns the highest upload speed so far in bytes per second; 0 if nothing was uploaded yet.
     #[must_use]
     pub fn bytes_per_second(&self) -> u64 {
         self.best
@@ -137,7 +137,7 @@ pub struct RelaySpeedCheck {
 }
 
 impl RelaySpeedCheck {
-    /// Creates the speed check for a package of `size` bytes on `all` hosts.
+    /// Creates the speed check for a package of `size` bytes; `all` is the number of hosts in the chain.
     #[must_use]
     pub fn new(size: u64, all: usize) -> Self {
         Self {

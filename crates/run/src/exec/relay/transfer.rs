@@ -36,7 +36,7 @@ struct RelayedPackage<'a> {
 }
 
 impl Executor {
-    /// Lets a batch's host download its packages from peers; returns whether it needs any and got all of them.
+    /// Lets a batch's host download its packages from peers; true only if the batch has packages and all arrived.
     pub(in crate::exec) async fn fetch_packages_from_peers(&self, batch: &Batch) -> bool {
         let Some(relay) = &self.relay else {
             return false;
@@ -89,7 +89,7 @@ impl Executor {
         matches!(ended, Some(Ok(())))
     }
 
-    /// Decides once for all hosts whether they download from peers. First uploads some bytes to measure the speed.
+    /// Returns whether hosts should download from peers, decided once per run; may upload a sample to test the uplink.
     async fn measure_and_decide(
         &self,
         relay: &PackageRelay,
@@ -133,7 +133,7 @@ impl Executor {
         Some(pulled)
     }
 
-    /// Runs the script by which a host downloads a package from its peer, until it ends or this machine is faster.
+    /// Lets a host download a package from its peer; fails with the reason if the download breaks, stalls or is slow.
     async fn pull_from_peer(
         &self,
         relay: &PackageRelay,
@@ -251,7 +251,7 @@ impl Executor {
         ))
     }
 
-    /// Uploads the first bytes of a package to measure this machine's speed, unless that is known.
+    /// Uploads up to 8 MiB of a package to measure the uplink, unless its speed is known or the package is too small.
     ///
     /// The other hosts of the chain get theirs at the same time.
     async fn upload_first_bytes(

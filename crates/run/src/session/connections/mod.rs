@@ -48,10 +48,9 @@ struct ListeningHost {
 }
 
 impl Session {
-    /// Tests the connections between hosts that instances need, and returns the results as checks.
+    /// Tests the connections between hosts from or to the instances that `concerns` selects; returns them as checks.
     ///
-    /// Only connections with an end that `concerns` selects are tested. A host listens on the planned ports during the
-    /// test.
+    /// A host listens on the planned ports during the test.
     ///
     /// # Errors
     /// When a template can't be rendered.
@@ -72,9 +71,7 @@ impl Session {
         Ok(checks)
     }
 
-    /// Tests the connections of instances that do not run yet, and fails if one is blocked.
-    ///
-    /// There is no test with fewer than two hosts over SSH.
+    /// Fails if a connection of an instance that does not run yet is blocked; tests only with two or more SSH hosts.
     ///
     /// # Errors
     /// When a firewall is in the way of one.
@@ -170,7 +167,7 @@ pub async fn test_connections(
             let blocked = match results.get(&target).map(String::as_str) {
                 Some("open") => None,
                 Some("dropped") => Some(ConnectionFailure::Dropped),
-                // Where nothing of ours listens, that says nothing about what is in between.
+                // Without a test listener on the port, a refusal says nothing about firewalls.
                 Some("refused") if listens => Some(ConnectionFailure::Refused),
                 _ => continue,
             };
@@ -237,7 +234,7 @@ async fn connect_to_targets(
         None => has_perl &= line != NO_PERL,
     };
     let script = format!("(\n{}\n)", perl_command(DIAL, targets.into_iter()));
-    // A host that is lost meanwhile is named by what comes next.
+    // If the host is lost meanwhile, the next request to it reports that.
     let _ = remote?.run_script(&script, DIALS_WITHIN, &mut take).await;
     has_perl.then_some(results)
 }
