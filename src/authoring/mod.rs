@@ -73,7 +73,7 @@ pub fn check_service_folder(
         .ok()
         .and_then(|name| Some((name, catalog.service_folder(name)?)));
     let first_line = span_in_line(&text, 1, "");
-    if service.is_some_and(|(_, folder)| folder.has_earlier_words) {
+    if service.is_some_and(|(_, folder)| folder.has_earlier_keys) {
         let cause =
             "the folder has keys of an earlier version: sdtd deploys it, but can't check it";
         let finding = Finding::error(ErrorCode::CatalogInvalid, first_line, cause);

@@ -159,7 +159,8 @@ mod tests {
         command.build();
         for (path, takes) in leaves(&command, "") {
             let name = path.rsplit(' ').next().unwrap_or_default();
-            let without = WITHOUT.contains(&name) || path == " drill list";
+            let without = WITHOUT.contains(&name)
+                || [" drill list", " service new", " service check"].contains(&path.as_str());
             assert_eq!(takes, !without, "sdtd{path}");
         }
     }

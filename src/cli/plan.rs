@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::PathBuf;
 
 use anyhow::Context;
@@ -178,7 +178,13 @@ fn save_plan(path: &std::path::Path, saved: &SavedPlan) -> anyhow::Result<()> {
         .truncate(true)
         .mode(0o600)
         .open(path)
-        .and_then(|mut file| writeln!(file, "{text}"));
+        .and_then(|mut file| {
+            // A file that exists already has kept its mode.
+            if file.metadata()?.is_file() {
+                file.set_permissions(std::fs::Permissions::from_mode(0o600))?;
+            }
+            writeln!(file, "{text}")
+        });
     written.with_context(|| format!("can't write {}", path.display()))
 }
 

@@ -3,6 +3,7 @@
 //! Nothing secret should reach an event at all. This is for the day that a service prints its own password
 //! into a log line.
 
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde_json::Value;
@@ -18,26 +19,18 @@ const SHORTEST: usize = 4;
 const KEPT: [&str; 5] = ["event", "outcome", "host", "instance", "v"];
 
 /// The texts that every mask replaces. Global, since secrets are read from hosts after outputs were opened.
-static HIDDEN_EVERYWHERE: Mutex<Vec<String>> = Mutex::new(Vec::new());
+static HIDDEN_EVERYWHERE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// Masks these secrets in all output from now on, also in open outputs. Ignores those below 4 characters.
 pub fn hide_secrets(secrets: Vec<String>) {
-    let mut hidden = lock_hidden_secrets();
-    hidden.extend(SecretMask::new(secrets).needles);
-    sort_longest_first(&mut hidden);
+    lock_hidden_secrets().extend(SecretMask::new(secrets).needles);
 }
 
 /// Locks the list of texts that every mask replaces.
-fn lock_hidden_secrets() -> MutexGuard<'static, Vec<String>> {
+fn lock_hidden_secrets() -> MutexGuard<'static, BTreeSet<String>> {
     HIDDEN_EVERYWHERE
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Sorts secrets by descending length without duplicates, so that masking one inside another leaves no rest.
-fn sort_longest_first(secrets: &mut Vec<String>) {
-    secrets.sort_by(|a, b| b.len().cmp(&a.len()).then_with(|| a.cmp(b)));
-    secrets.dedup();
 }
 
 /// Secrets that are replaced by dots in output, besides those of [`hide_secrets`]. `Debug` does not show them.
@@ -70,7 +63,8 @@ impl SecretMask {
             }
         }
         needles.retain(|needle| needle.chars().count() >= SHORTEST);
-        sort_longest_first(&mut needles);
+        needles.sort();
+        needles.dedup();
         Self { needles }
     }
 
@@ -78,10 +72,16 @@ impl SecretMask {
     #[must_use]
     pub fn mask_text(&self, text: &str) -> String {
         let mut masked = text.to_owned();
-        for needle in lock_hidden_secrets().iter().chain(&self.needles) {
-            if masked.contains(needle) {
-                masked = masked.replace(needle, DOTS);
-            }
+        let hidden = lock_hidden_secrets();
+        let mut found: Vec<&String> = hidden
+            .iter()
+            .chain(&self.needles)
+            .filter(|needle| text.contains(*needle))
+            .collect();
+        // The longest first, so that a secret inside another one leaves no rest of it.
+        found.sort_by_key(|needle| std::cmp::Reverse(needle.len()));
+        for needle in found {
+            masked = masked.replace(needle, DOTS);
         }
         masked
     }

@@ -12,7 +12,6 @@ import base64
 import json
 import os
 import pwd
-import shutil
 import subprocess
 import sys
 import time
@@ -184,9 +183,6 @@ COMMANDS = {
 def main():
     if len(sys.argv) != 2 or sys.argv[1] not in COMMANDS:
         sys.exit("usage: control.py " + " | ".join(COMMANDS))
-    if not shutil.which("patroni"):
-        # sdtd installs nothing on a host that has PostgreSQL already, so that a database there is left alone.
-        sys.exit("this host has PostgreSQL, but lacks Patroni: run `apt-get install patroni python3-kazoo` there")
     server = read_settings("server.yaml")
     if os.getuid() == 0:
         become_postgres(server)

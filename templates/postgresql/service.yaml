@@ -19,7 +19,7 @@ package:
   link: /opt/postgresql
   sources:
     - distribution:
-        # The main package is PostgreSQL's: on a host that has it already, nothing is installed, and its units stay as they are.
+        # The main package is PostgreSQL's: on a host that has it already, its units stay as they are.
         packages: ["postgresql-{{ version }}", patroni, python3-kazoo]
         home: "/usr/lib/postgresql/{{ version }}"
         # The installation creates a database `main` on port 5432 and would start it. It stays stopped, and takes 40 MB of disk.

@@ -24,7 +24,15 @@ pub fn laptop_with_store() -> Laptop {
 
 /// Checks a folder, and returns each finding as `FILE:LINE CODE CAUSE`. The exit code must say whether one is an error.
 fn check_folder(laptop: &Laptop, folder: &str) -> Vec<String> {
-    let ran = laptop.run(&["service", "check", folder, "--json"]);
+    let test_services = project("tests/catalog");
+    let ran = laptop.run(&[
+        "service",
+        "check",
+        folder,
+        "--json",
+        "--templates",
+        text(&test_services),
+    ]);
     let document: Json =
         serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{}", ran.all()));
     let (mut lines, mut has_error) = (Vec::new(), false);

@@ -68,6 +68,7 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
         .run("secret store password")
         .expect(1)
         .says(&["SDTD-PLAN-15"]);
+    let plan_file = cluster.laptop.write("plan.json", "");
     cluster
         .run("plan --verbose --out plan.json")
         .expect(0)
@@ -76,7 +77,10 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
         .run("deploy --verbose --plan plan.json")
         .expect(0)
         .says(&["primary 127.0.9.1:7400"]);
-    std::fs::remove_file(cluster.laptop.path("plan.json")).unwrap();
+    assert_eq!(
+        plan_file.metadata().unwrap().permissions().mode() & 0o777,
+        0o600
+    );
     let (password, key) = (
         cluster.read_secret("password"),
         cluster.read_secret("data_secret"),
@@ -102,7 +106,10 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
     ] {
         cluster.run(command).expect(0);
     }
-    let logs = cluster.run("logs --only a").expect(0).says(&["login ••••"]);
+    let logs = cluster
+        .run("logs --only a --lines 100")
+        .expect(0)
+        .says(&["login ••••"]);
     assert_eq!(logs.stdout.matches("started").count(), 1);
     assert_eq!(cluster.read_secret("password"), GIVEN);
 
@@ -145,4 +152,17 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
     cluster.run("destroy").expect(0);
     cluster.run("deploy").expect(0);
     assert_ne!(cluster.read_secret("data_secret"), key);
+}
+
+#[test]
+fn output_without_a_final_line_break_is_no_lost_connection() {
+    let cluster = StoreCluster {
+        laptop: laptop_with_store(),
+        printed: String::new(),
+    };
+    cluster.write_inventory("");
+    let ran = cluster
+        .laptop
+        .run(&["exec", "--templates", "store", "--", "printf", "open"]);
+    ran.expect(0).says(&["a | open"]);
 }

@@ -41,6 +41,7 @@ pub struct ServiceDescriptor {
     #[serde(default)]
     pub user: Option<String>,
     /// Whether `sdtd init` suggests this service by default.
+    /// For services with which most users begin.
     #[serde(default)]
     pub suggested: bool,
     /// The name of its folders in `/etc`, `/var/lib` and `/var/log`; the service's name if not given. Needed if the
@@ -282,6 +283,7 @@ pub enum PackageSourceSpec {
         into: String,
     },
     /// A Java runtime made by `jlink` from the operator's own JDK, for hosts of the operator's architecture.
+    /// For packages of Java, which a closed network can't download.
     Jlink {
         /// The Java modules to include.
         modules: Vec<String>,
@@ -289,9 +291,10 @@ pub enum PackageSourceSpec {
     /// Packages of the hosts' distribution, installed by `apt-get`. If a host can't reach its mirrors, this machine's
     /// `apt-get` downloads them for the host's release and architecture, and sends them.
     Distribution {
-        /// The names of the packages. The first one is the main package, whose version counts.
+        /// The names of the packages. The first one is the main package. Those that a host has are not upgraded.
         packages: Vec<String>,
         /// The folder in which the main package installs its files; it exists as long as that is installed.
+        /// `/usr/share/doc/NAME` does for any package. Templates read it as `paths.home`.
         home: String,
         /// Units of the packages, such as `thing.service`, that their installation would start: they are neither
         /// started nor enabled. If a host has the main package already, they stay as they are.
@@ -336,6 +339,7 @@ pub struct SettingSpec {
     #[serde(default)]
     pub fixed: bool,
     /// The migrations that change a fixed setting while the cluster runs.
+    /// For services that can replace a part of themselves step by step.
     #[serde(default)]
     pub migrations: Vec<SettingMigration>,
     /// The inventory key of a role's count, such as `servers`: this setting is true if there are several. Users can't
@@ -350,6 +354,7 @@ pub struct SettingSpec {
     #[serde(default)]
     pub one_of: Vec<String>,
     /// The other settings that it needs to have an effect.
+    /// For services with several modes.
     #[serde(default)]
     pub when: SettingCondition,
 }

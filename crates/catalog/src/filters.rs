@@ -1,9 +1,10 @@
 //! The templates' own filters: each writes values into one file format, and escapes them for it.
 
+use std::borrow::Cow;
 use std::fmt::{Display, Write as _};
 
-use minijinja::value::{Value, ValueKind};
-use minijinja::{Environment, Error, ErrorKind};
+use minijinja::value::{Rest, Value, ValueKind, ValueOrKwargs};
+use minijinja::{Environment, Error, ErrorKind, State};
 
 use sdtd_model::digest::{to_hex, uuid_from_text};
 use sdtd_model::format::{directives, properties, shell, systemd, xml, yaml};
@@ -141,11 +142,80 @@ pub(super) const FILTERS: &[TemplateFilter] = &[
     },
 ];
 
-/// Adds sdtd's own template filters to a template engine.
+/// Adds sdtd's own template filters to a template engine, and makes those that read attributes strict.
 pub(super) fn add_filters(env: &mut Environment<'static>) {
     for filter in FILTERS {
         (filter.add)(env, filter.name);
     }
+    // minijinja's own versions of these take a misspelled attribute for an empty one, even in strict mode.
+    env.add_filter("map", map_strictly);
+    for (name, filter) in [
+        (
+            "selectattr",
+            minijinja::filters::selectattr as AttributeFilter,
+        ),
+        ("rejectattr", minijinja::filters::rejectattr),
+    ] {
+        env.add_filter(
+            name,
+            move |state: &mut State,
+                  items: Value,
+                  attribute: String,
+                  test: Option<String>,
+                  arguments: Rest<ValueOrKwargs>| {
+                if !matches!(test.as_deref(), Some("defined" | "undefined")) {
+                    require_attribute(&items, &attribute)?;
+                }
+                filter(
+                    state,
+                    items,
+                    attribute.into(),
+                    test.map(Cow::from),
+                    arguments,
+                )
+            },
+        );
+    }
+}
+
+/// A filter of minijinja that keeps or drops items by a test of one of their attributes.
+type AttributeFilter = fn(
+    &mut State,
+    Value,
+    Cow<'_, str>,
+    Option<Cow<'_, str>>,
+    Rest<ValueOrKwargs>,
+) -> Result<Vec<Value>, Error>;
+
+/// Runs minijinja's filter `map`, but fails if one of its results is undefined.
+fn map_strictly(
+    state: &mut State,
+    items: Value,
+    arguments: Rest<ValueOrKwargs>,
+) -> Result<Vec<Value>, Error> {
+    let results = minijinja::filters::map(state, items, arguments)?;
+    if results.iter().any(Value::is_undefined) {
+        return Err(filter_error("an item does not have this attribute"));
+    }
+    Ok(results)
+}
+
+/// Fails unless each item of a list has an attribute, which may be a path such as `ports.client` or `data.0`.
+fn require_attribute(items: &Value, attribute: &str) -> Result<(), Error> {
+    for mut value in items.try_iter()? {
+        for key in attribute.split('.') {
+            value = value.get_item(
+                &key.parse::<usize>()
+                    .map_or_else(|_| Value::from(key), Value::from),
+            )?;
+        }
+        if value.is_undefined() {
+            return Err(filter_error(format!(
+                "an item does not have the attribute `{attribute}`"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Creates a template error with this cause.

@@ -4,7 +4,7 @@ mod config_keys;
 mod data_folder;
 pub mod descriptor;
 mod dynamic_keys;
-mod earlier_words;
+mod earlier_keys;
 mod filters;
 pub mod hook_environment;
 mod lifecycle;
@@ -25,7 +25,7 @@ mod version_spec;
 
 pub use descriptor::{Probe, RoleSpec, ServiceDescriptor};
 pub use dynamic_keys::{DynamicKey, DynamicKeys, parse_dynamic_keys};
-pub use earlier_words::with_present_probes;
+pub use earlier_keys::with_present_probes;
 pub use loader::{
     Catalog, CatalogError, DESCRIPTOR_FILE, DrillFile, ServiceFolder, service_name_of_folder,
 };

@@ -29,9 +29,11 @@ pub struct Lifecycle {
     #[serde(default)]
     pub primary_standby: Option<PrimaryStandbySpec>,
     /// Members elect a leader, and find each other by a list in their files. They join and leave one at a time.
+    /// For services that read this list only when they start.
     #[serde(default)]
     pub static_quorum: Option<StaticQuorumSpec>,
     /// Members elect a leader, and the service itself keeps the list of voters.
+    /// For services that change their voters while they run.
     #[serde(default)]
     pub dynamic_quorum: Option<DynamicQuorumSpec>,
     /// Members have replicas of each other's data. The map can be empty.

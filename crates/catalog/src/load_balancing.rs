@@ -17,6 +17,7 @@ pub struct LoadBalancedEndpoint {
     #[serde(default)]
     pub mode: LoadBalancerMode,
     /// How the load balancer chooses the instance for a client.
+    /// For services whose instances are not interchangeable.
     #[serde(default)]
     pub balance: BackendSelection,
     /// The `tcp`, `http` or `send` probe by which the load balancer finds the instances that get clients, such as the

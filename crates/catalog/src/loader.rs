@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_model::text_for_people::join_first;
 
-use crate::earlier_words::{EarlierDescriptor, read_earlier_descriptor};
+use crate::earlier_keys::{EarlierDescriptor, read_earlier_descriptor};
 use crate::render::{FolderTemplates, RenderError};
 use crate::{RoleSpec, ServiceDescriptor};
 
@@ -54,7 +54,7 @@ pub struct ServiceFolder {
     /// Where it was read from, for messages.
     pub origin: String,
     /// Whether it was written for an earlier version of sdtd, so that its templates use earlier names of values.
-    pub has_earlier_words: bool,
+    pub has_earlier_keys: bool,
     templates: FolderTemplates,
     binary_files: BTreeMap<String, PathBuf>,
 }
@@ -171,10 +171,8 @@ impl Catalog {
 
     /// Whether the folder of any service was written for an earlier version of sdtd.
     #[must_use]
-    pub fn has_earlier_words(&self) -> bool {
-        self.services
-            .values()
-            .any(|folder| folder.has_earlier_words)
+    pub fn has_earlier_keys(&self) -> bool {
+        self.services.values().any(|folder| folder.has_earlier_keys)
     }
 
     /// Returns notes for the user, such as about descriptors that were written for an earlier version of sdtd.
@@ -307,7 +305,7 @@ impl Catalog {
         let folder = ServiceFolder {
             descriptor,
             origin: place,
-            has_earlier_words: note.is_some(),
+            has_earlier_keys: note.is_some(),
             templates: FolderTemplates::new(files.texts),
             binary_files: files.binary_files,
         };

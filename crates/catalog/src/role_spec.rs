@@ -39,10 +39,12 @@ pub struct RoleSpec {
     #[serde(default)]
     pub endpoints: IndexMap<String, LoadBalancedEndpoint>,
     /// A separate port for clients outside the cluster's network.
+    /// For services whose members tell clients where the others are.
     #[serde(default)]
     pub outside: Option<OutsideListener>,
     /// Whether the role is a load balancer: each of its instances opens the balancer's ports of all `endpoints`. Its
     /// templates read them as the list `endpoints`.
+    /// For services that forward the clients of others.
     #[serde(default)]
     pub load_balancer: bool,
     /// The names of ports whose addresses other members store in their data. These ports and the hosts' addresses can't
@@ -77,6 +79,7 @@ pub struct RoleSpec {
     #[serde(default)]
     pub lifecycle: Lifecycle,
     /// The driver action that changes settings of a running instance: the keys in `dynamic_keys` of its files.
+    /// For services that change settings through their own protocol.
     #[serde(default)]
     pub dynamic_config: Option<DriverAction>,
     /// How members are added and removed.
@@ -104,7 +107,7 @@ pub enum CountRule {
         /// The smallest number allowed.
         #[serde(default = "one")]
         min: u16,
-        /// The largest number allowed.
+        /// The largest number allowed, for roles such as a single primary.
         #[serde(default)]
         max: Option<u16>,
         /// Whether the number must be odd, since an even one adds no safety to a majority.
@@ -138,7 +141,7 @@ impl RoleSpec {
 
     /// Returns the roles whose files must list this role's leaving members before these stop (`scale.announced_to`).
     #[must_use]
-    pub fn roles_told_of_leavers(&self) -> &[RoleName] {
+    pub fn roles_listing_leavers(&self) -> &[RoleName] {
         let scale = self.scale.as_ref();
         scale.map_or(&[], |scale| &scale.announced_to)
     }
@@ -280,6 +283,7 @@ pub struct RoleFileSpec {
     /// A file in the service's folder that lists the keys (`key=value`) that can change without a restart, one per
     /// line: the key; or the key, its dynamic name, and a factor for its value. If only such keys change, the role's
     /// `dynamic_config` applies them; without it they apply from the next start.
+    /// For services that change settings through their own protocol.
     #[serde(default)]
     pub dynamic_keys: Option<String>,
 }
@@ -313,7 +317,7 @@ pub struct InitStepSpec {
     /// The hook in the service's folder: exit code 0 means done, any other is a failure. It gets `SDTD_RESUMED=1` if it
     /// was interrupted before, and `SDTD_JOINS=1` if other instances have data already.
     pub hook: String,
-    /// The settings with which it runs.
+    /// The settings with which it runs, for services that need it only in one of their modes.
     #[serde(default)]
     pub when: SettingCondition,
     /// Whether it runs for each data folder, and again when a folder is added, for services that mark each of their
@@ -372,10 +376,12 @@ pub struct ProcessSpec {
     pub stops_own_children: bool,
     /// Linux capabilities that the process gets although it does not run as root, such as `CAP_NET_BIND_SERVICE` for
     /// ports below 1024.
+    /// For processes that would otherwise need root.
     #[serde(default)]
     pub capabilities: Vec<String>,
     /// Paths that it writes besides its data and logs (*templates*; empty paths are left out), such as a folder that
     /// all hosts mount.
+    /// For services that keep files at a place of the user.
     #[serde(default)]
     pub writes: Vec<String>,
     /// The largest number of files and connections that it may have open.
@@ -498,6 +504,7 @@ pub struct StatusProbes {
     #[serde(default)]
     pub health: Vec<Probe>,
     /// What the last captured value of `health` counts, such as `region`: `sdtd status` then shows `2 regions`.
+    /// For roles whose members share their work.
     #[serde(default)]
     pub counted: Option<String>,
 }

@@ -37,6 +37,7 @@ pub struct SettingConflict {
     #[serde(default)]
     pub keys: Vec<String>,
     /// Whose `keys` the rule is about: those of the service, or those of each topic. `config` has the same ones.
+    /// For services that store messages in topics.
     #[serde(default)]
     pub keys_of: KeyScope,
     /// The rule applies only if the key's value is above this number (an *expression*); texts can use it as `limit`.

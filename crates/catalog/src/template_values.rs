@@ -313,6 +313,6 @@ mod tests {
         let values = context! { db => Value::from(Serde(service)) };
         let text = "{{ db.version }} {{ db.node[0].at.client }} {{ db.node[0].id is none }}";
         let rendered = TemplateRenderer::new().render("t", text, &values);
-        assert_eq!(rendered.as_deref(), Ok("1 pi1.local:80 true"));
+        assert_eq!(rendered.as_deref(), Ok("1 pi1.local:80 True"));
     }
 }

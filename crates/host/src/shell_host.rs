@@ -329,9 +329,10 @@ impl ShellHost {
         let ended = self
             .run_lines(&text, within, &mut |line| lines.push(line.to_owned()))
             .await?;
-        let code = lines
-            .pop()
-            .and_then(|last| last.strip_prefix("@sdtd ")?.parse().ok());
+        let last = lines.pop().unwrap_or_default();
+        let (unended, code) = last.rsplit_once("@sdtd ").unwrap_or_default();
+        lines.extend((!unended.is_empty()).then(|| unended.to_owned()));
+        let code = code.parse().ok();
         if code.is_none() {
             return Err(self.refusal_error(&ended));
         }
@@ -356,7 +357,7 @@ impl ShellHost {
         answer.ok_or_else(|| self.refusal_error(&ended))
     }
 
-    /// Runs a shell script, passes each line of its output to `line`, and returns its exit code; 124 after a timeout.
+    /// Runs a script that must not call `exit`, passes on each output line, and returns its status; 124 after a timeout.
     ///
     /// # Errors
     /// When the connection is lost, sudo refuses, or the script does not stop after `within`.
@@ -368,8 +369,14 @@ impl ShellHost {
     ) -> Result<Option<i32>, HostError> {
         // The script prints its exit code itself, since sudo has exit codes and error messages of its own.
         let mut code = None;
-        let mut take = |text: &str| match text.strip_prefix(EXIT) {
-            Some(number) => code = number.parse().ok(),
+        let mut take = |text: &str| match text.rsplit_once(EXIT) {
+            Some((unended, number)) => {
+                // Output without a final line break shares its line with the exit code.
+                if !unended.is_empty() {
+                    line(unended);
+                }
+                code = number.parse().ok();
+            }
             None => line(text),
         };
         let script = format!("{script}\necho \"{EXIT}$?\"\n");

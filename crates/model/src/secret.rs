@@ -60,10 +60,11 @@ pub fn is_secret_key(name: &str) -> bool {
 /// Replaces the secrets in a line of a configuration file with dots.
 #[must_use]
 pub fn mask_line(line: &str) -> String {
-    if let Some(at) = find_secret_value(line) {
+    // XML comes first: a `=` or `:` in its value does not end a key.
+    let line = mask_groups(&ELEMENT, line);
+    if let Some(at) = find_secret_value(&line) {
         return format!("{}{DOTS}", &line[..at]);
     }
-    let line = mask_groups(&ELEMENT, line);
     let line = mask_groups(&QUOTED, &line);
     mask_groups(&INNER, &line)
 }
@@ -176,7 +177,7 @@ mod tests {
             ("sasl.jaas.config=x password=y", "sasl.jaas.config=••••"),
             ("num.partitions=3", "num.partitions=3"),
             (
-                "  <property><name>ssl.password</name><value>a b</value></property>",
+                "  <property><name>ssl.password</name><value>a b==</value></property>",
                 "  <property><name>ssl.password</name><value>••••</value></property>",
             ),
             (

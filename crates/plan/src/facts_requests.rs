@@ -109,13 +109,15 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         let link = packages::package_link(context.catalog, service, &paths);
         request.paths.extend(link);
         let wanted = &context.cluster.services[service];
-        let apt_packages = |arch| packages::apt_packages(context.catalog, wanted, arch);
-        request.paths.extend(
-            CpuArchitecture::ALL
-                .into_iter()
-                .filter_map(apt_packages)
-                .map(|apt| apt.home),
-        );
+        for arch in CpuArchitecture::ALL {
+            if let Some(apt) = packages::apt_packages(context.catalog, wanted, arch) {
+                let further = apt.names.iter().skip(1);
+                request
+                    .markers
+                    .extend(further.flat_map(|name| packages::dpkg_marker_files(name, arch)));
+                request.paths.insert(apt.home);
+            }
+        }
         let hooks = folder
             .into_iter()
             .flat_map(|f| f.text_files())

@@ -50,6 +50,38 @@ pub struct AptPackages {
     pub home: String,
 }
 
+impl AptPackages {
+    /// Returns a host's installation of these packages, with the names of those that it lacks.
+    fn on_host(&self, facts: &HostFacts) -> HostPackage {
+        let mut missing = Vec::new();
+        for (index, name) in self.names.iter().enumerate() {
+            let is_installed = match index {
+                0 => facts.has_path(&self.home),
+                _ => dpkg_marker_files(name, facts.arch)
+                    .iter()
+                    .any(|file| facts.markers.contains(file)),
+            };
+            if !is_installed {
+                missing.push(name.clone());
+            }
+        }
+        HostPackage {
+            home: self.home.clone(),
+            missing: (!missing.is_empty()).then_some(MissingPackage::Distribution(missing)),
+        }
+    }
+}
+
+/// Returns the two files of dpkg of which one exists as long as a package is installed.
+#[must_use]
+pub fn dpkg_marker_files(package: &str, arch: CpuArchitecture) -> [String; 2] {
+    let base = format!("/var/lib/dpkg/info/{package}");
+    [
+        format!("{base}.md5sums"),
+        format!("{base}:{}.md5sums", arch.debian_name()),
+    ]
+}
+
 /// Where each package comes from, by service and architecture.
 pub type PackageOffers = BTreeMap<PackageKey, PackageOffer>;
 
@@ -78,7 +110,7 @@ pub struct HostPackage {
 pub enum MissingPackage {
     /// This file from the operator's machine.
     File(PackageFile),
-    /// These packages of its distribution; the first one is the main package.
+    /// These packages of its distribution.
     Distribution(Vec<String>),
     /// A file that is not downloaded yet.
     Unfetched,
@@ -216,12 +248,9 @@ pub fn package_for_host(
     let link = facts.links.get(&paths.package_link(&package.link));
     let offer = packages.get(&(service.clone(), facts.arch));
     let apt_packages = apt_packages(catalog, wanted, facts.arch);
-    let linked = |home: &String| link == Some(home) && facts.dirs.contains_key(home);
+    let linked = |home: &String| link == Some(home) && facts.has_path(home);
     if let Some(apt) = apt_packages.as_ref().filter(|apt| linked(&apt.home)) {
-        return Some(HostPackage {
-            home: apt.home.clone(),
-            missing: None,
-        });
+        return Some(apt.on_host(facts));
     }
     let nothing_else =
         allowed_sources(package, wanted).all(|source| source.kind_name() == "distribution");
@@ -229,12 +258,8 @@ pub fn package_for_host(
         Some(PackageOffer::Distribution(apt)) => Some(apt.clone()),
         _ => apt_packages.filter(|_| nothing_else && wanted.package.is_none()),
     };
-    if let Some(AptPackages { names, home }) = offered {
-        let missing = (!facts.dirs.contains_key(&home)).then_some(names);
-        return Some(HostPackage {
-            home,
-            missing: missing.map(MissingPackage::Distribution),
-        });
+    if let Some(apt) = offered {
+        return Some(apt.on_host(facts));
     }
     let file = match offer {
         Some(PackageOffer::File(file)) => Some(file),

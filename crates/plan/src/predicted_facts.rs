@@ -12,6 +12,7 @@ use crate::compare::replace_block;
 use crate::desired::DesiredInstance;
 use crate::host_paths::{LEDGER, RECORD};
 use crate::model::{Step, UnitChange, Wave};
+use crate::packages::dpkg_marker_files;
 
 /// Predicts the facts of the hosts after these waves, once all instances that they start are ready.
 #[must_use]
@@ -117,7 +118,10 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             host.dirs.insert(path.clone(), DirFact { mode, owner });
         }
         Step::RemoveUser { name } => _ = host.users.remove(name),
-        Step::Unit { .. } | Step::Sysctl { .. } | Step::Distribution { .. } => {}
+        Step::Unit { .. } | Step::Sysctl { .. } => {}
+        Step::Distribution { package, .. } => {
+            host.markers.extend(dpkg_marker_files(package, host.arch))
+        }
     }
 }
 

@@ -140,7 +140,7 @@ fn announced_leave_stages(
     (cluster, catalog, role): (&Cluster, &Catalog, &RoleRef),
 ) -> Vec<ScalingStage> {
     let role_spec = catalog.role_spec(&role.service, &role.role);
-    let announced_roles = role_spec.map_or(&[][..], |spec| spec.roles_told_of_leavers());
+    let announced_roles = role_spec.map_or(&[][..], |spec| spec.roles_listing_leavers());
     if announced_roles.is_empty()
         || !wanted_placement
             .leaving

@@ -93,7 +93,7 @@ impl RenderContext<'_> {
         let make = || self.group_by_role(self.leaving_instances().into_iter());
         let leaving = self.shared.leaving.get_or_init(make);
         let roles = service_context.folder.descriptor.roles.iter();
-        let announced_roles = roles.filter(|(_, role)| !role.roles_told_of_leavers().is_empty());
+        let announced_roles = roles.filter(|(_, role)| !role.roles_listing_leavers().is_empty());
         let members = announced_roles.map(|(name, _)| {
             let role = RoleRef {
                 service: service_context.name.clone(),
@@ -136,7 +136,7 @@ impl RenderContext<'_> {
             host_name: m.id.host.to_string(),
             host: self
                 .catalog
-                .has_earlier_words()
+                .has_earlier_keys()
                 .then(|| m.id.host.to_string()),
             address: m.address.clone(),
             rack: rack.unwrap_or_default(),

@@ -41,7 +41,7 @@ impl RenderContext<'_> {
             services: self.other_services(host),
         };
         let present = Value::from(Serde(&values));
-        if !service_context.folder.has_earlier_words {
+        if !service_context.folder.has_earlier_keys {
             return present;
         }
         // Templates of earlier versions know two of the values by other names.

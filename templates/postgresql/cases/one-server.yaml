@@ -6,4 +6,4 @@ inventory: |
   hosts: { h1: 10.0.0.1 }
   services:
     zookeeper: { servers: 1 }
-    postgresql: { servers: 1, synchronous: false, cache: 1G, data: /mnt/disk/pg, ports: { sql: 5433 }, password: "a \"b\" #c" }
+    postgresql: { servers: 1, synchronous: false, cache: 1G, data: /mnt/disk/pg, ports: { sql: 5433 }, password: "a \"b\" #c and more" }

@@ -259,3 +259,33 @@ fn the_users_keys_win_and_those_of_a_host_win_over_them() {
         &[("num.partitions", "6"), ("log.retention.hours", "12")],
     );
 }
+
+#[test]
+fn a_host_with_the_main_package_gets_the_others_and_keeps_its_units() {
+    let catalog = catalog();
+    let cluster = cluster(
+        "cluster: c\nhosts: { a: a.local }\nservices: { zookeeper: {}, postgresql: {} }\n",
+        &catalog,
+    );
+    let mut facts = sdtd_plan::planner::assumed_facts(&cluster);
+    for host in facts.values_mut() {
+        host.links
+            .insert("/usr/lib/postgresql/15".to_owned(), "/srv/15".to_owned());
+        host.markers
+            .insert("/var/lib/dpkg/info/python3-kazoo.md5sums".to_owned());
+    }
+    let plan = sdtd_plan::plan_of_facts(&cluster, &catalog, &facts).unwrap();
+    let steps = plan
+        .waves
+        .iter()
+        .flat_map(|wave| &wave.batches)
+        .flat_map(|batch| &batch.steps);
+    let installed: Vec<String> = steps
+        .map(ToString::to_string)
+        .filter(|step| step.starts_with("distribution"))
+        .collect();
+    assert_eq!(
+        installed,
+        ["distribution package patroni, without starting patroni.service"]
+    );
+}

@@ -44,7 +44,12 @@ impl Executor {
         let mut reporter = StepReporter::new(self, wave, batch);
         self.run_remaining_steps(&mut reporter, (remote, state_paths), on_uploaded)
             .await?;
-        if let Some(problem) = reporter.missing_package.take() {
+        // Each step gets its package from this machine once at most.
+        let mut fetched_for = None;
+        while fetched_for != Some(reporter.done)
+            && let Some(problem) = reporter.missing_package.take()
+        {
+            fetched_for = Some(reporter.done);
             reporter.fetched_package = Some(
                 self.fetch_for_host(batch, reporter.done, remote, problem)
                     .await?,

@@ -49,7 +49,7 @@ pub struct MaintenanceTask {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct BootState {
     id: String,
-    ends: bool,
+    is_shutting_down: bool,
 }
 
 impl Session {
@@ -174,12 +174,14 @@ impl Session {
         let before = fetch_boot_state(remote)
             .await
             .map_err(|e| unreachable_failure(host, &e))?;
+        // The `echo` ends a last line that the command left open.
         let script = format!(
-            "(\n{}\n) </dev/null 2>&1\ncode=$?\n{BOOT}\n(exit $code)",
+            "(\n{}\n) </dev/null 2>&1\ncode=$?\necho\n{BOOT}\n(exit $code)",
             task.command
         );
         let (mut lines, mut after) = (Vec::new(), None);
         let mut take = |line: &str| match line {
+            "" => {}
             "@down" => after = Some(true),
             line if line.starts_with("@boot ") => after = after.or(Some(false)),
             line => lines.push(line.to_owned()),
@@ -251,7 +253,7 @@ impl Session {
             };
             match now {
                 Ok(now) if now.id != before.id => return Ok(true),
-                Ok(now) if now.ends => same = 0,
+                Ok(now) if now.is_shutting_down => same = 0,
                 Ok(_) => same += 1,
                 Err(error) => (same, why) = (0, error.to_string()),
             }
@@ -291,9 +293,9 @@ pub fn shell_line(arguments: &[String]) -> String {
 
 /// Asks a host for the ID of its current boot, and whether it is shutting down.
 async fn fetch_boot_state(remote: &RemoteHost) -> Result<BootState, HostError> {
-    let (mut id, mut ends) = (None, false);
+    let (mut id, mut is_shutting_down) = (None, false);
     let mut take = |line: &str| {
-        ends |= line == "@down";
+        is_shutting_down |= line == "@down";
         id = id
             .take()
             .or_else(|| line.strip_prefix("@boot ").map(str::to_owned));
@@ -301,7 +303,10 @@ async fn fetch_boot_state(remote: &RemoteHost) -> Result<BootState, HostError> {
     remote.run_script(BOOT, LOOK, &mut take).await?;
     let none = || HostError::Lost("it does not report its boot id".to_owned());
     let id = id.filter(|id| !id.is_empty()).ok_or_else(none)?;
-    Ok(BootState { id, ends })
+    Ok(BootState {
+        id,
+        is_shutting_down,
+    })
 }
 
 /// Returns the failure for a host that does not answer before its command runs.
