@@ -5,14 +5,13 @@ use serde_json::Value as Json;
 
 use sdtd_catalog::descriptor::{CountRule, PackageSourceSpec, SettingKind, SettingSpec};
 use sdtd_catalog::{CatalogError, DESCRIPTOR_FILE, RoleSpec};
-use sdtd_driver::DriverRegistry;
 use sdtd_inventory::yaml_tree::SourceSpan;
 use sdtd_inventory::{COMMON_SERVICE_KEYS, Finding, TOPIC_KEYS_FILE};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_plan::host_paths::is_hook_path;
 
 use super::descriptor_shape::{DescriptorEntry, suggest_name};
-use super::folder_check::{FolderCheck, span_in_line};
+use super::folder_check::{BuiltInNames, FolderCheck, span_in_line};
 
 /// Converts the reason why a descriptor can't be loaded into an error at the key or line that it names.
 pub(super) fn locate_load_error(
@@ -51,14 +50,14 @@ pub(super) fn locate_load_error(
 }
 
 /// Reports the names in `service.yaml` that do not exist, and the values that contradict others.
-pub(super) fn check_descriptor(check: &mut FolderCheck<'_>, drivers: &DriverRegistry) {
+pub(super) fn check_descriptor(check: &mut FolderCheck<'_>, built_in: &BuiltInNames) {
     for entry in check.entries {
         let mut findings = find_mistakes_in_map(check, entry);
         if let Some(text) = entry.text() {
             if let Some((noun, known)) = allowed_names(check, entry) {
                 findings.extend(unknown_name_error(noun, text, &known, entry.node.span));
             }
-            if let Some((cause, help)) = find_mistake_in_value(check, entry, text, drivers) {
+            if let Some((cause, help)) = find_mistake_in_value(check, entry, text, built_in) {
                 findings.push(value_error(entry.node.span, cause, help));
             }
         }
@@ -143,6 +142,16 @@ fn allowed_names<'a>(
                 services.map(|(name, _)| name.as_str()).collect(),
             )
         }
+        "MinimumMembersSpec.key" => {
+            let known_keys = descriptor
+                .config
+                .as_ref()
+                .and_then(|config| check.folder.text_file(&config.known_keys));
+            (
+                "known key of `config`",
+                known_keys.unwrap_or_default().lines().collect(),
+            )
+        }
         "ProcessSpec.jvm_options_before" => {
             let arguments = roles_of_entry(check, entry)
                 .into_iter()
@@ -176,7 +185,7 @@ fn find_mistake_in_value(
     check: &FolderCheck<'_>,
     entry: &DescriptorEntry<'_>,
     text: &str,
-    drivers: &DriverRegistry,
+    built_in: &BuiltInNames,
 ) -> Option<(String, &'static str)> {
     let roles = roles_of_entry(check, entry);
     let (cause, help) = match entry.field.as_str() {
@@ -227,12 +236,21 @@ fn find_mistake_in_value(
                 "use one above 1023, or add `capabilities: [CAP_NET_BIND_SERVICE]` to `run`",
             )
         }
+        "ScalingSpec.option"
+            if is_option_of_other_service(check, text)
+                || built_in.scale_options.iter().any(|option| option == text) =>
+        {
+            (
+                "is an option of `sdtd scale` already",
+                "choose another name",
+            )
+        }
         "CountRule.key.name" if COMMON_SERVICE_KEYS.contains(&text) => (
             "has another meaning in inventories",
             "choose a name such as `servers`",
         ),
         "Probe.driver" | "DynamicQuorumSpec.voters" | "ReplicatedDataSpec.moves"
-            if drivers.get(text.split('/').next()?).is_none() =>
+            if built_in.drivers.get(text.split('/').next()?).is_none() =>
         {
             (
                 "names a driver that sdtd does not have",
@@ -253,6 +271,17 @@ fn find_mistake_in_value(
         _ => return None,
     };
     Some((format!("`{text}` {cause}"), help))
+}
+
+/// Whether another service of the catalog has this option for `sdtd scale`.
+fn is_option_of_other_service(check: &FolderCheck<'_>, option: &str) -> bool {
+    let others = check.catalog.iter().filter(|(name, _)| *name != check.name);
+    let mut roles = others.flat_map(|(_, folder)| folder.descriptor.roles.values());
+    roles.any(|role| {
+        role.scale
+            .as_ref()
+            .is_some_and(|scale| scale.option == option)
+    })
 }
 
 /// Returns the errors of a list or map as a whole: unknown names among its keys, and parts that contradict each other.
@@ -302,6 +331,18 @@ fn find_mistakes_in_map(check: &FolderCheck<'_>, entry: &DescriptorEntry<'_>) ->
             Some((
                 "an endpoint has the name of a port",
                 "rename it: `ports:` in an inventory sets both by their names",
+            ))
+        }
+        ["roles", _, "ports", name]
+            if descriptor
+                .roles
+                .values()
+                .find_map(|role| role.ports.get(name))
+                .is_some_and(|first| entry.text() != Some(&first.to_string())) =>
+        {
+            Some((
+                "another role has a different port of this name",
+                "rename it: `ports:` in an inventory sets a name for all roles",
             ))
         }
         ["roles", name, ref inner @ ..] => descriptor

@@ -4,11 +4,20 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use sdtd_catalog::{Catalog, DESCRIPTOR_FILE, ServiceFolder};
+use sdtd_driver::DriverRegistry;
 use sdtd_inventory::yaml_tree::SourceSpan;
 use sdtd_inventory::{Finding, FindingSeverity, Findings};
 use sdtd_model::id::ServiceName;
 
 use super::descriptor_shape::DescriptorEntry;
+
+/// What sdtd itself has, which a descriptor may use or must avoid: its drivers and the options of `sdtd scale`.
+pub struct BuiltInNames {
+    /// The drivers.
+    pub drivers: DriverRegistry,
+    /// The long options of `sdtd scale` that do not come from a service.
+    pub scale_options: Vec<String>,
+}
 
 /// A service's folder that is being checked, with the errors and warnings found so far.
 pub(super) struct FolderCheck<'a> {

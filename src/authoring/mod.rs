@@ -21,12 +21,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use sdtd_catalog::{Catalog, DESCRIPTOR_FILE, service_name_of_folder};
-use sdtd_driver::DriverRegistry;
 use sdtd_inventory::yaml_tree::parse_yaml;
 use sdtd_inventory::{Finding, Findings};
 use sdtd_model::error_code::ErrorCode;
 
 pub use descriptor_shape::{DescriptorEntry, DescriptorShape};
+pub use folder_check::BuiltInNames;
 use folder_check::{FolderCheck, span_in_line};
 pub use service_case::ServiceCase;
 pub use skeleton::ServiceSkeleton;
@@ -52,7 +52,7 @@ pub fn find_service_folders(dir: &Path) -> Vec<PathBuf> {
 pub fn check_service_folder(
     dir: &Path,
     catalog: &Catalog,
-    drivers: &DriverRegistry,
+    built_in: &BuiltInNames,
 ) -> anyhow::Result<Vec<Findings>> {
     let path = dir.join(DESCRIPTOR_FILE);
     let text =
@@ -97,7 +97,7 @@ pub fn check_service_folder(
         entries: &shape.entries,
         findings: [].into(),
     };
-    descriptor_rules::check_descriptor(&mut check, drivers);
+    descriptor_rules::check_descriptor(&mut check, built_in);
     template_checks::check_templates(&mut check);
     script_checks::check_hooks(&mut check);
     descriptor_rules::report_unused_files(&mut check);

@@ -9,7 +9,7 @@ use sdtd_catalog::DESCRIPTOR_FILE;
 use sdtd_inventory::nearest::{find_nearest, quote_list};
 use sdtd_inventory::{Cluster, Finding, InventoryVariables, ReadContext, check_inventory};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::format::list_written_forms;
+use sdtd_model::format::contains_in_any_form;
 use sdtd_model::id::{CpuArchitecture, HostName, InstanceId, RoleName};
 use sdtd_packages::PackageSource;
 use sdtd_plan::desired::DesiredFile;
@@ -236,12 +236,11 @@ impl CaseCheck<'_, '_> {
 
     /// Reports a file that contains one of these secrets although every user of its host can read it.
     fn check_secrets(&mut self, id: &InstanceId, file: &DesiredFile, secrets: &[String]) {
-        let mut forms = secrets
-            .iter()
-            .flat_map(|secret| list_written_forms(secret))
-            .chain(secrets.iter().cloned());
-        if !file.mode.ends_with(['4', '5', '6', '7'])
-            || !forms.any(|secret| file.text.contains(&secret))
+        let is_public = file.mode.ends_with(['4', '5', '6', '7']);
+        if !is_public
+            || !secrets
+                .iter()
+                .any(|secret| contains_in_any_form(&file.text, secret))
         {
             return;
         }

@@ -49,7 +49,7 @@ pub(super) fn check_templates(check: &mut FolderCheck<'_>) {
     }
 }
 
-/// Returns the syntax error of a template, or else an error for each value that it reads and that does not exist.
+/// Returns a template's syntax error, or its unknown keys such as `host.nmae`. Top-level names are not checked.
 fn find_template_mistakes(check: &FolderCheck<'_>, text: &str, schema: &Json) -> Vec<Finding> {
     let values = match TemplateRenderer::new().list_used_values(text) {
         Ok(values) => values,
@@ -103,7 +103,7 @@ fn keys_of_value<'a>(
     Some(keys)
 }
 
-/// Reports an error of rendering at its line in a template, or at the text in `service.yaml` that caused it.
+/// Reports a rendering error at its place in a template or in `service.yaml`, or else in the file `case`.
 pub(super) fn report_render_error(check: &mut FolderCheck<'_>, error: &RenderError, case: &str) {
     let file = error
         .template

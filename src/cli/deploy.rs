@@ -12,6 +12,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, HostSummary, InstanceSummary, Problem, RunSummary};
 use sdtd_model::id::InstanceId;
 use sdtd_plan::plan_text::{PlanDetail, changes_text, plan_text};
+use sdtd_plan::planner::missing_marker_warnings;
 use sdtd_plan::{ClusterView, Plan};
 use sdtd_run::exec::ExecutionReport;
 use sdtd_run::session::{
@@ -46,8 +47,8 @@ pub struct DeployArgs {
     /// Apply a plan that was saved with `plan --out`, exactly as it is.
     #[arg(long, value_name = "FILE")]
     plan: Option<PathBuf>,
-    /// Start an instance with empty data because its data are lost (may be repeated). Refused unless the other
-    /// instances have all of them.
+    /// Start an instance with empty data because its data are lost (may be repeated). Refused if the service can
+    /// tell that the other instances lack some of them.
     #[arg(long, alias = "anew", value_name = "INSTANCE")]
     reinitialize: Vec<InstanceId>,
     /// Compare every file of the installed packages with the original, and send damaged packages again.
@@ -241,8 +242,9 @@ pub async fn confirm_and_apply(
         "done".clone_into(&mut summary.headline);
     }
     if follow_up == FollowUpAction::ShowInstances {
-        summary.instances =
-            super::status::instance_summaries(&run.session.create_prober(view)).await;
+        summary.instances = super::status::instance_summaries(&run.session.create_prober(view))
+            .await
+            .0;
     }
     skipped.finish_run(run, summary).await
 }
@@ -485,7 +487,7 @@ async fn verify_result(
     let prober = run.session.create_prober(view.clone());
     let verified = super::verify::verify_cluster(&prober, &run.events);
     let instances = super::status::instance_summaries(&prober);
-    let (is_verified, left, instances) =
+    let (is_verified, left, (instances, are_healthy)) =
         tokio::join!(verified, find_remaining_changes(run, follow_up), instances);
     if !is_verified {
         let failure = CommandFailure {
@@ -496,6 +498,8 @@ async fn verify_result(
     }
     let unstable = "deployed and verified, but a second plan found changes";
     match left {
+        // They were asked while the verification still waited for them.
+        Ok(None) if !are_healthy => Ok(super::status::instance_summaries(&prober).await.0),
         Ok(None) => Ok(instances),
         Ok(Some(left)) => {
             let text = plan_text(&left, PlanDetail::Usual);
@@ -512,7 +516,7 @@ async fn verify_result(
     }
 }
 
-/// Plans again, and returns the new plan unless it is empty. After a rollback, it returns `None` without planning.
+/// Plans again, warns of missing data markers, and returns the plan unless it is empty; `None` after a rollback.
 async fn find_remaining_changes(
     run: &CommandRun,
     follow_up: FollowUpAction,
@@ -524,6 +528,9 @@ async fn find_remaining_changes(
     let again = session
         .prepare_plan(&Request::default(), PackagePolicy::OnlyName)
         .await?;
+    for warning in missing_marker_warnings(session.plan_input(&again.facts)) {
+        run.events.emit_warning(warning);
+    }
     Ok((!again.plan.is_empty()).then_some(again.plan))
 }
 

@@ -184,7 +184,12 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
     let hides_lines = !shown.without.is_empty() && !args.follow;
     let more = if hides_lines { READ_MORE } else { 1 };
     let n = args.lines.saturating_mul(more);
-    let (log, unit) = (quote(&member.log), quote(&member.unit));
+    let (log, unit) = ("\"$log\"", quote(&member.unit));
+    // A local host has no journal: the standard output is in a file beside the log.
+    let choose_log = format!(
+        "log={}; [ -e {log} ] || log=${{log%.log}}.out",
+        quote(&member.log)
+    );
     let script = if args.follow {
         format!(
             "(while echo {ALIVE}; do sleep 10; done) & alive=$!\n\
@@ -200,7 +205,7 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
     ScriptJob {
         who: member.id.to_string(),
         host: member.id.host.clone(),
-        script,
+        script: format!("{choose_log}\n{script}"),
         within: if args.follow { A_DAY } else { HALF_A_MINUTE },
         shown,
     }

@@ -1,6 +1,8 @@
 //! `sdtd scale` changes the number of a role's members in the inventory and in the cluster.
 //! `sdtd rebalance` distributes data evenly among the members.
 
+use std::path::PathBuf;
+
 use clap::{Arg, ArgMatches, Args, FromArgMatches, value_parser};
 
 use sdtd_catalog::Catalog;
@@ -128,12 +130,15 @@ fn parse_rate(text: &str) -> Result<ByteRate, String> {
 struct RoleCounts(Vec<(String, u16)>);
 
 impl Args for RoleCounts {
-    /// Adds a flag for each role of the built-in catalog that can be scaled.
+    /// Adds a flag for each role that can be scaled, also of the user's own services, unless `scale` has such a flag.
     fn augment_args(cmd: clap::Command) -> clap::Command {
         // Only `scale` itself needs the descriptors read.
         cmd.defer(|cmd| {
-            let catalog = Catalog::load(&[]);
-            let flags = catalog.iter().flat_map(count_flags);
+            let catalog =
+                Catalog::load(&template_folders_of_command_line()).or_else(|_| Catalog::load(&[]));
+            let mut flags: Vec<_> = catalog.iter().flat_map(count_flags).collect();
+            let taken = common_scale_options();
+            flags.retain(|(flag, _)| !taken.contains(flag));
             let arg = |(flag, role): (String, String)| {
                 Arg::new(format!("{COUNT_FLAG_PREFIX}{flag}"))
                     .long(flag)
@@ -141,7 +146,7 @@ impl Args for RoleCounts {
                     .value_parser(value_parser!(u16))
                     .help(format!("Number of members of {role}"))
             };
-            let args: Vec<Arg> = flags.map(arg).collect();
+            let args: Vec<Arg> = flags.into_iter().map(arg).collect();
             cmd.args(args)
         })
     }
@@ -167,6 +172,33 @@ impl FromArgMatches for RoleCounts {
         *self = Self::from_arg_matches(matches)?;
         Ok(())
     }
+}
+
+/// Lists the long options of `sdtd scale` that do not come from a service, such as `throttle`.
+pub fn common_scale_options() -> Vec<String> {
+    let command = ScaleArgs::augment_args(GlobalArgs::augment_args(clap::Command::new("scale")));
+    let options = command
+        .get_arguments()
+        .filter_map(Arg::get_long)
+        .chain(["help"]);
+    options.map(str::to_owned).collect()
+}
+
+/// Returns the folders of `--templates`, or else `$SDTD_TEMPLATES`, before the command line is parsed.
+fn template_folders_of_command_line() -> Vec<PathBuf> {
+    let mut folders = Vec::new();
+    let mut arguments = std::env::args_os();
+    while let Some(argument) = arguments.next() {
+        if argument == "--templates" {
+            folders.extend(arguments.next().map(PathBuf::from));
+        } else if let Some(folder) = argument.to_string_lossy().strip_prefix("--templates=") {
+            folders.push(folder.into());
+        }
+    }
+    if folders.is_empty() {
+        folders.extend(std::env::var_os("SDTD_TEMPLATES").map(PathBuf::from));
+    }
+    folders
 }
 
 /// Lists the flags that set the number of a role's members, each with its `service.role`.
@@ -325,7 +357,7 @@ fn unknown_role_error(what: &str) -> CommandFailure {
 /// Creates the error for an inventory that sdtd can't edit.
 fn edit_by_hand_error(error: EditError) -> CommandFailure {
     let problem = Problem::new(ErrorCode::InventoryNotEditable, error.to_string())
-        .with_help("then run `sdtd deploy`");
+        .with_help("edit the inventory yourself, then run `sdtd deploy`");
     CommandFailure::new(FailureKind::Usage, problem)
 }
 

@@ -18,7 +18,7 @@ use sdtd_plan::planner::{assumed_facts, rendered_files};
 use sdtd_plan::{PlanInput, plan};
 use sdtd_run::session::plan_failure;
 
-use crate::authoring::{ServiceSkeleton, check_service_folder, find_service_folders};
+use crate::authoring::{BuiltInNames, ServiceSkeleton, check_service_folder, find_service_folders};
 use crate::report::{StatusMark, count_noun, standard_output};
 
 use super::inventory_arg::InventoryOption;
@@ -252,11 +252,15 @@ fn check_services(global: &GlobalArgs, dir: &Path) -> Result<(), CommandFailure>
         // A service may need the others. Why one of them can't be loaded is found by its own check.
         let _ = catalog.add_directory(&folder);
     }
+    let built_in = BuiltInNames {
+        drivers: setup::create_drivers(),
+        scale_options: super::scale::common_scale_options(),
+    };
     let mut results = Vec::new();
     for folder in &folders {
         results.push((
             folder.as_path(),
-            check_service_folder(folder, &catalog, &setup::create_drivers())?,
+            check_service_folder(folder, &catalog, &built_in)?,
         ));
     }
     print_findings(global, &results).map_err(output_error)?;
@@ -335,7 +339,7 @@ fn render_services(global: &GlobalArgs, args: &RenderServiceArgs) -> Result<(), 
     print_rendered_files(&global, &instances).map_err(output_error)
 }
 
-/// Prints each file of these instances below a line with its path and mode, with secrets masked.
+/// Prints each file of these instances with secrets masked: below its path and mode, or as one line of JSON.
 fn print_rendered_files(
     global: &GlobalArgs,
     instances: &[(InstanceId, Vec<DesiredFile>)],

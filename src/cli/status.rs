@@ -317,21 +317,26 @@ fn client_address(member: &InstanceView) -> String {
     )
 }
 
-/// Probes all instances, and returns their addresses, versions and roles or health for the summary of a run.
-pub async fn instance_summaries(prober: &Prober) -> Vec<InstanceSummary> {
+/// Probes all instances at once; returns their rows for a run's summary, and whether all are healthy.
+pub async fn instance_summaries(prober: &Prober) -> (Vec<InstanceSummary>, bool) {
     let prober = &prober.with_shared_answers();
-    join_all(
+    let answers = join_all(
         prober
             .view
             .members
             .iter()
             .map(|member| instance_summary(prober, member)),
     )
-    .await
+    .await;
+    let are_healthy = answers.iter().all(|(_, is_healthy)| *is_healthy);
+    (
+        answers.into_iter().map(|(summary, _)| summary).collect(),
+        are_healthy,
+    )
 }
 
-/// Probes an instance, and returns its address, version and role or health. Waits 10 seconds at most.
-async fn instance_summary(prober: &Prober, member: &InstanceView) -> InstanceSummary {
+/// Probes an instance for 10 seconds at most; returns its address, version and state, and whether it is healthy.
+async fn instance_summary(prober: &Prober, member: &InstanceView) -> (InstanceSummary, bool) {
     let asked = tokio::time::timeout(DEADLINE, ask_instance(prober, member)).await;
     let asked = asked.unwrap_or_else(|_| StatusAnswers::unavailable("no answer in time"));
     let state = if asked.healthy && !asked.role.is_empty() {
@@ -339,12 +344,13 @@ async fn instance_summary(prober: &Prober, member: &InstanceView) -> InstanceSum
     } else {
         asked.health
     };
-    InstanceSummary {
+    let summary = InstanceSummary {
         instance: member.id.clone(),
         address: client_address(member),
         state,
         version: asked.version.unwrap_or_else(|| member.version.clone()),
-    }
+    };
+    (summary, asked.healthy)
 }
 
 #[cfg(test)]

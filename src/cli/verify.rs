@@ -64,7 +64,7 @@ pub async fn run(global: &GlobalArgs, args: &VerifyArgs) -> Result<(), CommandFa
             .await);
     }
     run.verification_state().clear_pending();
-    let instances = super::status::instance_summaries(&prober).await;
+    let (instances, _) = super::status::instance_summaries(&prober).await;
     drop(prober);
     let headline = "verified".to_owned();
     run.finish_with_summary(RunSummary {

@@ -5,7 +5,7 @@
 control.py run        becomes Patroni
 control.py reload     applies changed settings that need no restart
 control.py hand-over  makes a standby the primary, if this server is the primary
-control.py check      writes a row to the primary, and reads it from a standby
+control.py check      writes a row to the primary, reads it from a standby, and checks that a standby could take over
 """
 
 import base64
@@ -155,7 +155,17 @@ def check_replication(server):
         primary.execute("delete from sdtd_check where key = %s", (key,))
     except psycopg2.Error as error:
         sys.exit(" ".join(str(error).split()))
+    if len(addresses) > 1 and not can_fail_over(server):
+        sys.exit("no standby is synchronous yet, so none could take over")
     print("a row written and read")
+
+
+def can_fail_over(server):
+    """Whether Patroni would promote a standby. In synchronous mode that must be one for which commits wait."""
+    if not read_settings("parameters.yaml")["bootstrap"]["dcs"]["synchronous_mode"]:
+        return True
+    status, answer = ask_patroni(server, "GET", "/cluster")
+    return status == 200 and any(member["role"] == "sync_standby" for member in json.loads(answer)["members"])
 
 
 def become_postgres(server):

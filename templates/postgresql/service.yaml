@@ -19,7 +19,6 @@ package:
   link: /opt/postgresql
   sources:
     - distribution:
-        # The main package is PostgreSQL's: on a host that has it already, its units stay as they are.
         packages: ["postgresql-{{ version }}", patroni, python3-kazoo]
         home: "/usr/lib/postgresql/{{ version }}"
         # The installation creates a database `main` on port 5432 and would start it. It stays stopped, and takes 40 MB of disk.
@@ -57,19 +56,19 @@ settings:
   # The database has these passwords from its creation on. Nothing changes them there afterwards.
   password:
     type: secret
-    help: the password of the database's superuser `postgres`; can't change after the first deployment
+    help: the password of the database's superuser `postgres`; can't change
     fixed: true
   replication_password:
     type: secret
-    help: the password with which standbys copy the primary; can't change after the first deployment
+    help: the password with which standbys copy the primary; can't change
     fixed: true
   rewind_password:
     type: secret
-    help: the password with which a former primary becomes a standby; can't change after the first deployment
+    help: the password with which a former primary becomes a standby; can't change
     fixed: true
   api_password:
     type: secret
-    help: the password of the user `sdtd` for changes through Patroni's port; can't change after the first deployment
+    help: the password of the user `sdtd` for changes through Patroni's port; can't change
     fixed: true
 refuses:
   - keys: [max_connections, max_locks_per_transaction, max_replication_slots, max_wal_senders, max_worker_processes]
@@ -139,13 +138,14 @@ roles:
       stops_own_children: true
       stop_within: 120
       # The first server creates the database, and the others copy it.
-      ready_within: 300
-    scale: { option: database-servers }
+      ready_within: 1800
     # Patroni logs this every five seconds.
     hidden_log_lines: ['INFO: no action\. I am ']
     ready: &ready
       - { tcp: sql }
       - &serves { any_of: [*primary, { http: { port: api, path: "/replica?lag=16MB" } }] }
+    # The data of a server are deleted only while all others have theirs.
+    scale: { option: database-servers, before_removal: [{ others: *serves }] }
     restart:
       before: [{ others: *serves }]
       # For example those that got a setting with which PostgreSQL does not start.

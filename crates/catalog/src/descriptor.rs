@@ -297,7 +297,7 @@ pub enum PackageSourceSpec {
         /// `/usr/share/doc/NAME` does for any package. Templates read it as `paths.home`.
         home: String,
         /// Units of the packages, such as `thing.service`, that their installation would start: they are neither
-        /// started nor enabled. If a host has the main package already, they stay as they are.
+        /// started nor enabled. Those that are enabled already stay as they are.
         #[serde(default)]
         units: Vec<String>,
     },
@@ -394,7 +394,7 @@ pub enum SettingKind {
     /// generated at the first deployment and recorded on all hosts before anything starts.
     Uuid,
     /// A password or key that sdtd never shows, except by `sdtd secret`. If the inventory gives none, 32 hexadecimal
-    /// digits are generated once and kept on the hosts. Its name must contain `password`, `secret` or `token`.
+    /// digits are generated once and kept on the hosts. Its name needs a word such as `password` or `token`.
     Secret,
 }
 

@@ -38,8 +38,8 @@ pub enum Probe {
         /// A regular expression that the answer must match; its first group is the captured value.
         pattern: String,
     },
-    /// A hook that runs on the host as the service's user: exit code 0 is yes, 1 not yet, 2 broken; its last line is
-    /// the captured value.
+    /// A hook that runs on the host as the service's user: exit code 0 is yes, 1 not yet, 2 broken; the last line of
+    /// its standard output is the captured value.
     Exec {
         /// The hook in the service's folder, such as `hooks/ready.sh`.
         hook: String,

@@ -55,7 +55,8 @@ members=pi1.local:6379,pi2.local:6379
 const FILTERS_HEAD: &str = "
 ## Filters
 
-There are these filters besides minijinja's own. Most write a value in a file format and escape it, so that the service
+There are these filters besides minijinja's own, such as `tojson`, `default`, `items`, `join` and `map`.
+Most write a value in a file format and escape it, so that the service
 reads exactly what the inventory says. A value that needs no escaping is written unchanged. One that the format can't
 express is an error that names its key.
 

@@ -93,7 +93,7 @@ pub struct RoleSpec {
     pub verify: Vec<Probe>,
 }
 
-/// How many instances a role has, and by which inventory key.
+/// How many instances a role has: a number from the inventory, one on each host, or one on each host of another role.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum CountRule {
@@ -456,9 +456,11 @@ pub struct UnhealthyRestartSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DrainHooks {
-    /// The hook that runs before a stop. Exit code 0 means done; after any other the instance is not stopped.
-    pub before_stop: String,
-    /// The hook that runs right after a start.
+    /// The hook that runs before a restart or maintenance, but not for `sdtd stop`; plans call it `drain`. Exit code 0
+    /// means done; after any other the instance is not stopped.
+    #[serde(default)]
+    pub before_stop: Option<String>,
+    /// The hook that runs once a drained instance was started again, before it is ready; plans call it `fill`.
     #[serde(default)]
     pub after_start: Option<String>,
     /// The hook that runs instead of `before_stop` before an instance is removed; if the instance stays after all,

@@ -91,15 +91,18 @@ fn a_package_is_installed_whole_or_not_at_all() {
 }
 
 /// Installs a distribution's package that would start the unit `u`, and returns what `apt-get` and `systemctl` were
-/// asked in the meantime.
+/// asked in the meantime. Its other unit, `theirs`, is enabled already.
 fn install(test: &ShellTest, apt_get: &str) -> (ScriptOutput, Vec<String>) {
     let note = "echo \"${0##*/} $*\" >>\"${0%/*}/asked\"";
     test.write_program("apt-get", &format!("{note}\n{apt_get}"));
-    test.write_program("systemctl", note);
+    test.write_program(
+        "systemctl",
+        &format!("[ \"$1\" != is-enabled ] || exec test \"$3\" = theirs.service\n{note}"),
+    );
     test.write_program("id", "echo 0");
     test.write("asked", "");
     fs::create_dir_all(test.path("systemd")).unwrap();
-    let script = with_functions("step 1 apt_install kit '' '' u.service");
+    let script = with_functions("step 1 apt_install kit '' '' u.service theirs.service");
     let script = script
         .replace("/run/systemd/system", &test.path_text("systemd"))
         .replace("/usr/share/man", &test.path_text("man"));

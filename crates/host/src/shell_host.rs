@@ -336,7 +336,10 @@ impl ShellHost {
         if code.is_none() {
             return Err(self.refusal_error(&ended));
         }
-        lines.extend(last_lines(&ended.complaint, 5));
+        // What a successful hook logs is not its answer.
+        if code != Some(0) {
+            lines.extend(last_lines(&ended.complaint, 5));
+        }
         Ok(HookResult { code, lines })
     }
 

@@ -173,6 +173,11 @@ apt_install() {
   package=$1 archive=$2 sent=$3; shift 3
   [ -n "$archive" ] || apt install --download-only "$package" ||
     { apt update; apt install --download-only "$package"; } || return 103
+  # A unit that is enabled already belongs to somebody else, such as another version of the package.
+  for apt_unit; do
+    shift
+    systemctl is-enabled --quiet "$apt_unit" 2>/dev/null || set -- "$@" "$apt_unit"
+  done
   hushed mask "$@" || return 1
   # Images without documentation lack these folders, and some packages, such as OpenJDK, fail without them.
   mkdir -p /usr/share/man/man1 /usr/share/man/man7 || return 1

@@ -573,7 +573,7 @@ fn read_setting(
         SettingKind::Secret => {
             let text = reader.read_text(node, &what)?;
             if text.chars().count() < SHORTEST_SECRET {
-                let cause = format!("{what} has fewer than {SHORTEST_SECRET} characters");
+                let cause = format!("{what} needs at least {SHORTEST_SECRET} characters");
                 let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);
                 reader.add_finding(
                     finding.with_help("write a longer one, or remove it: sdtd then generates one"),

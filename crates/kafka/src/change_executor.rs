@@ -63,7 +63,7 @@ async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Resu
             reassignment::restore_all_preferred_leaders(&client).await
         }
         ServiceChange::LeaderElection(LeaderElection::Unclean { partitions }) => {
-            unclean_election::apply_election(&client, partitions).await
+            unclean_election::apply_unclean_election(&client, partitions).await
         }
         ServiceChange::Voter(change) => voters::apply_voter_change(request, change).await,
         ServiceChange::FeatureLevels(levels) => features::apply_levels(request, levels).await,

@@ -156,7 +156,7 @@ pub(super) fn find_leaderless(
 ///
 /// # Errors
 /// When the cluster refuses the election, or a partition has no leader in time.
-pub async fn apply_election(
+pub async fn apply_unclean_election(
     client: &KafkaClient,
     partitions: &BTreeMap<String, Vec<i32>>,
 ) -> Result<()> {

@@ -484,7 +484,7 @@ error_codes! {
     SecretMissing "SDTD-PLAN-15" {
         title: "No host has a secret of a service",
         cause: "The service is not deployed yet, or the hosts have lost `/var/lib/sdtd/CLUSTER/secrets.json`.",
-        remedy: "Deploy the service. If it is deployed, copy the value from its configuration files into the inventory.",
+        remedy: "Deploy the service. If it is deployed, copy the value from its configuration files into the inventory. After a typo in it, delete that file on all hosts and deploy again.",
     }
 
     DataMissing "SDTD-DATA-01" {

@@ -142,7 +142,7 @@ impl NetworkAccess {
         url: &str,
         headers: &[(HeaderName, String)],
     ) -> Result<Response, PackageError> {
-        let host = host_of_url(url)?;
+        let host = host_and_port_of_url(url)?;
         if let Some(why) = self.unreachable_servers().get(&host) {
             return Err(PackageError::Unreachable {
                 host,
@@ -228,7 +228,7 @@ fn create_client() -> Result<Client, String> {
 }
 
 /// Returns the host and port of an HTTP address; fails for other addresses.
-fn host_of_url(url: &str) -> Result<String, PackageError> {
+fn host_and_port_of_url(url: &str) -> Result<String, PackageError> {
     let parsed = Url::parse(url)
         .ok()
         .filter(|url| matches!(url.scheme(), "http" | "https"));

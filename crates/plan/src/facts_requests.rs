@@ -111,10 +111,11 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         let wanted = &context.cluster.services[service];
         for arch in CpuArchitecture::ALL {
             if let Some(apt) = packages::apt_packages(context.catalog, wanted, arch) {
-                let further = apt.names.iter().skip(1);
-                request
-                    .markers
-                    .extend(further.flat_map(|name| packages::dpkg_marker_files(name, arch)));
+                request.markers.extend(
+                    apt.names
+                        .iter()
+                        .flat_map(|name| packages::dpkg_marker_files(name, arch)),
+                );
                 request.paths.insert(apt.home);
             }
         }
@@ -155,8 +156,8 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
             request
                 .markers
                 .extend(steps.map(|step| init_marker_path(&state, &step.name)));
-            if role.is_some_and(|role| role.restart.drain.is_some()) {
-                request.markers.extend(drain_markers(&state));
+            if let Some(hooks) = role.and_then(|role| role.restart.drain.as_ref()) {
+                request.markers.extend(drain_markers(hooks, &state));
             }
         }
     }

@@ -79,7 +79,7 @@ fn gated_wave(
     let stopped = |member: &InstanceView| {
         let to = to?;
         let drained = InstanceDrain::for_instance(input.cluster, input.catalog, member)
-            .map(|one| one.drain_for_restart());
+            .and_then(|drain| drain.drain_for_restart());
         Some(drained.into_iter().chain([unit_step(role, member, to)]))
     };
     let steps = |member: &InstanceView| stopped(member).into_iter().flatten().collect();

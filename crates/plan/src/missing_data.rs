@@ -25,11 +25,16 @@ pub fn empty_start_refusals(
         .filter(|(id, _)| !instances_to_reinitialize.contains(id))
         .map(|(id, folders)| {
             let folders = folders.join(", ");
+            let role_spec = context.catalog.role_spec(&id.service, &id.role);
+            let condition = match role_spec.and_then(|role| role.data.as_ref()) {
+                Some(data) if data.may_reinitialize.is_empty() => "; sdtd can't tell whether that is safe, and instances that copy from it may lose their data too",
+                _ => ", as long as the other members have all of them",
+            };
             Problem::new(ErrorCode::DataMissing, format!(
                 "{id} had data in {folders}, and they are missing now, or the inventory names other folders; it is not started without them"
             ))
             .with_help(format!(
-                "mount the disk, or correct `data:` in the inventory; if the data are lost for good, `sdtd deploy --reinitialize {id}` starts it empty, as long as the other members have all of them"
+                "mount the disk, or correct `data:` in the inventory; if the data are lost for good, `sdtd deploy --reinitialize {id}` starts it empty{condition}"
             ))
         })
         .collect();

@@ -51,20 +51,14 @@ pub struct AptPackages {
 }
 
 impl AptPackages {
-    /// Returns a host's installation of these packages, with the names of those that it lacks.
-    fn on_host(&self, facts: &HostFacts) -> HostPackage {
-        let mut missing = Vec::new();
-        for (index, name) in self.names.iter().enumerate() {
-            let is_installed = match index {
-                0 => facts.has_path(&self.home),
-                _ => dpkg_marker_files(name, facts.arch)
-                    .iter()
-                    .any(|file| facts.markers.contains(file)),
-            };
-            if !is_installed {
-                missing.push(name.clone());
-            }
-        }
+    /// Returns the folder of these packages and those that a host lacks; the first `known` ones count as installed.
+    fn on_host(&self, facts: &HostFacts, known: usize) -> HostPackage {
+        let mut missing: Vec<String> = self.names.iter().skip(known).cloned().collect();
+        missing.retain(|name| {
+            !dpkg_marker_files(name, facts.arch)
+                .iter()
+                .any(|file| facts.markers.contains(file))
+        });
         HostPackage {
             home: self.home.clone(),
             missing: (!missing.is_empty()).then_some(MissingPackage::Distribution(missing)),
@@ -250,7 +244,8 @@ pub fn package_for_host(
     let apt_packages = apt_packages(catalog, wanted, facts.arch);
     let linked = |home: &String| link == Some(home) && facts.has_path(home);
     if let Some(apt) = apt_packages.as_ref().filter(|apt| linked(&apt.home)) {
-        return Some(apt.on_host(facts));
+        // The link is created once the main package is installed.
+        return Some(apt.on_host(facts, 1));
     }
     let nothing_else =
         allowed_sources(package, wanted).all(|source| source.kind_name() == "distribution");
@@ -259,7 +254,7 @@ pub fn package_for_host(
         _ => apt_packages.filter(|_| nothing_else && wanted.package.is_none()),
     };
     if let Some(apt) = offered {
-        return Some(apt.on_host(facts));
+        return Some(apt.on_host(facts, 0));
     }
     let file = match offer {
         Some(PackageOffer::File(file)) => Some(file),

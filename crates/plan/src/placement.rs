@@ -163,7 +163,7 @@ struct InstancePlacer<'a> {
 }
 
 impl InstancePlacer<'_> {
-    /// Places the instances of a role, gives new ones their numbers, and marks those that join or leave.
+    /// Places and numbers a role's instances, marks those that join or leave, and records refusals of unsafe changes.
     fn place_role(
         &mut self,
         (service, role_name, role): (&ServiceName, &RoleName, &RoleSpec),

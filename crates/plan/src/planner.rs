@@ -244,6 +244,28 @@ pub fn instances_with_lost_data(input: PlanInput<'_>) -> Result<BTreeSet<Instanc
     })
 }
 
+/// Warns of running instances whose data folder lacks its marker file, so that they could not start again.
+#[must_use]
+pub fn missing_marker_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut warnings = Vec::new();
+    for instance in with_final_phase(input, desired_instances).unwrap_or_default() {
+        let (id, facts) = (&instance.member.id, &input.facts[&instance.member.id.host]);
+        for guard in &instance.guards {
+            if facts.is_unit_running(&instance.member.unit)
+                && !facts.markers.contains(&guard.marker)
+            {
+                let cause = format!(
+                    "{id} runs, but can't start again as long as {} is missing",
+                    guard.marker
+                );
+                let help = "`data.marker` in service.yaml must name a file that exists once the instance is ready";
+                warnings.push(Problem::new(ErrorCode::DataMissing, cause).with_help(help));
+            }
+        }
+    }
+    warnings
+}
+
 /// Refuses to finalize upgrades while a deploy would still change anything; it makes a plan to find out.
 /// Members that run the version before would no longer understand the others.
 ///

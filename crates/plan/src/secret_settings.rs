@@ -2,7 +2,7 @@
 //!
 //! 1. The inventory's value counts. Without one, it is the value that most hosts keep, or else a generated one.
 //! 2. All hosts keep all secrets, in a file that only root can read. It is written before anything uses them.
-//! 3. The file also keeps the last few values, so that they stay masked in the plan of a rollback.
+//! 3. The file also keeps the last few values, so that a rollback can restore them, and its plan masks them.
 //! 4. A fixed secret never changes. Records say that it exists, so that a lost one is not generated again.
 
 use std::collections::BTreeMap;
@@ -16,6 +16,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::format::contains_in_any_form;
 use sdtd_model::id::ServiceName;
 
 use crate::host_paths::{HostPaths, SECRETS};
@@ -153,6 +154,24 @@ pub(super) fn secrets_file_text(
     Some(serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
 }
 
+/// Gives each secret the latest value that these texts of restored files contain, among those that hosts keep.
+pub(super) fn restore_secret_values<'a>(
+    secrets: &mut [SecretSetting<'a>],
+    stored: &'a [StoredSecrets],
+    texts: &[&str],
+) {
+    for secret in secrets {
+        let key = secret.storage_key();
+        let mut values = stored
+            .iter()
+            .filter_map(|of_host| of_host.get(&key))
+            .flatten();
+        let restored =
+            values.find(|value| texts.iter().any(|text| contains_in_any_form(text, value)));
+        secret.value = restored.map(String::as_str);
+    }
+}
+
 /// Returns the entries by which records say that the fixed secrets exist. They do not contain the values.
 pub(super) fn fixed_secret_entries(
     cluster: &Cluster,
@@ -200,7 +219,7 @@ pub(super) fn fixed_secret_refusals(input: PlanInput<'_>) -> Vec<Problem> {
 }
 
 /// Returns the secrets that each reachable host keeps.
-fn secrets_of_hosts<'a>(
+pub(super) fn secrets_of_hosts<'a>(
     cluster: &'a Cluster,
     facts: &'a Facts,
 ) -> impl Iterator<Item = StoredSecrets> + 'a {

@@ -399,7 +399,7 @@ pub(super) fn unit_steps(
     };
     match to {
         UnitChange::Restart => {
-            steps.insert(0, one.drain_for_restart());
+            steps.splice(0..0, one.drain_for_restart());
             steps.extend(one.refill_steps());
         }
         UnitChange::Start if one.is_drained(facts) => steps.extend(one.refill_steps()),

@@ -38,6 +38,7 @@ roles:
     never_with: [primary]
     ports: { client: 7400 }
     memory: { cache: { percent: 5, min: 16, max: 256 }, overhead: 8 }
+    scale: { option: store-replicas }
     files: *files
     run: *run
     ready: *ready

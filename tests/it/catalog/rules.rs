@@ -261,7 +261,7 @@ fn the_users_keys_win_and_those_of_a_host_win_over_them() {
 }
 
 #[test]
-fn a_host_with_the_main_package_gets_the_others_and_keeps_its_units() {
+fn a_host_gets_exactly_the_distribution_packages_that_it_lacks() {
     let catalog = catalog();
     let cluster = cluster(
         "cluster: c\nhosts: { a: a.local }\nservices: { zookeeper: {}, postgresql: {} }\n",
@@ -269,6 +269,7 @@ fn a_host_with_the_main_package_gets_the_others_and_keeps_its_units() {
     );
     let mut facts = sdtd_plan::planner::assumed_facts(&cluster);
     for host in facts.values_mut() {
+        // The package of the client has this folder too.
         host.links
             .insert("/usr/lib/postgresql/15".to_owned(), "/srv/15".to_owned());
         host.markers
@@ -286,6 +287,8 @@ fn a_host_with_the_main_package_gets_the_others_and_keeps_its_units() {
         .collect();
     assert_eq!(
         installed,
-        ["distribution package patroni, without starting patroni.service"]
+        ["postgresql-15", "patroni"].map(|name| format!(
+            "distribution package {name}, without starting postgresql.service, patroni.service"
+        ))
     );
 }

@@ -11,7 +11,7 @@ use crate::topics::is_same_value;
 
 use super::cluster_settings::KEPT;
 
-/// The values that a setting has on a broker, one from each source, such as its file or the default.
+/// A broker's setting: whether it can change without a restart, and its value from each source, such as the file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BrokerSetting {
     /// Whether it can be changed without a restart.

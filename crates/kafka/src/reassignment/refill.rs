@@ -109,7 +109,7 @@ fn refill_change(driver_request: DriverRequest<'_>, batch: MoveBatch) -> Resourc
         format!(", at most {}/s", format_bytes(t.rate))
     });
     let text = format!(
-        "wait for all copies of {} to be back, {}{limit}",
+        "wait for all replicas of {} to be back, {}{limit}",
         format_partition_count(batch.moves.len()),
         format_bytes(batch.copied_bytes())
     );

@@ -428,10 +428,10 @@ async fn one_that_starts_empty_is_filled_again_at_a_limited_speed() {
     let told: Vec<&str> = all.iter().map(|c| c.text.as_str()).collect();
     assert_eq!(
         told[0],
-        "limit what is sent to brokers that start empty to 1000 B/s"
+        "throttle replication to brokers that start empty to 1000 B/s"
     );
     assert!(
-        told[1].starts_with("wait for all copies of 1 partition to be back, "),
+        told[1].starts_with("wait for all replicas of 1 partition to be back, "),
         "{told:?}"
     );
     assert_eq!(told[2], "put the leaders of 1 partition back");

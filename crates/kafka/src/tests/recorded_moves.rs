@@ -40,7 +40,13 @@ fn all_changes_of_an_earlier_version_are_understood() {
         let waits = change
             .text
             .starts_with("wait for all copies of 1 partition to be back");
-        assert!(waits || text == change.text, "{text}: {}", change.text);
+        let reworded = change
+            .text
+            .replace("limit what is sent", "throttle replication")
+            .replace("take off the limits of speed", "remove the throttles")
+            .replace("call off what is under way", "cancel the reassignment")
+            .replace("copies of", "replicas of");
+        assert!(waits || text == reworded, "{text}: {}", change.text);
     }
 }
 

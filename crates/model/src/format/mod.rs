@@ -52,8 +52,17 @@ pub fn list_written_forms(text: &str) -> Vec<String> {
         xml::escape(text),
         text.replace('\'', r"'\''"),
     ];
+    forms.extend(directives::write_argument(text));
+    forms.extend(directives::write_arguments(text));
+    // The template filter `tojson` also escapes what HTML would misread.
+    let mut json = serde_json::Value::from(text).to_string();
+    for special in ['&', '<', '>', '\''] {
+        json = json.replace(special, &format!("\\u{:04x}", u32::from(special)));
+    }
     // Without the quotes around them.
     for quoted in [
+        json,
+        yaml::write_quoted(text),
         systemd::quote_argument(text),
         systemd::quote_environment(text),
     ] {
@@ -61,4 +70,13 @@ pub fn list_written_forms(text: &str) -> Vec<String> {
     }
     forms.retain(|form| form != text);
     forms
+}
+
+/// Whether the text of a file contains a value, as it is or escaped for any of the file formats.
+#[must_use]
+pub fn contains_in_any_form(text: &str, value: &str) -> bool {
+    text.contains(value)
+        || list_written_forms(value)
+            .iter()
+            .any(|form| text.contains(form))
 }

@@ -14,13 +14,22 @@ const DRAIN: &str = "drain";
 /// The name of the step that refills an instance.
 const FILL: &str = "fill";
 
-/// Returns the paths of three marker files of an instance: it is drained, its draining has begun, it is refilled.
+/// The name of the step that drains an instance before its removal. A drain for a restart must not count for it.
+const HAND_OVER: &str = "hand-over";
+
+/// Returns the paths of the marker files which say that an instance was drained, or that its draining has begun.
 /// `state` is the folder of its unit's state.
 #[must_use]
-pub fn drain_markers(state: &str) -> [String; 3] {
-    let drained = init_marker_path(state, DRAIN);
-    let begun = format!("{drained}.begun");
-    [drained, begun, init_marker_path(state, FILL)]
+pub fn drain_markers(hooks: &DrainHooks, state: &str) -> Vec<String> {
+    let steps = hooks
+        .before_removal
+        .iter()
+        .map(|_| HAND_OVER)
+        .chain([DRAIN]);
+    let completed = steps.map(|step| init_marker_path(state, step));
+    completed
+        .flat_map(|marker| [format!("{marker}.begun"), marker])
+        .collect()
 }
 
 /// The hooks that move work away from an instance before it stops, and back after it starts.
@@ -60,17 +69,17 @@ impl<'a> InstanceDrain<'a> {
         }
     }
 
-    /// Returns the step that moves the instance's work to others before a restart.
+    /// Returns the step that moves the instance's work to others before a restart; `None` without such a hook.
     #[must_use]
-    pub fn drain_for_restart(&self) -> Step {
-        self.hook_step(DRAIN, &self.hooks.before_stop)
+    pub fn drain_for_restart(&self) -> Option<Step> {
+        Some(self.hook_step(DRAIN, self.hooks.before_stop.as_ref()?))
     }
 
     /// Returns the step that moves the instance's work to others for good; `None` if its role has no such hook.
     #[must_use]
     pub fn drain_for_removal(&self) -> Option<Step> {
         let hook = self.hooks.before_removal.as_ref()?;
-        Some(self.hook_step(DRAIN, hook))
+        Some(self.hook_step(HAND_OVER, hook))
     }
 
     /// Returns the steps that move work back to the instance after its start, and then remove its drain markers.
@@ -78,8 +87,10 @@ impl<'a> InstanceDrain<'a> {
     /// more.
     #[must_use]
     pub fn refill_steps(&self) -> Vec<Step> {
-        let [drained, begun, filled] = drain_markers(&self.state);
-        let forget = [filled, begun, drained].map(|path| Step::Remove { path, data: false });
+        let markers = [init_marker_path(&self.state, FILL)]
+            .into_iter()
+            .chain(drain_markers(self.hooks, &self.state));
+        let forget = markers.map(|path| Step::Remove { path, data: false });
         let fill = self
             .hooks
             .after_start
@@ -91,7 +102,8 @@ impl<'a> InstanceDrain<'a> {
     /// Whether the instance was drained, maybe only in part, and has not been refilled since.
     #[must_use]
     pub fn is_drained(&self, facts: &HostFacts) -> bool {
-        let [drained, begun, _] = drain_markers(&self.state);
-        facts.markers.contains(&drained) || facts.markers.contains(&begun)
+        drain_markers(self.hooks, &self.state)
+            .iter()
+            .any(|marker| facts.markers.contains(marker))
     }
 }

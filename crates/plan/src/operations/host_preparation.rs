@@ -14,7 +14,9 @@ use crate::model::{FolderClaim, Step};
 use crate::parallel;
 use crate::plan_input::PlanError;
 use crate::role_moves;
-use crate::secret_settings::{secret_settings, secrets_file_text};
+use crate::secret_settings::{
+    restore_secret_values, secret_settings, secrets_file_text, secrets_of_hosts,
+};
 
 use super::stage_context::StageContext;
 use super::{FoundOperations, Operation, OperationKind};
@@ -34,7 +36,13 @@ pub fn push_host_preparation(
 ) -> Result<(), PlanError> {
     let cluster = stage.context.cluster;
     let moves = role_moves::format_move_records(stage.input.moves);
-    let secrets = secret_settings(cluster, stage.context.catalog);
+    let stored: Vec<_> = secrets_of_hosts(cluster, stage.context.facts).collect();
+    let mut secrets = secret_settings(cluster, stage.context.catalog);
+    if stage.input.options.is_rollback {
+        let files = stage.desired.iter().flat_map(|instance| &instance.files);
+        let texts: Vec<&str> = files.map(|file| file.text.as_str()).collect();
+        restore_secret_values(&mut secrets, &stored, &texts);
+    }
     let mut batches = Vec::new();
     for (name, host) in cluster.listed_hosts() {
         let Some(facts) = stage.context.facts.get(name) else {

@@ -15,7 +15,7 @@ use super::stage_context::RoleContext;
 pub(super) enum InstanceChange {
     /// Only files change that it does not read while it runs.
     Tidy,
-    /// It starts.
+    /// It starts, or restarts without gates because it keeps crashing.
     Start,
     /// It starts and joins members that don't know it yet.
     Join,
@@ -78,21 +78,21 @@ impl RoleContext<'_> {
         };
         let wave = match change {
             InstanceChange::Tidy | InstanceChange::Adopt => wave,
-            InstanceChange::Join => self.join_wave(wave),
+            InstanceChange::Join => self.with_join_rules(wave),
             InstanceChange::Start | InstanceChange::Reload => Wave {
                 ready: self.spec.ready.clone(),
                 within: self.spec.run.ready_within,
                 ..wave
             },
-            InstanceChange::Reinitialize => self.reinitialization_wave(wave),
-            InstanceChange::Restart => self.restart_wave(wave),
+            InstanceChange::Reinitialize => self.with_reinitialization_rules(wave),
+            InstanceChange::Restart => self.with_restart_rules(wave),
         };
         self.with_vote_changes(change, wave)
     }
 
-    /// Adds the gates and readiness conditions with which members join.
+    /// Returns the wave with its width, gates, readiness probes and time limit set for members that join.
     /// A single member that joins at least two others waits until these agree.
-    fn join_wave(&self, wave: Wave) -> Wave {
+    fn with_join_rules(&self, wave: Wave) -> Wave {
         let is_alone = wave.batches.len() == 1;
         let waits_for_peers =
             !self.stage.stage.is_final() && is_alone && self.has_enough_members_for_gates();
@@ -108,8 +108,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Adds the gates and readiness conditions with which members start without their data.
-    fn reinitialization_wave(&self, wave: Wave) -> Wave {
+    /// Returns the wave with its width, gates, readiness probes and time limit set for members that start empty.
+    fn with_reinitialization_rules(&self, wave: Wave) -> Wave {
         let before = self.spec.data.as_ref().map(|data| &data.may_reinitialize);
         let ready = self.probes_before_refill();
         Wave {
@@ -121,8 +121,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Adds the gates, the readiness conditions and the action after a rolling restart.
-    fn restart_wave(&self, wave: Wave) -> Wave {
+    /// Returns the wave with the width, order, gates, probes, time limit and final action of a rolling restart.
+    fn with_restart_rules(&self, wave: Wave) -> Wave {
         let (restart, lifecycle) = (&self.spec.restart, &self.spec.lifecycle);
         let after_restart = lifecycle
             .after_restart()

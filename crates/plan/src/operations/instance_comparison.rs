@@ -73,7 +73,7 @@ impl RoleContext<'_> {
             .add_file(facts, &sdtd_file(path, text), root.as_ref());
         push_obsolete_file_removal(self.stage, desired, facts, &mut found.steps);
         self.push_init_steps(desired, facts, &mut found.steps);
-        found.change = self.compare_unit(desired, facts, &mut found);
+        found.change = self.plan_unit_change(desired, facts, &mut found);
         if self.stage.is_reinitialized(&desired.member.id) {
             let reason = "its data are lost, and it starts empty";
             found.because.push(reason.to_owned());
@@ -134,8 +134,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Adds the steps that an instance's unit needs, with the reasons, and returns what happens to the instance.
-    fn compare_unit(
+    /// Adds a unit's steps and reasons, and returns the kind of change: `Start` if it crashes, to skip the gates.
+    fn plan_unit_change(
         &self,
         desired: &DesiredInstance,
         facts: &HostFacts,
@@ -164,7 +164,7 @@ impl RoleContext<'_> {
             }
             steps
                 .steps
-                .extend(drain.as_ref().map(InstanceDrain::drain_for_restart));
+                .extend(drain.as_ref().and_then(InstanceDrain::drain_for_restart));
             steps.add_unit_change(name, UnitChange::Restart, desired.stop_within);
             let refill = drain.as_ref().map(InstanceDrain::refill_steps);
             steps.steps.extend(refill.into_iter().flatten());
@@ -183,6 +183,7 @@ impl RoleContext<'_> {
         }
         if needs_reload(desired, &unit) {
             steps.add_unit_change(name, UnitChange::Reload, desired.stop_within);
+            steps.steps.extend(late_refill.into_iter().flatten());
             return InstanceChange::Reload;
         }
         steps.steps.extend(late_refill.into_iter().flatten());

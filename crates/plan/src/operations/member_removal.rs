@@ -81,6 +81,12 @@ impl RoleContext<'_> {
             UnitChange::Stop,
             "it is no longer in the inventory",
         );
+        if !desired.data.is_empty() {
+            batch.because.push(format!(
+                "so its data in {} are deleted",
+                desired.data.join(", ")
+            ));
+        }
         let drain = self.drain_of(desired);
         let drain = drain.and_then(|drain| drain.drain_for_removal());
         batch.steps.splice(0..0, drain);

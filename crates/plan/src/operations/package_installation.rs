@@ -100,13 +100,8 @@ fn push_package(
     match &tree.missing {
         None => steps.unchanged += 1,
         Some(MissingPackage::Distribution(names)) => {
-            let mut units = packages::units_to_keep_stopped(context.catalog, wanted);
-            if facts.has_path(&tree.home) {
-                // The main package may be in use by others.
-                units.retain(|unit| names.iter().any(|name| *unit == format!("{name}.service")));
-            }
-            // The main package comes last, so that a run after an interruption still keeps all units stopped.
-            let installations = names.iter().rev().map(|name| Step::Distribution {
+            let units = packages::units_to_keep_stopped(context.catalog, wanted);
+            let installations = names.iter().map(|name| Step::Distribution {
                 package: name.clone(),
                 brought: None,
                 quiet: units.clone(),

@@ -10,7 +10,7 @@ use super::data_lists::DataFolderLists;
 use super::instance_changes::InstanceChange;
 use super::instance_comparison::InstanceComparison;
 use super::stage_context::RoleContext;
-use super::{Dependency, EarlyConfiguration, FoundOperations, Operation};
+use super::{Dependency, EarlyConfiguration, FoundOperations, Operation, OperationKind};
 
 /// Adds all operations that the instances of a role need in a stage, from their start to their removal.
 pub fn push_role_changes(
@@ -134,10 +134,14 @@ fn extract_by_change<T>(all: &mut Vec<(InstanceChange, T)>, change: InstanceChan
 }
 
 /// Makes an operation wait on each host for the operations that record data folders there.
-/// They belong to its service and to those that it needs. A host that starts empty changes the same file first.
+/// They belong to its service and to those that it needs.
 fn after_data_records(role: &RoleContext<'_>, mut operation: Operation) -> Operation {
     let records = role.own_and_needed_services().map(Dependency::DataRecords);
     operation.after_on_host.extend(records);
+    if operation.kind == OperationKind::ReinitializeMembers {
+        // It changes the host's list of data folders, as the records of all earlier services leave it.
+        operation.after_on_host.push(Dependency::AllDataRecords);
+    }
     operation
 }
 

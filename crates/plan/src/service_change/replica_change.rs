@@ -158,18 +158,18 @@ impl fmt::Display for ReplicaChange {
                 let rate = format_bytes(throttle.rate);
                 write!(
                     f,
-                    "limit what is sent to brokers that start empty to {rate}/s"
+                    "throttle replication to brokers that start empty to {rate}/s"
                 )
             }
             Self::RemoveThrottle(throttle) => write!(
                 f,
-                "take off the limits of speed that moves left on {} topics and {} brokers",
+                "remove the throttles that moves left on {} topics and {} brokers",
                 throttle.topics().len(),
                 throttle.brokers.len()
             ),
             Self::Cancel { partitions, .. } => {
                 let count = count_partitions(partitions);
-                write!(f, "call off what is under way of {count}")
+                write!(f, "cancel the reassignment of {count}")
             }
             Self::UnregisterBroker { broker } => write!(f, "unregister broker {broker}"),
         }
@@ -183,9 +183,9 @@ impl fmt::Display for MoveBatch {
         if self.moves.iter().any(|m| m.added_brokers().count() > 0) {
             write!(f, "move {count}, {}", format_bytes(self.copied_bytes()))?;
         } else if self.moves.iter().any(|m| m.to.len() < m.from.len()) {
-            write!(f, "drop copies of {count}")?;
+            write!(f, "drop replicas of {count}")?;
         } else {
-            write!(f, "change the order of the copies of {count}")?;
+            write!(f, "change the order of the replicas of {count}")?;
         }
         if let Some(throttle) = &self.throttle {
             write!(f, ", at most {}/s", format_bytes(throttle.rate))?;

@@ -330,8 +330,8 @@ impl Executor {
             );
         }
         problem.with_help(format!(
-            "see its log {} on {}, correct the cause, and run the same command again",
-            member.log, member.id.host
+            "see its log with `sdtd logs --only {}`, correct the cause, and run the same command again",
+ member.id.host
         ))
     }
 }

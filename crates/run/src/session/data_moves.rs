@@ -208,13 +208,13 @@ impl RequestPlanner<'_> {
         Ok(Some(moves))
     }
 
-    /// Adds to `moves` how the voters of each role must change. Fails if members join or leave but voters are fixed.
+    /// Adds to `moves` the votes and new addresses that staying members lack. Fails if fixed voters would change.
     ///
     /// If members have new addresses, it waits up to 30 seconds until the others have elected a leader.
     ///
     /// # Errors
     /// When voters are to come or go where they can't.
-    pub(super) async fn add_vote_changes(
+    pub(super) async fn add_vote_repairs(
         &self,
         placement: &Placement,
         moves: &mut MovesByRole,

@@ -8,7 +8,7 @@ use super::leaving_hosts::host_from_record;
 use super::{Facts, Session};
 
 impl Session {
-    /// Finds hosts that have a new name in the inventory, and changes the cluster and the records to the new names.
+    /// Gives renamed hosts their new names in the cluster and `facts`; contacts old addresses to rule out disk copies.
     ///
     /// A host that only has a copy of another one's disk is not renamed: the original still answers at its old address.
     pub(super) async fn follow_renamed_hosts(&mut self, facts: &mut Facts) {

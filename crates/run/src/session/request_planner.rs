@@ -267,7 +267,7 @@ impl<'s> RequestPlanner<'s> {
         // All questions to the cluster at once: on a slow network each takes its time.
         let moves = async {
             let mut moves = self.plan_moves(&placement).await?;
-            self.add_vote_changes(&placement, &mut moves).await?;
+            self.add_vote_repairs(&placement, &mut moves).await?;
             Ok(moves)
         };
         let few_replicas = async { Ok(self.few_replicas_notes(&placement).await) };

@@ -290,7 +290,9 @@ impl Prober {
             stream.write_all(send).await?;
             stream.flush().await?;
             let mut bytes = Vec::new();
-            stream.take(ANSWER_LIMIT).read_to_end(&mut bytes).await?;
+            let mut stream = stream.take(ANSWER_LIMIT);
+            // Some HTTP servers keep the connection open although they are asked to close it.
+            while stream.read_buf(&mut bytes).await? > 0 && !is_complete_http_response(&bytes) {}
             Ok::<_, io::Error>(String::from_utf8_lossy(&bytes).into_owned())
         };
         match tokio::time::timeout(WITHIN, work).await {
@@ -347,9 +349,7 @@ impl Prober {
     }
 }
 
-/// Returns yes with the first group of the pattern, or its whole match; `None` if the text does not match.
-///
-/// An invalid pattern is broken.
+/// Returns yes with the first group or the whole match, broken for an invalid pattern, `None` if nothing matches.
 pub(super) fn match_pattern(text: &str, pattern: &str) -> Option<ProbeAnswer> {
     let pattern = match Regex::new(pattern) {
         Ok(pattern) => pattern,
@@ -365,6 +365,22 @@ pub(super) fn match_pattern(text: &str, pattern: &str) -> Option<ProbeAnswer> {
         .or_else(|| found.get(0))
         .map(|m| m.as_str().to_owned());
     Some(ProbeAnswer::Yes(value))
+}
+
+/// Whether these bytes are an HTTP response with a `Content-Length`, and have that much of its body.
+fn is_complete_http_response(bytes: &[u8]) -> bool {
+    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n");
+    let Some(end) = end.filter(|_| bytes.starts_with(b"HTTP/")) else {
+        return false;
+    };
+    let head = String::from_utf8_lossy(&bytes[..end]).to_lowercase();
+    let length = head.lines().find_map(|line| {
+        line.strip_prefix("content-length:")?
+            .trim()
+            .parse::<usize>()
+            .ok()
+    });
+    length.is_some_and(|length| bytes.len() - end - 4 >= length)
 }
 
 /// Returns yes if an HTTP response has this status and its body matches the pattern, else not yet.
@@ -469,6 +485,18 @@ mod tests {
             roots: BTreeMap::new(),
             verify: Vec::new(),
         }
+    }
+
+    #[test]
+    fn a_response_is_complete_with_the_length_that_it_announces() {
+        let response = b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok";
+        for length in 0..=response.len() {
+            assert_eq!(
+                is_complete_http_response(&response[..length]),
+                length == response.len()
+            );
+        }
+        assert!(!is_complete_http_response(b"HTTP/1.0 200 OK\r\n\r\nok"));
     }
 
     #[test]

@@ -109,11 +109,7 @@ pub fn dies(lab: &mut Lab) -> Done {
     };
     let inventory = laptop.inventory(&wrong.text());
     let ran = laptop.run(&["deploy", text(&inventory), "--yes"]).expect(1);
-    ran.says(&[
-        "crashes at start",
-        "num.partitions",
-        "see its log /var/log/kafka",
-    ]);
+    ran.says(&["crashes at start", "num.partitions", "sdtd logs --only"]);
     let after = lab.starts();
     let touched: Vec<&String> = before
         .keys()

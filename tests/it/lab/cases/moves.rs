@@ -42,7 +42,7 @@ pub fn moves(lab: &mut Lab) -> Done {
     told.says(&["continue to move after this run", "rebalance --cancel"]);
     run(&laptop, &inventory, &["rebalance", "--cancel"])
         .expect(0)
-        .says(&["call off what is under way of 6 partitions"]);
+        .says(&["cancel the reassignment of 6 partitions"]);
     assert_eq!(copies(&laptop, &inventory), [1; 6]);
     run(&laptop, &inventory, &["rebalance"])
         .expect(0)

@@ -173,6 +173,8 @@ impl DatabaseCluster<'_> {
     /// Runs something that happens to the primary while a client writes from a standby's host. The client must go on soon,
     /// and no commit that it saw may be lost.
     fn write_during(&self, lab: &mut Lab, what: &str, event: impl FnOnce(&mut Lab, &str)) {
+        // It waits until a standby is synchronous again: only such a one takes over.
+        self.laptop.run(&["verify", self.path]).expect(0);
         let (primary, host) = self.servers();
         let client = sdtd_model::format::shell::quote(CLIENT);
         lab.on(

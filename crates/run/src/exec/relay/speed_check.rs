@@ -66,7 +66,7 @@ pub struct UplinkSpeed {
 }
 
 impl UplinkSpeed {
-    /// Records that `bytes` were uploaded to one host between two times. Uploads that begin with the first one add up.
+    /// Raises the highest speed if this upload was faster. Uploads that begin within a second of the first add up.
     pub fn note_upload(&mut self, bytes: u64, from: Duration, to: Duration) {
         self.best = self
             .best

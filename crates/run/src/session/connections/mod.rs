@@ -32,7 +32,7 @@ const DIALS_WITHIN: Duration = Duration::from_secs(15);
 /// The answer of a host without Perl.
 const NO_PERL: &str = "no-perl";
 
-/// The results of connection tests between hosts, and the hosts that could not test.
+/// The results of connection tests between hosts, and the hosts that ran none because they lack Perl.
 #[derive(Debug, Default)]
 pub struct ConnectionTestResults {
     /// The connections that were tested, each with what blocked it, if anything.

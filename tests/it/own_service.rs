@@ -1,4 +1,4 @@
-//! Secret settings on local hosts, with a service that writes them into its log and into the answers of its probes.
+//! A user's own service on local hosts. It writes its secrets into its log and into the answers of its probes.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -6,7 +6,7 @@ use crate::authoring::laptop_with_store;
 use crate::golden::below;
 use crate::lab::laptop::{Laptop, Ran, run_for};
 
-const GIVEN: &str = "correct horse battery";
+const GIVEN: &str = "correct-horse&<battery";
 
 /// A cluster of the service `store`, with everything that sdtd has printed about it. It is destroyed when dropped.
 struct StoreCluster {
@@ -15,6 +15,15 @@ struct StoreCluster {
 }
 
 impl StoreCluster {
+    fn new() -> Self {
+        let cluster = Self {
+            laptop: laptop_with_store(),
+            printed: String::new(),
+        };
+        cluster.write_inventory("");
+        cluster
+    }
+
     fn write_inventory(&self, settings: &str) {
         self.laptop.inventory(&format!(
             "cluster: c\nhosts:\n  a: {{ connection: local, address: 127.0.9.1 }}\n  b: {{ connection: local, address: 127.0.9.2 }}\n\
@@ -57,10 +66,7 @@ impl Drop for StoreCluster {
 
 #[test]
 fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
-    let mut cluster = StoreCluster {
-        laptop: laptop_with_store(),
-        printed: String::new(),
-    };
+    let mut cluster = StoreCluster::new();
     cluster.write_inventory("password: short");
     cluster.run("plan").expect(2);
     cluster.write_inventory("");
@@ -87,6 +93,7 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
     );
     assert!(password.len() == 32 && password != key);
     cluster.run("plan --check").expect(0);
+    cluster.run("scale --store-replicas 1").expect(0);
 
     // A host that lost them gets them from the other.
     std::fs::remove_file(cluster.secrets_file("a")).unwrap();
@@ -105,6 +112,9 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
         "support",
     ] {
         cluster.run(command).expect(0);
+        if command.starts_with("rollback") {
+            assert_eq!(cluster.read_secret("password"), password);
+        }
     }
     let logs = cluster
         .run("logs --only a --lines 100")
@@ -140,7 +150,7 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
             public.push_str(&std::fs::read_to_string(file).unwrap_or_default());
         }
     }
-    for secret in [&password, &key, GIVEN] {
+    for secret in [&password, &key, "battery"] {
         let mut lines = cluster.printed.lines().chain(public.lines());
         assert_eq!(lines.find(|line| line.contains(secret)), None);
     }
@@ -156,13 +166,23 @@ fn secrets_are_generated_once_kept_on_the_hosts_and_never_shown() {
 
 #[test]
 fn output_without_a_final_line_break_is_no_lost_connection() {
-    let cluster = StoreCluster {
-        laptop: laptop_with_store(),
-        printed: String::new(),
-    };
-    cluster.write_inventory("");
+    let cluster = StoreCluster::new();
     let ran = cluster
         .laptop
         .run(&["exec", "--templates", "store", "--", "printf", "open"]);
     ran.expect(0).says(&["a | open"]);
+}
+
+#[test]
+fn a_data_marker_that_never_appears_gets_a_warning() {
+    let mut cluster = StoreCluster::new();
+    let descriptor = std::fs::read_to_string(cluster.laptop.path("store/service.yaml")).unwrap();
+    cluster.laptop.write(
+        "store/service.yaml",
+        &format!("{descriptor}    data: {{ marker: later }}\n"),
+    );
+    cluster
+        .run("deploy")
+        .expect(0)
+        .says(&["SDTD-DATA-01", "replica/later"]);
 }
