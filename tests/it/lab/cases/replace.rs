@@ -59,12 +59,14 @@ pub fn new_card(lab: &mut Lab, host: &str) {
     let made =
         |kind: &str| format!("sed -n 's/^+ {kind} \"\\(.*\\)\"$/\\1/p' /var/lib/sdtd/*/ledger");
     let (files, trees, blocks) = (made("file"), made("tree"), made("block"));
+    let folders = made("folder");
     lab.on(
         host,
         &format!(
             "{files} | grep '\\.service$' | xargs -r -n1 basename | xargs -r systemctl disable -q --now; \
              {blocks} | xargs -r sed -i '/^# >>> sdtd /,/^# <<< sdtd /d'; \
-             ({files}; {trees}) | sort -u | xargs -r rm -rf; rm -rf {ALL}; systemctl daemon-reload"
+             ({files}; {trees}) | sort -u | xargs -r rm -rf; \
+             {folders} | sort -ru | xargs -r rmdir 2>/dev/null || true; rm -rf {ALL}; systemctl daemon-reload"
         ),
     );
 }
