@@ -58,13 +58,8 @@ pub async fn run(global: &GlobalArgs, args: &BundleArgs) -> Result<(), CommandFa
     }
     let requests = package_requests(&opened, &archs)?;
     let cache = Arc::new(setup::package_cache(global, &opened.dirs));
-    let reporters = setup::start_reporting(
-        global,
-        &opened,
-        "bundle",
-        UnreachablePolicy::Tolerated,
-        None,
-    );
+    let reporters =
+        setup::start_reporting(global, &opened, "bundle", UnreachablePolicy::Ignore, None);
     if args.arch.is_empty() && has_remote_hosts(&opened) {
         let text = format!(
             "the packages are for {}, like this machine",

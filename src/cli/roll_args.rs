@@ -65,7 +65,7 @@ impl RollArgs {
     /// Creates the request for an action, with these options for restarts.
     pub fn request(&self, action: RequestedAction) -> Request {
         let mut roll_options = RollOptions {
-            least: self.min_isr_only,
+            min_isr_only: self.min_isr_only,
             ..RollOptions::default()
         };
         for RollingWidth(role, number) in &self.max_unavailable {

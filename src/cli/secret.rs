@@ -54,7 +54,7 @@ pub async fn run(global: &GlobalArgs, args: &SecretArgs) -> Result<(), CommandFa
         &global.without_screen(),
         opened,
         "secret",
-        UnreachablePolicy::Tolerated,
+        UnreachablePolicy::Ignore,
     )
     .await?;
     let (facts, failed) = run.session.fetch_reachable_facts().await;

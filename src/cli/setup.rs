@@ -166,7 +166,7 @@ pub enum UnreachablePolicy {
     OutOfReach,
     /// The run skips all hosts with errors. It only reads: it writes no log, and the first Ctrl-C ends it without a
     /// message.
-    Tolerated,
+    Ignore,
 }
 
 impl UnreachablePolicy {
@@ -175,7 +175,7 @@ impl UnreachablePolicy {
         match self {
             Self::Fatal => true,
             Self::OutOfReach => !error.is_out_of_reach(),
-            Self::Tolerated => false,
+            Self::Ignore => false,
         }
     }
 }
@@ -201,7 +201,7 @@ impl RunReporters {
 }
 
 /// Starts the reporters of a run, which mask `password`, and reports its start and the inventory's warnings.
-/// With [`UnreachablePolicy::Tolerated`] the run writes no log.
+/// With [`UnreachablePolicy::Ignore`] the run writes no log.
 pub fn start_reporting(
     global: &GlobalArgs,
     opened: &OpenedInventory,
@@ -213,8 +213,7 @@ pub fn start_reporting(
     let time = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let time = time.map_or(0, |t| t.as_secs());
     let id = format!("{time:010}-{}", std::process::id());
-    let logs =
-        (unreachable_policy != UnreachablePolicy::Tolerated).then(|| opened.dirs.state.clone());
+    let logs = (unreachable_policy != UnreachablePolicy::Ignore).then(|| opened.dirs.state.clone());
     let loaded = &opened.loaded;
     let (events, reporters, screen) = start_reporters(global, logs, loaded, password);
     events.emit(EventKind::RunStarted {
@@ -282,7 +281,7 @@ pub async fn begin_run(
     let connected = joiner.connect(hosts).await;
     let knows = (loaded.cluster, catalog, package_cache(global, &dirs));
     let session = create_session(global, knows, (joiner, connected), events.clone());
-    let questions = (unreachable_policy != UnreachablePolicy::Tolerated).then(|| events.clone());
+    let questions = (unreachable_policy != UnreachablePolicy::Ignore).then(|| events.clone());
     let interrupts = handle_interrupts(&session.stop, questions);
     let path = loaded.path;
     let run = CommandRun {
@@ -303,7 +302,7 @@ pub async fn begin_run(
         .iter()
         .any(|(_, e)| unreachable_policy.ends_run(e))
     {
-        let failure = run.session.unreachable_failure(&run.session.missing);
+        let failure = run.session.report_unreachable_hosts(&run.session.missing);
         return Err(run
             .end_with_failure(Some(failure), "hosts are unreachable; nothing was changed")
             .await);
@@ -366,7 +365,7 @@ pub async fn begin_unlogged_run(
         &global.without_screen(),
         opened,
         command,
-        UnreachablePolicy::Tolerated,
+        UnreachablePolicy::Ignore,
     )
     .await
 }

@@ -42,7 +42,7 @@ pub async fn run(global: &GlobalArgs, args: &SupportArgs) -> Result<(), CommandF
         &global.without_screen(),
         opened,
         "support",
-        UnreachablePolicy::Tolerated,
+        UnreachablePolicy::Ignore,
     )
     .await?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH);

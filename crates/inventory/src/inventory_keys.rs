@@ -34,7 +34,7 @@ pub(super) enum InventoryKeyType {
     /// Files by name: a path on the operator's machine, or a text.
     Files,
     /// A map with these keys.
-    Words(&'static [InventoryKey]),
+    Mapping(&'static [InventoryKey]),
     /// A map by host: an address, or a map of host keys.
     Hosts,
     /// A map by service.
@@ -84,7 +84,7 @@ pub(super) const TOP: &[InventoryKey] = &[
     ),
     inventory_key(
         "ssh",
-        InventoryKeyType::Words(SSH),
+        InventoryKeyType::Mapping(SSH),
         "How to reach all hosts; everything else comes from `~/.ssh/config`.",
     ),
     inventory_key(
@@ -181,7 +181,7 @@ pub(super) const HOST: &[InventoryKey] = &[
     ),
     inventory_key(
         "ssh",
-        InventoryKeyType::Words(HOST_SSH),
+        InventoryKeyType::Mapping(HOST_SSH),
         "Settings for this host that differ from `ssh:` at the top.",
     ),
 ];

@@ -128,7 +128,7 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
         InventoryKeyType::Options => "a list of options".to_owned(),
         InventoryKeyType::Variables => "names and values".to_owned(),
         InventoryKeyType::Files => "files by name".to_owned(),
-        InventoryKeyType::Words(keys) => {
+        InventoryKeyType::Mapping(keys) => {
             let names: Vec<_> = keys.iter().map(|key| format!("`{}`", key.name)).collect();
             format!("{{ {} }}", names.join(", "))
         }

@@ -102,7 +102,7 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
             let file = json!({ "anyOf": [path, object_schema(FILE, &["text"], catalog)] });
             json!({ "type": "object", "propertyNames": names, "additionalProperties": file })
         }
-        InventoryKeyType::Words(keys) => object_schema(keys, &[], catalog),
+        InventoryKeyType::Mapping(keys) => object_schema(keys, &[], catalog),
         InventoryKeyType::Hosts => {
             let host = object_schema(HOST, &[], catalog);
             let host = json!({ "anyOf": [{ "type": "string", "minLength": 1 }, host] });

@@ -41,7 +41,7 @@ pub(super) fn view_of_placement(input: PlanInput<'_>, placement: &Placement) -> 
     let roots = roots.filter(|(_, root)| !root.is_empty()).collect();
     ClusterView {
         cluster: input.cluster.name.clone(),
-        members: context.planned_instances(),
+        members: context.planned_instances().cloned().collect(),
         leaving: context.leaving_instances(),
         absent: input
             .cluster

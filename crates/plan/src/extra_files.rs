@@ -214,8 +214,11 @@ impl OpaqueFiles {
                 files.insert(name, from);
             }
         }
+        if files.is_empty() {
+            return None;
+        }
         let name = format!("{}-files-{}", service.name, &sha256_hex(&sums)[..12]);
-        let name = name.parse().ok().filter(|_| !files.is_empty())?;
+        let name = name.parse().ok()?;
         Some(Self { name, files })
     }
 

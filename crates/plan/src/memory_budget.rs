@@ -25,11 +25,11 @@ pub fn memory_budget<'a>(
         })
     };
     let parts: Vec<MemoryDemand> = ids.filter_map(part).collect();
-    let board_mb = context.host_memory_mb(host);
+    let total_mb = context.host_memory_mb(host);
     MemoryBudget {
         host: host.clone(),
-        board_mb,
-        usable_mb: usable_memory_mb(board_mb),
+        total_mb,
+        usable_mb: usable_memory_mb(total_mb),
         planned_mb: parts.iter().map(|p| p.heap_mb + p.overhead_mb).sum(),
         parts,
     }

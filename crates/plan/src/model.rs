@@ -589,7 +589,8 @@ pub struct MemoryBudget {
     /// The host.
     pub host: HostName,
     /// The memory of the host.
-    pub board_mb: u64,
+    #[serde(rename = "board_mb")]
+    pub total_mb: u64,
     /// The part of it that services may use.
     pub usable_mb: u64,
     /// The sum of what the instances need.

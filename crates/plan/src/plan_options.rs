@@ -31,7 +31,7 @@ impl PlanOptions {
         roll_options: RollOptions {
             width: None,
             widths: BTreeMap::new(),
-            least: false,
+            min_isr_only: false,
         },
     };
 

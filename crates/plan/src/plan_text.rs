@@ -133,7 +133,7 @@ pub fn memory_text(plan: &Plan) -> String {
             &budget.host,
             budget.planned_mb,
             budget.usable_mb,
-            budget.board_mb,
+            budget.total_mb,
         );
         let list = parts.join(", ");
         let _ = writeln!(out, "  {host}  {planned} of {usable} of {total}: {list}");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use sdtd_catalog::{Catalog, RoleSpec, TemplateRenderer};
 use sdtd_facts::{HostFacts, HostRecord};
-use sdtd_inventory::Cluster;
+use sdtd_inventory::{Cluster, Host};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 
 use crate::current_instances;
@@ -127,26 +127,31 @@ pub(super) fn render_context<'a>(
 
 /// Returns the package from which each host runs each service; in a rollback the previous one.
 pub(super) fn package_trees(input: PlanInput<'_>, placement: &Placement) -> PackageTrees {
-    let mut trees = PackageTrees::new();
-    for (name, host) in &input.cluster.hosts {
-        let Some(facts) = input.facts.get(name) else {
-            continue;
+    let hosts: Vec<&Host> = input.cluster.hosts.values().collect();
+    let trees = parallel::parallel_map(&hosts, |host| host_package_trees(input, placement, host));
+    trees.into_iter().flatten().collect()
+}
+
+/// Returns the package from which one host runs each service; nothing for an unreachable host.
+fn host_package_trees(input: PlanInput<'_>, placement: &Placement, host: &Host) -> PackageTrees {
+    let (name, mut trees) = (&host.name, PackageTrees::new());
+    let Some(facts) = input.facts.get(name) else {
+        return trees;
+    };
+    let paths = HostPaths::new(input.cluster, host);
+    for service in packages::packages_needed_on(name, input.cluster, input.catalog, placement) {
+        let definitions = (input.cluster, input.catalog);
+        let tree = if input.options.is_rollback {
+            previous_package(input, &service, (&paths, facts))
+        } else {
+            packages::package_for_host(definitions, &service, (&paths, facts), input.packages)
         };
-        let paths = HostPaths::new(input.cluster, host);
-        for service in packages::packages_needed_on(name, input.cluster, input.catalog, placement) {
-            let definitions = (input.cluster, input.catalog);
-            let tree = if input.options.is_rollback {
-                previous_package(input, &service, (&paths, facts))
-            } else {
-                packages::package_for_host(definitions, &service, (&paths, facts), input.packages)
-            };
-            if !input.options.is_rollback {
-                let place = (name, &service, (&paths, facts));
-                let extra = opaque_files_package((input.cluster, placement), place, input.packages);
-                trees.extend(extra.map(|(files, tree)| ((name.clone(), files), tree)));
-            }
-            trees.extend(tree.map(|tree| ((name.clone(), service), tree)));
+        if !input.options.is_rollback {
+            let place = (name, &service, (&paths, facts));
+            let extra = opaque_files_package((input.cluster, placement), place, input.packages);
+            trees.extend(extra.map(|(files, tree)| ((name.clone(), files), tree)));
         }
+        trees.extend(tree.map(|tree| ((name.clone(), service), tree)));
     }
     trees
 }

@@ -10,7 +10,7 @@ use sdtd_catalog::template_values::{EndpointValues, MemberList, SharedValue};
 use sdtd_inventory::Service;
 use sdtd_model::id::{InstanceId, ServiceName};
 
-use crate::model::RoleRef;
+use crate::model::{InstanceView, RoleRef};
 use crate::peer_addresses::PeerAddresses;
 
 /// A map whose values are created on first use. Threads can share it.
@@ -44,6 +44,7 @@ impl<K: Ord, V: Clone> LazyMap<K, V> {
 #[derive(Default)]
 pub struct RenderCache {
     pub(super) numbers: OnceLock<BTreeMap<InstanceId, Option<u32>>>,
+    pub(super) instances: OnceLock<Vec<InstanceView>>,
     pub(super) peer_addresses: OnceLock<PeerAddresses>,
     pub(super) roles: OnceLock<BTreeMap<RoleRef, MemberList>>,
     pub(super) leaving: OnceLock<BTreeMap<RoleRef, MemberList>>,

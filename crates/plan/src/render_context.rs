@@ -238,17 +238,19 @@ impl<'a> RenderContext<'a> {
     }
 
     /// Returns the views of all instances that the cluster will have.
-    #[must_use]
-    pub fn planned_instances(&self) -> Vec<InstanceView> {
-        let stays = |(id, _): &&(InstanceId, Option<u32>)| self.cluster.is_listed(&id.host);
-        let there = self.placement.instances.iter().filter(stays);
-        there.filter_map(|one| self.view_of_id(one)).collect()
+    pub fn planned_instances(&self) -> impl Iterator<Item = &InstanceView> {
+        let placed = self.placed_instances().iter();
+        placed.filter(|instance| self.cluster.is_listed(&instance.id.host))
     }
 
     /// Returns the views of all placed instances, including those on hosts that the inventory no longer lists.
-    pub(super) fn placed_instances(&self) -> impl Iterator<Item = InstanceView> {
-        let there = self.placement.instances.iter();
-        there.filter_map(|one| self.view_of_id(one))
+    pub(super) fn placed_instances(&self) -> &[InstanceView] {
+        self.shared.instances.get_or_init(|| {
+            let placed = self.placement.instances.iter();
+            placed
+                .filter_map(|instance| self.view_of_id(instance))
+                .collect()
+        })
     }
 
     /// Returns the views of all instances that exist and are to be removed.

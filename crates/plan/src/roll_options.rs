@@ -19,7 +19,7 @@ pub struct RollOptions {
     /// How many members of certain roles may be down at once, by `service.role`.
     pub widths: BTreeMap<String, u16>,
     /// Whether restarts go on as soon as all writes are accepted, even if replicas are not in sync (`--min-isr-only`).
-    pub least: bool,
+    pub min_isr_only: bool,
 }
 
 impl RollOptions {
@@ -34,7 +34,7 @@ impl RollOptions {
     #[must_use]
     pub fn probes_before_restart<'a>(&self, role_spec: &'a RoleSpec) -> &'a [Probe] {
         let if_writable = role_spec.lifecycle.before_if_writable();
-        let if_writable = if_writable.filter(|_| self.least);
+        let if_writable = if_writable.filter(|_| self.min_isr_only);
         if_writable.unwrap_or(&role_spec.restart.before)
     }
 }
@@ -93,7 +93,7 @@ mod tests {
         let roll = RollOptions {
             width: Some(2),
             widths: BTreeMap::from([("one.node".to_owned(), 3)]),
-            least: false,
+            min_isr_only: false,
         };
         assert_eq!((roll.width_for(&one), roll.width_for(&other)), (3, 2));
         assert_eq!(RollOptions::default().width_for(&one), 1);

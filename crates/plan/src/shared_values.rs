@@ -90,7 +90,7 @@ impl RenderContext<'_> {
         &self,
         service_context: &ServiceContext<'_>,
     ) -> BTreeMap<String, MemberList> {
-        let make = || self.group_by_role(self.leaving_instances().into_iter());
+        let make = || self.group_by_role(&self.leaving_instances());
         let leaving = self.shared.leaving.get_or_init(make);
         let roles = service_context.folder.descriptor.roles.iter();
         let announced_roles = roles.filter(|(_, role)| !role.roles_listing_leavers().is_empty());
@@ -106,14 +106,11 @@ impl RenderContext<'_> {
     }
 
     /// Groups instances by role, as lists that templates read.
-    fn group_by_role(
-        &self,
-        members: impl Iterator<Item = InstanceView>,
-    ) -> BTreeMap<RoleRef, MemberList> {
+    fn group_by_role(&self, members: &[InstanceView]) -> BTreeMap<RoleRef, MemberList> {
         let mut all: BTreeMap<RoleRef, Vec<MemberValues>> = BTreeMap::new();
         for member in members {
             let of_role = all.entry(RoleRef::of_instance(&member.id)).or_default();
-            of_role.push(self.member_values(&member));
+            of_role.push(self.member_values(member));
         }
         let share = |(role, members): (RoleRef, Vec<MemberValues>)| {
             let members = MemberList::new(&members);
@@ -161,9 +158,9 @@ impl RenderContext<'_> {
 
     /// Returns the load-balanced endpoints of all services, with their instances.
     fn endpoint_list(&self) -> Vec<EndpointValues> {
-        let instances: Vec<InstanceView> = self.placed_instances().collect();
+        let instances = self.placed_instances();
         let endpoints = self.cluster.balanced_endpoints(self.catalog).into_iter();
-        let values = endpoints.map(|endpoint| endpoint_values(&endpoint, &instances));
+        let values = endpoints.map(|endpoint| endpoint_values(&endpoint, instances));
         values.collect()
     }
 

@@ -43,9 +43,9 @@ pub async fn run(bench: &mut Bench, command: &Command) -> String {
             return shown;
         }
         ["deploy", "--min-isr-only"] => {
-            bench.roll.least = true;
+            bench.roll.min_isr_only = true;
             let shown = deploy(bench).await;
-            bench.roll.least = false;
+            bench.roll.min_isr_only = false;
             return shown;
         }
         ["deploy", "--max-unavailable", width] => return wide(bench, width).await,

@@ -87,12 +87,12 @@ fn kept(sim: &Sim, member: &InstanceView, live: &DynamicConfig) -> BTreeMap<Stri
                 default.map(|(_, value)| (*value).to_owned()),
             ),
         ];
-        let takes = key.into.is_none();
+        let is_dynamic = key.into.is_none();
         let values = values
             .into_iter()
             .filter_map(|(source, v)| Some((source, v?)));
         let values = values.collect();
-        (key.key.clone(), BrokerSetting { takes, values })
+        (key.key.clone(), BrokerSetting { is_dynamic, values })
     };
     live.keys.iter().map(one).collect()
 }

@@ -23,7 +23,7 @@ pub(super) fn improve_assignment(assignment: &mut AssignmentState<'_>, edges: Op
     let (least, most) = assignment.even_loads();
     let even =
         (0..assignment.ids.len()).all(|slot| (least..=most).contains(&assignment.load_of(slot)));
-    if even && assignment.copied_count() <= lower_bound(assignment, least) {
+    if even && assignment.copied_count() <= min_replicas_to_copy(assignment, least) {
         return;
     }
     let mut edges = edges.unwrap_or_else(|| ShiftEdges::new(assignment));
@@ -39,7 +39,7 @@ pub(super) fn improve_assignment(assignment: &mut AssignmentState<'_>, edges: Op
 }
 
 /// Returns a lower bound for the number of replicas that any even assignment has to copy.
-fn lower_bound(assignment: &AssignmentState<'_>, least: usize) -> usize {
+fn min_replicas_to_copy(assignment: &AssignmentState<'_>, least: usize) -> usize {
     let mut have = vec![0_usize; assignment.ids.len()];
     let mut lacking = 0;
     for part in &assignment.parts {

@@ -160,7 +160,7 @@ fn hold_the_rules(
     }
 }
 
-fn lower_bound(brokers: &[AssignableBroker], before: &[AssignedPartition]) -> usize {
+fn min_replicas_to_copy(brokers: &[AssignableBroker], before: &[AssignedPartition]) -> usize {
     let mut loads = loads(brokers, before);
     let total: usize = before.iter().map(|p| p.wanted).sum();
     let (least, more) = (total / loads.len(), total % loads.len());
@@ -231,7 +231,7 @@ fn growing_moves_the_lower_bound_and_no_replica_more() {
     };
     for _ in 0..10_000 {
         let (brokers, before, outcome) = even_out(&mut chance, kind);
-        let bound = lower_bound(&brokers, &before);
+        let bound = min_replicas_to_copy(&brokers, &before);
         assert_eq!(outcome.replicas, bound, "{brokers:?}\n{before:?}");
         let loads = loads(&brokers, &after(&before, &outcome));
         let (least, most) = (loads.iter().min(), loads.iter().max());

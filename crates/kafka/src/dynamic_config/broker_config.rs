@@ -196,7 +196,7 @@ fn read_setting(raw: &DescribeConfigsResourceResult) -> BrokerSetting {
             Some((ConfigSource::from_wire(one.source), value))
         };
     BrokerSetting {
-        takes: !raw.read_only,
+        is_dynamic: !raw.read_only,
         values: own_synonyms.filter_map(value).collect(),
     }
 }

@@ -15,7 +15,7 @@ use super::cluster_settings::KEPT;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BrokerSetting {
     /// Whether it can be changed without a restart.
-    pub takes: bool,
+    pub is_dynamic: bool,
     /// Its values by source. A value set on the broker overrides one set for all brokers, and both override the file.
     pub values: BTreeMap<ConfigSource, String>,
 }
@@ -113,7 +113,7 @@ struct SettingSynonyms<'a> {
     /// The key by which the setting is changed on a running broker.
     key: &'a str,
     /// Whether it can be changed without a restart.
-    takes: bool,
+    is_dynamic: bool,
     /// The value set on this broker.
     own: Option<String>,
     /// The value set for all brokers.
@@ -166,7 +166,7 @@ impl<'a> SettingSynonyms<'a> {
         let ours = are_equivalent(&own_value, &before) || are_equivalent(&own_value, &wanted);
         Self {
             key,
-            takes: here.is_some_and(|setting| setting.takes),
+            is_dynamic: here.is_some_and(|setting| setting.is_dynamic),
             all: dynamic(ConfigSource::AllBrokers),
             started: at(ConfigSource::File).or_else(|| default.clone()),
             moves: wanted != before,
@@ -179,7 +179,7 @@ impl<'a> SettingSynonyms<'a> {
 
     /// Adds this setting's change, or its need for a restart, to `judged`. Skips overrides that sdtd does not manage.
     fn decide(&self, judged: &mut DynamicConfigDecision) {
-        if !self.takes {
+        if !self.is_dynamic {
             let differs = self.moves && !are_equivalent(&self.wanted, &self.started);
             judged.not.extend(differs.then(|| self.key.to_owned()));
             return;
@@ -266,9 +266,9 @@ mod tests {
             "log.retention.hours",
             "message.max.bytes",
         ] {
-            let takes = key != "log.retention.hours";
+            let is_dynamic = key != "log.retention.hours";
             let values = BTreeMap::new();
-            all.insert(key.to_owned(), BrokerSetting { takes, values });
+            all.insert(key.to_owned(), BrokerSetting { is_dynamic, values });
         }
         for (key, source, value) in defaults.iter().chain(values) {
             let one: &mut BrokerSetting = all.get_mut(*key).unwrap();
@@ -392,7 +392,7 @@ mod tests {
     #[test]
     fn what_a_broker_does_not_take_is_told() {
         let mut broker = broker(&[(IO, ConfigSource::File, "4")]);
-        broker.get_mut(IO).unwrap().takes = false;
+        broker.get_mut(IO).unwrap().is_dynamic = false;
         let more = live(&[(IO, "4")], &[(IO, "6")], &[IO]);
         assert_eq!(decide_changes(&broker, &more).not, [IO]);
         // There is no default that could be given.

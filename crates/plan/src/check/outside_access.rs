@@ -15,7 +15,6 @@ const NAMED: usize = 3;
 
 /// Warns of services that are open to clients outside the cluster's network, and of instances that those can't reach.
 pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
-    let members = context.planned_instances();
     let mut checks = Vec::new();
     for (name, service) in &context.cluster.services {
         let Some(folder) = context.catalog.service_folder(name) else {
@@ -26,8 +25,8 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
                 continue;
             };
             let of_role = |m: &&InstanceView| &m.id.service == name && &m.id.role == role;
-            let (open, closed): (Vec<&InstanceView>, Vec<&InstanceView>) = members
-                .iter()
+            let (open, closed): (Vec<&InstanceView>, Vec<&InstanceView>) = context
+                .planned_instances()
                 .filter(of_role)
                 .partition(|member| member.outside.is_some());
             if open.is_empty() {

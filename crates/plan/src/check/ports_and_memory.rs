@@ -87,7 +87,7 @@ pub(super) fn memory_check(
         true => String::new(),
         false => format!(" ({})", parts.join(", ")),
     };
-    let (sum, room, total) = (budget.planned_mb, budget.usable_mb, budget.board_mb);
+    let (sum, room, total) = (budget.planned_mb, budget.usable_mb, budget.total_mb);
     let has_shrunk = budget.parts.iter().any(|part| part.usual_heap_mb.is_some());
     let least = match has_shrunk && sum > room {
         true => "at least ",

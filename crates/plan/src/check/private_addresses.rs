@@ -23,11 +23,11 @@ pub(super) fn private_address_checks(context: &RenderContext<'_>) -> Vec<HostChe
         let role = RoleRef::of_instance(&member.id);
         let spec = context.catalog.role_spec(&role.service, &role.role);
         let is_kept = spec.is_some_and(|spec| !spec.stored_addresses.is_empty());
-        let has_others = context.placement.members_of(&role).count() > 1;
+        let has_others = context.placement.members_of(&role).nth(1).is_some();
         let host = context.cluster.hosts.get(&member.id.host);
         let is_ssh = host.is_some_and(|h| matches!(h.connection, HostConnection::Ssh { .. }));
         if is_kept && has_others && is_ssh && is_private(&member.address) {
-            fixed_roles.insert(member.id.host, role);
+            fixed_roles.insert(member.id.host.clone(), role);
         }
     }
     let warning = |(host, role): (HostName, RoleRef)| {

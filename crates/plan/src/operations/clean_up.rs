@@ -52,13 +52,15 @@ pub fn push_final_records(
     found: &mut FoundOperations,
 ) {
     let left = stage.leaving.iter().map(|one| &one.member.id);
-    let remaining = left.fold(initialized_data.clone(), |data, id| {
-        data.without_instance(id)
-    });
+    let remaining = left
+        .fold(initialized_data.clone(), |data, id| {
+            data.without_instance(id)
+        })
+        .to_text();
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
         let mut steps = StepCollector::default();
-        lists.set_list(name, facts, (&remaining, &mut steps));
+        lists.set_list(name, facts, &remaining, &mut steps);
         let (before, after) = (first_records.get(name), last_records.get(name));
         if let Some(after) = after.filter(|after| before != Some(after)) {
             let path = paths.record_file();

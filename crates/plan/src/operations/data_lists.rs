@@ -44,11 +44,14 @@ impl<'a> DataFolderLists<'a> {
         &mut self,
         host: &HostName,
         facts: &HostFacts,
-        (list, steps): (&InitializedData, &mut StepCollector),
+        text: &str,
+        steps: &mut StepCollector,
     ) {
-        let (before, after) = (self.list_text(host, facts), list.to_text());
-        if before.as_ref() != Some(&after) {
-            steps.steps.push(self.replace_text(host, before, after));
+        let before = self.list_text(host, facts);
+        if before.as_deref() != Some(text) {
+            steps
+                .steps
+                .push(self.replace_text(host, before, text.to_owned()));
         }
     }
 
@@ -84,10 +87,11 @@ pub fn push_data_folder_records(
     lists: &mut DataFolderLists<'_>,
     found: &mut FoundOperations,
 ) {
+    let text = initialized_data.to_text();
     let mut batches = Vec::new();
     for (name, _, facts) in role.stage.context.asked_hosts() {
         let mut steps = StepCollector::default();
-        lists.set_list(name, facts, (initialized_data, &mut steps));
+        lists.set_list(name, facts, &text, &mut steps);
         batches.extend(found.batch_on(name, steps));
     }
     let wave = Wave {

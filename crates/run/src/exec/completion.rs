@@ -17,7 +17,7 @@ use crate::exec::progress_pace::ProgressPace;
 use crate::exec::{BatchFailure, ExecutionReport, Executor};
 
 /// The pause between two reports of a driver's progress.
-const TELL: Duration = Duration::from_secs(5);
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state of a wave, a batch or an upload: `None` until it ends, then whether it succeeded.
 type CompletionState = watch::Receiver<Option<bool>>;
@@ -433,7 +433,7 @@ impl Executor {
         let mut pace = ProgressPace::new();
         loop {
             let how = async {
-                tokio::time::sleep(TELL).await;
+                tokio::time::sleep(REPORT_INTERVAL).await;
                 driver.change_progress(driver_request, change).await
             };
             let how = tokio::select! {

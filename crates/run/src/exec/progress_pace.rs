@@ -13,33 +13,33 @@ const SLOW: Duration = Duration::from_secs(60);
 /// Notices when a long change, such as moving data, makes no progress for a minute.
 pub(super) struct ProgressPace {
     /// The lowest number of remaining bytes so far.
-    least: Option<u64>,
+    lowest_remaining: Option<u64>,
     since: Instant,
-    told: bool,
+    has_warned: bool,
 }
 
 impl ProgressPace {
     /// Creates a tracker that has seen no progress yet.
     pub(super) fn new() -> Self {
         Self {
-            least: None,
+            lowest_remaining: None,
             since: Instant::now(),
-            told: false,
+            has_warned: false,
         }
     }
 
     /// Records the remaining bytes; returns the driver's stall warning, once, if they have not decreased for a minute.
     pub(super) fn note_progress(&mut self, now: &ChangeProgress) -> Option<Problem> {
         let left = now.remaining_bytes.filter(|left| *left > 0)?;
-        if self.least.is_none_or(|least| left < least) {
-            self.least = Some(left);
+        if self.lowest_remaining.is_none_or(|least| left < least) {
+            self.lowest_remaining = Some(left);
             self.since = Instant::now();
         }
-        if self.told || self.since.elapsed() < SLOW {
+        if self.has_warned || self.since.elapsed() < SLOW {
             return None;
         }
         let slow = now.stalled_problem.clone()?;
-        self.told = true;
+        self.has_warned = true;
         Some(slow)
     }
 }

@@ -25,7 +25,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// A pause is the time that was waited so far, divided by this.
 const PAUSE_PART: u32 = 10;
 /// The pause between two reports of what is waited for.
-const TELL_EVERY: Duration = Duration::from_secs(2);
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a unit must fail before it counts as dead.
 ///
 /// A broker that was killed finds its old registration in the way for one session timeout, ends because of it, and
@@ -372,7 +372,7 @@ impl WaitDeadline {
 
     /// Whether a report is due, two seconds after the last one. If so, remembers that it is made now.
     fn should_report(&mut self) -> bool {
-        let due = self.last_report.elapsed() >= TELL_EVERY;
+        let due = self.last_report.elapsed() >= REPORT_INTERVAL;
         if due {
             self.last_report = Instant::now();
         }

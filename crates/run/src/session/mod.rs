@@ -187,7 +187,7 @@ impl Session {
         self.events.emit_phase("facts");
         let (facts, failed) = self.fetch_reachable_facts().await;
         if !failed.is_empty() {
-            return Err(self.unreachable_failure(&failed));
+            return Err(self.report_unreachable_hosts(&failed));
         }
         self.refuse_taken_hosts(&facts)?;
         Ok(facts)
@@ -202,7 +202,7 @@ impl Session {
     ) -> Result<(Facts, Vec<(HostName, HostError)>), CommandFailure> {
         self.events.emit_phase("facts");
         let (facts, failed) = self.fetch_reachable_facts().await;
-        let failure = self.unreachable_failure(&failed);
+        let failure = self.report_unreachable_hosts(&failed);
         let away = failed.iter().all(|(_, error)| error.is_out_of_reach());
         let (all, there) = (self.cluster.listed_hosts().count(), facts.keys());
         let there = there.filter(|host| self.cluster.is_listed(host)).count();
@@ -215,7 +215,7 @@ impl Session {
 
     /// Reports hosts that could not be asked as events, and returns the failure with a problem for each.
     #[must_use]
-    pub fn unreachable_failure(&self, failed: &[(HostName, HostError)]) -> CommandFailure {
+    pub fn report_unreachable_hosts(&self, failed: &[(HostName, HostError)]) -> CommandFailure {
         let problems = host_problems(failed);
         for ((host, _), error) in failed.iter().zip(&problems) {
             self.events.emit(EventKind::HostFailed {
