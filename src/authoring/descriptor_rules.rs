@@ -189,7 +189,19 @@ fn find_mistake_in_value(
 ) -> Option<(String, &'static str)> {
     let roles = roles_of_entry(check, entry);
     let (cause, help) = match entry.field.as_str() {
-        "Probe.http.pattern" | "Probe.send.pattern" | "RoleSpec.hidden_log_lines" => {
+        "MetricsSpec.gauges" | "MetricsSpec.counters"
+            if Regex::new(text).is_ok_and(|pattern| pattern.captures_len() < 2) =>
+        {
+            (
+                "captures no number",
+                "put the number in parentheses, as in `clients:(\\d+)`",
+            )
+        }
+        "MetricsSpec.gauges"
+        | "MetricsSpec.counters"
+        | "Probe.http.pattern"
+        | "Probe.send.pattern"
+        | "RoleSpec.hidden_log_lines" => {
             let error = Regex::new(text).err()?;
             return Some((
                 format!("the regular expression is not valid: {error}"),

@@ -134,7 +134,14 @@ mod tests {
     use crate::cli::Cli;
 
     /// Commands that work on no inventory.
-    const WITHOUT: [&str; 5] = ["completions", "schema", "reference", "history", "explain"];
+    const WITHOUT: [&str; 6] = [
+        "bench-worker",
+        "completions",
+        "schema",
+        "reference",
+        "history",
+        "explain",
+    ];
 
     fn leaves(command: &clap::Command, path: &str) -> Vec<(String, bool)> {
         let mut all = Vec::new();

@@ -1,7 +1,9 @@
 //! The command line: parses the arguments, runs the command, and returns its exit code.
 
+mod bench;
 mod bundle;
 mod check;
+mod consume;
 mod deploy;
 mod destroy;
 mod diagram;
@@ -13,15 +15,18 @@ mod drills;
 mod elect;
 mod exec;
 mod explain;
+mod groups;
 mod history;
 mod host_selection;
 mod init;
 mod inventory_arg;
 mod inventory_edit;
 mod last_inventory;
+mod live_cluster;
 mod maintain;
 mod migrate;
 mod plan;
+mod produce;
 mod questions;
 mod replace;
 mod roll_args;
@@ -35,6 +40,7 @@ mod sockets;
 mod start_stop;
 mod status;
 mod support;
+mod top;
 mod topic_lookup;
 mod topics;
 mod unlock;
@@ -51,6 +57,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand};
 use sdtd_model::error::{CommandFailure, EXIT_CODES, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_run::exec::RelayPolicy;
+use sdtd_traffic::message_text::MessageFormat;
 
 use crate::report::{Verbosity, standard_output};
 pub use inventory_arg::InventoryArg;
@@ -67,6 +74,7 @@ pub struct Cli {
 
 /// Arguments that every command accepts.
 #[derive(Debug, Clone, Args)]
+#[command(next_help_heading = "Options of all commands")]
 pub struct GlobalArgs {
     /// Print JSON: one event or document per line.
     #[arg(long, global = true)]
@@ -128,6 +136,15 @@ impl GlobalArgs {
         }
     }
 
+    /// Returns the format of messages: the given one, else JSON with `--json`, else text.
+    fn message_format(&self, given: Option<MessageFormat>) -> MessageFormat {
+        given.unwrap_or(if self.json {
+            MessageFormat::Json
+        } else {
+            MessageFormat::Text
+        })
+    }
+
     /// Returns how much of the run is printed.
     fn verbosity(&self) -> Verbosity {
         match (self.quiet, self.verbose) {
@@ -157,6 +174,20 @@ enum Command {
     Verify(verify::VerifyArgs),
     /// List, describe, create, alter and delete topics, or apply those of the inventory.
     Topics(topics::TopicsArgs),
+    /// Write lines, files or invented samples to a topic.
+    Produce(produce::ProduceArgs),
+    /// Print the messages of a topic, or follow it; alone or in a consumer group.
+    Consume(consume::ConsumeArgs),
+    /// List and describe consumer groups with their lag, reset their offsets, or delete them.
+    #[command(subcommand)]
+    Groups(groups::GroupsCommand),
+    /// Watch hosts, instances, topics and groups live; changes nothing.
+    Top(top::TopArgs),
+    /// Measure throughput and latency under load, and name what limits the cluster.
+    Bench(bench::BenchArgs),
+    /// Generate the load of a benchmark; `sdtd bench` starts this.
+    #[command(hide = true)]
+    BenchWorker,
     /// Start all instances that do not run, in the right order.
     Start(start_stop::StartStopArgs),
     /// Stop all running instances, in reverse order.
@@ -254,6 +285,10 @@ pub fn main() -> ExitCode {
     };
     let code = match runtime.block_on(run_command(&cli)) {
         Ok(()) => ExitCode::SUCCESS,
+        // The standard output of `consume` holds nothing but messages.
+        Err(failure) if matches!(cli.command, Command::Consume(_)) => {
+            report_failure(&cli.global.without_screen(), &failure)
+        }
         Err(failure) => report_failure(&cli.global, &failure),
     };
     runtime.shutdown_background();
@@ -289,6 +324,12 @@ async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
         Command::Status(args) => status::run(global, args).await,
         Command::Verify(args) => verify::run(global, args).await,
         Command::Topics(args) => topics::run(global, args).await,
+        Command::Produce(args) => produce::run(global, args).await,
+        Command::Consume(args) => consume::run(global, args).await,
+        Command::Groups(command) => groups::run(global, command).await,
+        Command::Top(args) => top::run(global, args).await,
+        Command::Bench(args) => bench::run(global, args).await,
+        Command::BenchWorker => bench::run_worker().await,
         Command::Start(args) => start_stop::run_start(global, args).await,
         Command::Stop(args) => start_stop::run_stop(global, args).await,
         Command::Restart(args) => start_stop::run_restart(global, args).await,

@@ -502,7 +502,7 @@ impl CommandRun {
     }
 
     /// Returns the folder for the logs of the cluster's runs.
-    fn state_folder(&self) -> PathBuf {
+    pub fn state_folder(&self) -> PathBuf {
         self.dirs.state.join(self.session.cluster.name.as_str())
     }
 

@@ -1,7 +1,8 @@
 //! Finds topics through the driver of their service.
 
 use sdtd_driver::TopicInfo;
-use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_inventory::nearest::suggest_names;
+use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
@@ -10,32 +11,34 @@ use super::service_handle::ServiceHandle;
 impl ServiceHandle {
     /// Fetches all topics through the service's driver.
     pub(super) async fn list_topics(&self) -> Result<Vec<TopicInfo>, CommandFailure> {
-        let topics = self.driver.require_topics().map_err(topic_failure)?;
-        topics
+        Ok(self
+            .driver
+            .require_topics()?
             .list_topics(self.driver_request())
-            .await
-            .map_err(topic_failure)
+            .await?)
     }
 
     /// Fetches a topic by its name, and fails if it does not exist.
     pub(super) async fn find_topic(&self, name: &str) -> Result<TopicInfo, CommandFailure> {
-        let mut all = self.list_topics().await?;
-        let near = sdtd_inventory::nearest::did_you_mean(name, all.iter().map(|t| t.name.as_str()));
-        let at = all.iter().position(|topic| topic.name == name);
-        at.map(|at| all.swap_remove(at)).ok_or_else(|| {
-            CommandFailure::new(
-                FailureKind::Failed,
-                Problem::new(
-                    ErrorCode::UnknownTopic,
-                    format!("there is no topic `{name}`"),
-                )
-                .with_optional_help(near),
-            )
-        })
+        Ok(take_topic(self.list_topics().await?, name)?)
     }
 }
 
-/// Converts a problem into the command's error.
-pub(super) fn topic_failure(problem: Problem) -> CommandFailure {
-    CommandFailure::new(FailureKind::Failed, problem)
+/// Returns the topic with this name from a list; the error suggests the nearest names.
+pub(super) fn take_topic(mut topics: Vec<TopicInfo>, name: &str) -> Result<TopicInfo, Problem> {
+    if let Some(index) = topics.iter().position(|topic| topic.name == name) {
+        return Ok(topics.swap_remove(index));
+    }
+    let known = topics
+        .iter()
+        .filter(|topic| !topic.internal)
+        .map(|topic| topic.name.as_str());
+    let help = suggest_names(name, known.collect()).unwrap_or_else(|| {
+        format!("there are no topics yet; `sdtd topics create {name}` creates it")
+    });
+    Err(Problem::new(
+        ErrorCode::UnknownTopic,
+        format!("there is no topic `{name}`"),
+    )
+    .with_help(help))
 }

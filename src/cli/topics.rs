@@ -18,7 +18,6 @@ use super::elect::ElectArgs;
 use super::inventory_arg::InventoryOption;
 use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, UnreachablePolicy};
-use super::topic_lookup::topic_failure;
 use super::{GlobalArgs, InventoryArg, output_error};
 
 /// Arguments of `sdtd topics`.
@@ -318,7 +317,7 @@ async fn confirm_and_change_topics(
     service: &ServiceHandle,
     wanted: BTreeMap<String, DesiredTopic>,
 ) -> Result<(), CommandFailure> {
-    let topics = service.driver.require_topics().map_err(topic_failure)?;
+    let topics = service.driver.require_topics()?;
     let changes = topics
         .compare_topics(service.driver_request(), &wanted)
         .await;
@@ -365,7 +364,7 @@ async fn confirm_and_change_topics(
         }
     }
     lock.release().await;
-    done.map_err(topic_failure)?;
+    done?;
     standard_output()
         .write_line(&format!(
             "{} applied.",
@@ -390,11 +389,11 @@ async fn confirm_and_delete_topics(
         standard_output().write_line(&line).map_err(output_error)?;
     }
     super::deploy::ask_to_continue(global, run).await?;
-    let topics = service.driver.require_topics().map_err(topic_failure)?;
+    let topics = service.driver.require_topics()?;
     let lock = run.acquire_lock(global).await?;
     let done = topics.delete_topics(service.driver_request(), names).await;
     lock.release().await;
-    done.map_err(topic_failure)?;
+    done?;
     standard_output()
         .write_line(&format!(
             "{} deleted.",

@@ -8,17 +8,21 @@
 //! write it through [`Output`]. Nothing here asks, decides or talks to a host.
 
 mod ask;
+pub mod bench_text;
+pub mod cluster_tables;
 mod drive;
 mod error_text;
 mod event_formatter;
 mod json;
 mod lines;
+mod message_printer;
 mod output;
 mod plain;
 mod progress;
 mod reporters;
 mod run_log;
 mod secret_mask;
+mod status_line;
 mod style;
 mod summary;
 mod table;
@@ -26,6 +30,8 @@ mod terminal;
 #[cfg(test)]
 mod tests;
 mod timing;
+pub mod top_screen;
+mod top_view;
 
 use std::io;
 
@@ -34,15 +40,18 @@ pub use drive::report_events;
 pub use error_text::{error_explanation, error_reference};
 pub use event_formatter::Verbosity;
 pub use json::JsonReporter;
+pub use message_printer::{MessagePrinter, PrinterOptions};
 pub use output::{CapturedOutput, Output, standard_output};
 pub use plain::PlainReporter;
 pub use reporters::{OutputFormat, OutputOptions, Reporters};
 pub use run_log::{RunLog, RunLogError, list_logs, read_log, replay};
 pub use secret_mask::{SecretMask, hide_secrets};
+pub use status_line::StatusLine;
 pub use style::{StatusMark, count_noun, format_bytes, format_duration, remove_control_characters};
 pub use table::format_table;
 pub use terminal::{TerminalReporter, TerminalScreen};
 pub use timing::{PhaseTiming, phase_timings, timing_lines};
+pub use top_view::format_all_views;
 
 use sdtd_model::event::Event;
 

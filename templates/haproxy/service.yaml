@@ -46,5 +46,14 @@ roles:
     ready: &taken [{ exec: { hook: hooks/taken.sh, within: 10 } }, { tcp: stats }]
     restart: { within: 60 }
     status: { health: [{ exec: { hook: hooks/taken.sh, within: 10 } }, &members { http: { port: stats, path: /fronts } }] }
+    # The columns act, scur, stot and bout of the statistics as CSV (management guide, section 9.1).
+    metrics:
+      - probe: { http: { port: stats, path: "/;csv" } }
+        gauges:
+          servers_up: ',BACKEND,(?:[^,]*,){17}(\d+)'
+          connections: ',BACKEND,(?:[^,]*,){2}(\d+)'
+        counters:
+          sessions: ',BACKEND,(?:[^,]*,){5}(\d+)'
+          sent_bytes: ',BACKEND,(?:[^,]*,){7}(\d+)'
     # Each endpoint has a healthy instance behind it.
     verify: [*members]

@@ -152,6 +152,11 @@ roles:
       role: { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server", pattern: '"tag.isActiveMaster" ?: ?"(true|false)"' } }
       role_names: { "true": active, "false": backup }
       health: [*answers]
+    metrics:
+      - probe: { http: { port: master-http, path: "/jmx?qry=Hadoop:service=HBase,name=Master,sub=Server" } }
+        gauges:
+          regionservers: '"numRegionServers" ?: ?(\d+)'
+          dead_regionservers: '"numDeadRegionServers" ?: ?(\d+)'
     verify: [{ tcp: master }]
   regionserver:
     count: { key: { name: regionservers, default: 3 } }
@@ -170,6 +175,13 @@ roles:
       drain: { before_stop: hooks/drain.sh, after_start: hooks/fill.sh, before_removal: hooks/leave.sh, within: 600 }
       within: 900
     status: { health: [*serves], counted: region }
+    metrics:
+      - probe: { http: { port: region-http, path: "/jmx?qry=Hadoop:service=HBase,name=RegionServer,sub=Server" } }
+        gauges:
+          regions: '"regionCount" ?: ?(\d+)'
+        counters:
+          reads: '"readRequestCount" ?: ?(\d+)'
+          writes: '"writeRequestCount" ?: ?(\d+)'
     verify: [{ tcp: region }, *serves]
 verify:
   - { exec: { hook: hooks/canary.sh, within: 240 } }

@@ -194,6 +194,13 @@ roles:
       role: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(\w+)"' } }
       version: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeInfo", pattern: '"SoftwareVersion" : "([\d.]+)"' } }
       health: [{ http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState", pattern: '"FSState" : "(Operational)"' } }]
+    metrics:
+      - probe: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystem" } }
+        gauges:
+          files: '"FilesTotal" ?: ?(\d+)'
+          blocks: '"BlocksTotal" ?: ?(\d+)'
+          missing_blocks: '"MissingBlocks" ?: ?(\d+)'
+          under_replicated: '"UnderReplicatedBlocks" ?: ?(\d+)'
     verify: [*state]
   # Watches the NameNode beside it, and makes it the active one once no other is (through ZooKeeper).
   failover:
@@ -235,6 +242,13 @@ roles:
       within: 900
     lifecycle: { replicated_data: {} }
     status: { health: [*registered] }
+    metrics:
+      - probe: { http: { port: blocks-http, path: "/jmx?qry=Hadoop:service=DataNode,name=DataNodeActivity*" } }
+        gauges:
+          failed_volumes: '"VolumeFailures" ?: ?(\d+)'
+        counters:
+          written_bytes: '"BytesWritten" ?: ?(\d+)'
+          read_bytes: '"BytesRead" ?: ?(\d+)'
     verify: [{ tcp: blocks }, *registered, *open]
 verify:
   - { exec: { hook: hooks/smoke.sh, within: 120 } }

@@ -132,6 +132,14 @@ roles:
         # It refuses clients that have seen a later change than its own last one, and the epoch of an election counts
         # as one: there must be a change of this epoch in its log, such as a session.
         alone_ready: [{ exec: { hook: hooks/session.sh, within: 60 } }]
+    metrics:
+      - probe: { send: { port: client, text: mntr, pattern: '(?s)zk_version.*' } }
+        gauges:
+          connections: 'zk_num_alive_connections\s(\d+)'
+          znodes: 'zk_znode_count\s(\d+)'
+          latency_ms: 'zk_avg_latency\s([\d.]+)'
+        counters:
+          requests: 'zk_packets_received\s(\d+)'
     status:
       role: { send: { port: client, text: srvr, pattern: '(?m)^Mode: (\w+)' } }
       version: { send: { port: client, text: srvr, pattern: 'Zookeeper version: (\d+\.\d+\.\d+)' } }

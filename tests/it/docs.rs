@@ -73,7 +73,14 @@ fn command_words(line: &str) -> Vec<&str> {
     let line = line.split(" #").next().unwrap_or(line);
     let words = line.split_whitespace().skip(1);
     let is_word = |word: &&str| word.chars().all(|c| c.is_ascii_lowercase());
-    let groups = ["topics", "service", "completions", "schema", "help"];
+    let groups = [
+        "topics",
+        "groups",
+        "service",
+        "completions",
+        "schema",
+        "help",
+    ];
     let mut words = words.take_while(is_word);
     let Some(first) = words.next() else {
         return Vec::new();

@@ -20,8 +20,8 @@ pub use super::outside_listener::OutsideListener;
 pub use super::probe::{DriverAction, HttpMethod, Probe};
 pub use super::role_spec::{
     CountRule, DrainHooks, FileChangeAction, InitStepScope, InitStepSpec, InstanceNumberRule,
-    MemorySizeRule, MemorySpec, ProcessSpec, RestartSpec, RoleFileSpec, RoleSpec, StatusProbes,
-    UnhealthyRestartSpec,
+    MemorySizeRule, MemorySpec, MetricsSpec, ProcessSpec, RestartSpec, RoleFileSpec, RoleSpec,
+    StatusProbes, UnhealthyRestartSpec,
 };
 pub use super::scaling_spec::{MinimumMembersSpec, ScalingSpec};
 pub use super::setting_condition::{ServiceDependency, SettingCondition};

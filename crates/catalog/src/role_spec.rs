@@ -88,6 +88,9 @@ pub struct RoleSpec {
     /// The probes of `sdtd status`.
     #[serde(default)]
     pub status: StatusProbes,
+    /// The numbers that `sdtd top` shows for each instance. Each entry is sampled every 5 seconds.
+    #[serde(default)]
+    pub metrics: Vec<MetricsSpec>,
     /// Probes that must hold for each instance in `sdtd verify`.
     #[serde(default)]
     pub verify: Vec<Probe>,
@@ -509,4 +512,19 @@ pub struct StatusProbes {
     /// For roles whose members share their work.
     #[serde(default)]
     pub counted: Option<String>,
+}
+
+/// A probe that returns a text with numbers, and the patterns that find each number in it.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MetricsSpec {
+    /// The probe whose captured value is the text. An `http` probe without a pattern captures the entire body.
+    pub probe: Probe,
+    /// Numbers that are shown as they are: regular expressions by name. The first group is the number, and several
+    /// matches are added up.
+    #[serde(default)]
+    pub gauges: IndexMap<String, String>,
+    /// Numbers that only grow, and are shown per second; written like `gauges`.
+    #[serde(default)]
+    pub counters: IndexMap<String, String>,
 }

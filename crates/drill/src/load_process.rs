@@ -87,7 +87,7 @@ impl LoadRecordTail {
     }
 }
 
-/// The kind of topic that a load creates.
+/// The topic that a load creates: one that allows no loss, one that can lose messages, or one that is slow to move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LoadTopicKind {
     /// Six partitions, with settings that allow no loss.

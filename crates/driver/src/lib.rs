@@ -8,7 +8,8 @@
 //! registry.get("NAME")?.topics()?.list_topics(request)
 //! ```
 //! Every driver answers probes ([`HealthProbe`]) and makes changes ([`ChangeExecutor`]). The other traits read, and
-//! return changes where something has to be done: these become part of a plan. Only [`Topics`] also deletes.
+//! return changes where something has to be done: these become part of a plan. Only [`Topics`] also deletes, and
+//! [`messaging`] uses the service as its clients do.
 
 mod answer_cache;
 mod change_executor;
@@ -17,6 +18,7 @@ mod driver_request;
 mod dynamic_configuration;
 mod feature_upgrade;
 mod health_probe;
+pub mod messaging;
 mod replica_placement;
 mod restart_impact;
 mod service_driver;

@@ -11,6 +11,7 @@ use crate::drill::LoadTest;
 use crate::dynamic_configuration::DynamicConfiguration;
 use crate::feature_upgrade::FeatureUpgrade;
 use crate::health_probe::HealthProbe;
+use crate::messaging::Messaging;
 use crate::replica_placement::ReplicaPlacement;
 use crate::restart_impact::RestartImpact;
 use crate::topics::Topics;
@@ -24,6 +25,11 @@ use crate::voters::Voters;
 pub trait ServiceDriver: HealthProbe + ChangeExecutor {
     /// Returns the capability to list, compare and delete topics; `None` if the driver lacks it.
     fn topics(&self) -> Option<&dyn Topics> {
+        None
+    }
+
+    /// Returns the capability to write and read messages and to manage groups; `None` if the driver lacks it.
+    fn messaging(&self) -> Option<&dyn Messaging> {
         None
     }
 
@@ -75,6 +81,15 @@ impl dyn ServiceDriver {
     /// When the driver lacks it.
     pub fn require_topics(&self) -> Result<&dyn Topics, Problem> {
         self.topics().ok_or_else(|| unsupported_problem("topics"))
+    }
+
+    /// Returns the capability to write and read messages, or an error if the driver lacks it.
+    ///
+    /// # Errors
+    /// When the driver lacks it.
+    pub fn require_messaging(&self) -> Result<&dyn Messaging, Problem> {
+        self.messaging()
+            .ok_or_else(|| unsupported_problem("messages"))
     }
 
     /// Returns the capability to elect leaders that may lack messages, or an error if the driver lacks it.

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-use super::dialer::BoxedStream;
+use super::dialer::{BoxedStream, Dialer};
 use super::host_error::HostError;
 use super::running_command::RunningCommand;
 
@@ -49,12 +49,14 @@ impl LocalMachine {
             }),
         })
     }
+}
 
-    /// Opens a TCP connection from this machine.
-    ///
-    /// # Errors
-    /// When nothing listens there.
-    pub async fn dial(self, address: &str, port: u16) -> io::Result<BoxedStream> {
-        Ok(Box::pin(TcpStream::connect((address, port)).await?))
+#[async_trait::async_trait]
+impl Dialer for LocalMachine {
+    /// Opens a TCP connection from this machine, without a tunnel.
+    async fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
+        let stream = TcpStream::connect((address, port)).await?;
+        stream.set_nodelay(true)?;
+        Ok(Box::pin(stream))
     }
 }

@@ -38,10 +38,11 @@ impl LockOwner {
         }
     }
 
-    /// Whether the owner was a process of this machine that no longer runs.
+    /// Whether the owner was a process of this machine that no longer runs; `false` on a system without `/proc`.
     #[must_use]
     pub fn is_known_dead(&self) -> bool {
         self.machine == machine_name()
+            && std::path::Path::new("/proc/self").exists()
             && !std::path::Path::new(&format!("/proc/{}", self.pid)).exists()
     }
 

@@ -11,7 +11,7 @@ use sdtd_facts::{FactsRequest, HostFacts, parse_facts};
 use sdtd_model::format::shell::quote;
 use sdtd_plan::{InstanceView, Step};
 
-use super::dialer::BoxedStream;
+use super::dialer::{BoxedStream, Dialer};
 use super::host_error::HostError;
 use super::interactive_script::{InteractiveScript, READER};
 use super::local_machine::LocalMachine;

@@ -6,6 +6,20 @@ pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) ->
     find_nearest(word, known).map(|near| format!("did you mean `{near}`?"))
 }
 
+/// Returns `did you mean …?` if a known name is similar, else a list of the three nearest; `None` if none is known.
+#[must_use]
+pub fn suggest_names(name: &str, mut known: Vec<&str>) -> Option<String> {
+    let letters: Vec<char> = name.chars().take(80).collect();
+    known.sort_by_cached_key(|other| {
+        (
+            !other.contains(name),
+            edit_distance(&letters, &other.chars().collect::<Vec<_>>()),
+        )
+    });
+    let nearest = known.chunks(3).next()?.join("`, `");
+    did_you_mean(name, known).or(Some(format!("nearest names: `{nearest}`")))
+}
+
 /// Returns the known word that is most similar to `word`; `None` if none is similar enough.
 #[must_use]
 pub fn find_nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {

@@ -108,7 +108,7 @@ impl KafkaClient {
         .await
     }
 
-    /// Removes a permanently stopped broker from the cluster's registry; does nothing if it is not registered.
+    /// Unregisters a permanently stopped broker; does nothing if it is unknown or the cluster has no registry.
     /// A stale registration would block later upgrades (KIP-631). Clusters with ZooKeeper have no such registry.
     ///
     /// # Errors

@@ -284,7 +284,7 @@ impl KafkaClient {
 }
 
 /// Creates a request for the metadata of these topics, or of all. It never creates missing topics.
-fn metadata_request(topics: Option<&[&str]>) -> MetadataRequest {
+pub(crate) fn metadata_request(topics: Option<&[&str]>) -> MetadataRequest {
     let topics = topics.map(|names| {
         let topic = |n: &&str| MetadataRequestTopic::default().with_name(Some(topic_name(n)));
         names.iter().map(topic).collect()

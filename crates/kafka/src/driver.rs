@@ -1,6 +1,7 @@
 //! Everything that sdtd's Kafka driver can do. Each capability is implemented in the file that its line names.
 
 use sdtd_driver::drill::LoadTest;
+use sdtd_driver::messaging::Messaging;
 use sdtd_driver::{
     DynamicConfiguration, FeatureUpgrade, ReplicaPlacement, RestartImpact, ServiceDriver, Topics,
     UncleanElections, ValueDiscovery, Voters,
@@ -13,6 +14,11 @@ pub struct KafkaDriver;
 impl ServiceDriver for KafkaDriver {
     /// Returns the capability to list, compare and delete topics: see `topics/mod.rs`.
     fn topics(&self) -> Option<&dyn Topics> {
+        Some(self)
+    }
+
+    /// Returns the capability to write and read messages and to manage groups: see `messaging/mod.rs`.
+    fn messaging(&self) -> Option<&dyn Messaging> {
         Some(self)
     }
 

@@ -19,9 +19,9 @@ use super::client::{KafkaClient, topic_name};
 use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
 
 /// The last version of the requests in which topics are named, not referred to by ID.
-const BY_NAME: i16 = 12;
+pub(crate) const BY_NAME: i16 = 12;
 /// The value for acks=all: a message is acknowledged once all in-sync replicas have it.
-const ACKS_ALL: i16 = -1;
+pub(crate) const ACKS_ALL: i16 = -1;
 const FETCH_BYTES: i32 = 1 << 20;
 const FETCH_WAIT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(100);

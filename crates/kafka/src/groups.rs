@@ -16,11 +16,11 @@ use super::client::{KafkaClient, to_str_bytes, topic_name};
 use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
 
 /// The last version of `FindCoordinator` that asks for a single group.
-const FIND_ONE_GROUP: i16 = 3;
+pub(crate) const FIND_ONE_GROUP: i16 = 3;
 /// The last version of `OffsetCommit` that names topics and does not use the new rebalance protocol.
-const COMMIT_BY_NAME: i16 = 8;
+pub(crate) const COMMIT_BY_NAME: i16 = 8;
 /// The last version of `OffsetFetch` that asks for a single group.
-const FETCH_ONE_GROUP: i16 = 7;
+pub(crate) const FETCH_ONE_GROUP: i16 = 7;
 /// The value by which a coordinator says that there is no offset.
 const NO_OFFSET: i64 = -1;
 
@@ -124,11 +124,11 @@ impl KafkaClient {
 }
 
 /// Converts the name of a group to the type that the protocol uses.
-fn group_id(name: &str) -> GroupId {
+pub(crate) fn group_id(name: &str) -> GroupId {
     GroupId(to_str_bytes(name))
 }
 
 /// Returns `consumer group NAME`, as error messages name a group.
-fn describe_group(group: &str) -> String {
+pub(crate) fn describe_group(group: &str) -> String {
     format!("consumer group {group}")
 }

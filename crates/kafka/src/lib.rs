@@ -36,6 +36,7 @@ mod health_probe;
 pub mod log_dirs;
 mod members;
 pub mod message_probe;
+mod messaging;
 pub mod metadata;
 mod outage;
 mod outside_address;

@@ -95,6 +95,13 @@ impl fmt::Display for CommandFailure {
 
 impl std::error::Error for CommandFailure {}
 
+impl From<Problem> for CommandFailure {
+    /// Converts a problem into a failure with exit code 1.
+    fn from(problem: Problem) -> Self {
+        Self::new(FailureKind::Failed, problem)
+    }
+}
+
 /// Converts an error of the machine that runs sdtd, with its context.
 impl From<anyhow::Error> for CommandFailure {
     /// Creates a `Failed` failure with all causes: code `LocalFileFailed` if one is an I/O error, else `InternalError`.

@@ -79,6 +79,8 @@ pub const AREAS: &[(&str, &str)] = &[
     ("VERIFY", "Verification"),
     ("SERVICE", "Requests to services"),
     ("TOPIC", "Topics"),
+    ("GROUP", "Consumer groups"),
+    ("BENCH", "Benchmarks"),
     ("MOVE", "Data that moves between instances"),
     ("DRILL", "Fault drills"),
 ];
@@ -737,6 +739,36 @@ error_codes! {
         title: "A topic would have too few replicas for its writes",
         cause: "`min.insync.replicas` of the topic is higher than the number of replicas that it would keep.",
         remedy: "Lower `min.insync.replicas` first, or keep more replicas.",
+    }
+    PartitionUnavailable "SDTD-TOPIC-09" {
+        title: "A partition can't be read or written",
+        cause: "Its leader is dead or frozen, or too few of its replicas are in sync.",
+        remedy: "`sdtd status` shows which brokers are down. A new leader takes over within about 20 seconds if a replica is in sync.",
+    }
+    MalformedMessage "SDTD-TOPIC-10" {
+        title: "A line of input is not a message",
+        cause: "It does not have the format that `sdtd produce` was given. The lines before it were sent, none after it.",
+        remedy: "Correct the line and send the rest. To send each line as it is, use `--format text`.",
+    }
+    UnknownGroup "SDTD-GROUP-01" {
+        title: "There is no such consumer group",
+        cause: "No consumer has joined it, or its offsets have expired.",
+        remedy: "`sdtd groups list` shows all groups.",
+    }
+    GroupHasMembers "SDTD-GROUP-02" {
+        title: "The consumer group has running members",
+        cause: "They would overwrite new offsets with their own.",
+        remedy: "Stop the members that the message names. One that was killed stays listed for up to 45 seconds.",
+    }
+    BenchFillsDisk "SDTD-BENCH-01" {
+        title: "The benchmark could fill a disk",
+        cause: "A benchmark may use half of the free space on each host.",
+        remedy: "Choose a lower `--rate` or a shorter `--for`.",
+    }
+    BenchLoadFailed "SDTD-BENCH-02" {
+        title: "The load of a benchmark can't be generated",
+        cause: "No host can run this build of sdtd and this machine can't connect to the brokers, or the brokers stopped answering.",
+        remedy: "Run sdtd inside the cluster's network, or check the cluster with `sdtd status`.",
     }
 
     TooFewMembersForReplicas "SDTD-MOVE-01" {

@@ -13,6 +13,13 @@ impl StopSignal {
         self.0.store(true, Ordering::SeqCst);
     }
 
+    /// Waits until the run is asked to end, and notices that within 50 ms.
+    pub async fn wait_until_requested(&self) {
+        while !self.is_requested() {
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        }
+    }
+
     /// Whether the run was asked to end.
     #[must_use]
     pub fn is_requested(&self) -> bool {

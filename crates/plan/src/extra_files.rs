@@ -196,7 +196,7 @@ fn extra_files_on_host(service: &Service, host: &HostName) -> BTreeMap<String, E
     files
 }
 
-/// The added files of a service on a host that plans don't show: binary, large or secret ones.
+/// A package of a service's binary, large or secret added files on a host, whose content plans don't show.
 /// They are sent together, like a package.
 pub(super) struct OpaqueFiles {
     /// The name of their package: that of the service, and a hash of the files.

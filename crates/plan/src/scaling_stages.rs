@@ -160,7 +160,7 @@ fn announced_leave_stages(
     let own_stage = (role, announced_roles.iter().map(of_service).collect());
     let (mut stages, mut now) = (Vec::new(), current_placement.clone());
     for leaving in users.chain([own_stage]) {
-        if let Some(stage) = joint_leave_stage(wanted_placement, &now, leaving) {
+        if let Some(stage) = leave_and_join_stage(wanted_placement, &now, leaving) {
             now = stage.placement_after();
             stages.push(stage);
         }
@@ -175,9 +175,9 @@ fn depends_on(cluster: &Cluster, service: &ServiceName, other: &ServiceName) -> 
     needed.any(|need| need == other || depends_on(cluster, need, other))
 }
 
-/// Returns the stage in which all leaving members of a role leave together; `None` if none leaves.
+/// Returns one stage in which a role's leaving members leave and its new ones join; `None` if none leaves.
 /// Members that take over their data join first.
-fn joint_leave_stage(
+fn leave_and_join_stage(
     wanted_placement: &Placement,
     current_placement: &Placement,
     (role, announced_to): (&RoleRef, BTreeSet<RoleRef>),

@@ -168,6 +168,7 @@ impl RowWriter {
         for statement in SCHEMA {
             client.execute(statement).expect("the table is created");
         }
+        HOSTS[..3].iter().for_each(|host| wait_for_table(host));
         let record = Arc::<Mutex<WriteRecord>>::default();
         let stop = Arc::<AtomicBool>::default();
         let (shared_record, shared_stop) = (Arc::clone(&record), Arc::clone(&stop));
@@ -207,6 +208,17 @@ impl Drop for RowWriter {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::SeqCst);
         let _ = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+/// Waits until a server knows the new table, as drivers wait for schema agreement.
+fn wait_for_table(host: &str) {
+    let began = Instant::now();
+    while let Err(error) = Connection::open(host)
+        .and_then(|mut connection| connection.execute("select n from lab.rows"))
+    {
+        assert!(began.elapsed() < Duration::from_secs(90), "{host}: {error}");
+        std::thread::sleep(RETRY_PAUSE);
     }
 }
 

@@ -11,6 +11,7 @@ mod live;
 mod outside;
 mod roll;
 mod spread;
+mod traffic;
 pub mod walk;
 
 use std::collections::BTreeMap;
@@ -191,6 +192,11 @@ fn deployed_used_and_rolled(line: &Line) {
     laptop.expect_settled(&path);
     laptop.run(&["status"]).expect(0).says(line.said);
     use_the_tools(&laptop, &first_address(&path));
+    let shell = traffic::ClusterShell::new(&laptop, &path);
+    traffic::share_groups_with_other_clients(&shell);
+    if line.services.contains("version: 4.") {
+        traffic::share_incremental_group(&shell);
+    }
     inventory(&laptop, line, "queued.max.requests: 400");
     laptop.run(&["deploy", "--yes"]).expect(0);
     laptop.run(&["verify"]).expect(0);

@@ -398,7 +398,7 @@ async fn min_isr_changes(
     Ok((before, after))
 }
 
-/// Returns the changes that set `min.insync.replicas` to 1 on topics with one or two replicas that inherit it.
+/// Returns changes that set `min.insync.replicas` to 1 on topics that inherit it and will have 1 or 2 replicas.
 /// The inherited value rises with the number of brokers, and writes with acks=all would fail.
 async fn min_isr_pin_changes(
     client: &KafkaClient,

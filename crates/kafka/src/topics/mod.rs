@@ -4,7 +4,7 @@
 
 mod apply;
 mod comparison;
-mod topic_list;
+pub(crate) mod topic_list;
 mod value;
 
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ impl Topics for KafkaDriver {
         Ok(topic_list::list_topics(&client_of_service(request)).await?)
     }
 
-    /// Lists the changes that create or correct the desired topics; if no broker answers yet, an `Ensure` for each.
+    /// Lists the changes that topics need, or an `Ensure` for each if no broker answers; fails if one is refused.
     async fn compare_topics(
         &self,
         request: DriverRequest<'_>,

@@ -30,7 +30,7 @@ pub async fn list_topics(client: &KafkaClient) -> Result<Vec<TopicInfo>> {
 }
 
 /// Combines a topic's metadata and settings to what is shown to users.
-fn topic_info(topic: &TopicMetadata, configs: &ConfigsByResource) -> TopicInfo {
+pub(crate) fn topic_info(topic: &TopicMetadata, configs: &ConfigsByResource) -> TopicInfo {
     let own_settings = configs
         .get(&ConfigResource::Topic(topic.name.clone()))
         .into_iter()

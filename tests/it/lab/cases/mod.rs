@@ -2,6 +2,7 @@
 
 mod addresses;
 mod boards;
+mod bottlenecks;
 mod cassandra;
 mod clients;
 mod cuts;
@@ -51,6 +52,7 @@ pub const LONG: &[(&str, u32)] = &[
     ("folder", 1),
     ("floating", 3),
     ("postgresql", 6),
+    ("bottlenecks", 4),
     ("fan-out", 1),
     ("kraft", 3),
     ("controllers", 4),
@@ -103,6 +105,7 @@ pub const ALL: &[Case] = &[
     ("folder", folder::folder),
     ("floating", floating::floating),
     ("postgresql", postgresql::postgresql),
+    ("bottlenecks", bottlenecks::bottlenecks),
     ("fan-out", fan_out::fan_out),
     ("kraft", kraft::kraft),
     ("controllers", quorum::controllers),

@@ -53,6 +53,7 @@ pub fn made(lab: &mut Lab) -> Done {
     laptop.expect_settled(&path);
     super::examples::walk_page(&laptop, "sdtd");
     filled(lab);
+    all_metrics_are_found(&laptop, &path);
     let formatted = formatted(lab);
     assert!(all_answer(&HOSTS), "a page is missing");
     started_through_a_kill(lab, &laptop, &path);
@@ -101,6 +102,26 @@ fn goes_on(lab: &mut Lab, part: impl FnOnce(&mut Lab, &Laptop, &Path)) -> Done {
     assert_eq!(self::formatted(lab), formatted, "it was formatted again");
     lab.is_made(NAME);
     Done::Passed
+}
+
+/// Every metric that a descriptor defines is found in the real service's answer.
+fn all_metrics_are_found(laptop: &Laptop, path: &Path) {
+    let top = laptop.run(&["top", text(path), "--json"]).expect(0);
+    let top: serde_json::Value = serde_json::from_str(&top.stdout).expect("JSON");
+    let catalog = sdtd_catalog::Catalog::load(&[]).expect("the catalog");
+    for instance in top["snapshot"]["instances"].as_array().expect("instances") {
+        let id: sdtd_model::id::InstanceId = instance["id"].as_str().unwrap().parse().unwrap();
+        for spec in &catalog.role_spec(&id.service, &id.role).unwrap().metrics {
+            let rates = spec.counters.keys().map(|name| format!("{name}/s"));
+            for name in rates.chain(spec.gauges.keys().cloned()) {
+                assert!(
+                    instance["metrics"][&name].is_number(),
+                    "no {name} in {instance}: {}",
+                    top["snapshot"]["missing"]
+                );
+            }
+        }
+    }
 }
 
 /// Something to be kept.

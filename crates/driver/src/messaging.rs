@@ -1,0 +1,297 @@
+//! Uses a running message service as its clients do: writes and reads messages, and looks at consumer groups.
+//!
+//! No call waits for a dead or frozen broker longer than its time limit, and none creates a topic by accident.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+
+use sdtd_host::Dialer;
+use sdtd_model::StopSignal;
+use sdtd_model::event::Problem;
+use sdtd_model::id::InstanceId;
+
+use crate::driver_request::DriverRequest;
+use crate::topics::TopicInfo;
+
+/// Finds the brokers of a service, and creates clients for them.
+pub trait Messaging: Send + Sync {
+    /// Lists the brokers of the request's service, including leaving ones, without contacting them.
+    fn list_brokers(&self, request: DriverRequest<'_>) -> Vec<BrokerAddress>;
+
+    /// Creates a client that reaches these brokers through `dialer`. It connects when it is first used.
+    fn create_client(
+        &self,
+        dialer: Arc<dyn Dialer>,
+        brokers: &[BrokerAddress],
+    ) -> Arc<dyn MessageClient>;
+}
+
+/// A client for the messages, offsets and consumer groups of a cluster. Calls fail if a needed broker does not answer.
+#[async_trait]
+pub trait MessageClient: Send + Sync {
+    /// Lists all topics with their partitions but without settings, as the first broker that answers knows them.
+    async fn list_topics(&self) -> Result<Vec<TopicInfo>, Problem>;
+
+    /// Asks one broker for all topics, the partitions that it leads, and the groups that it coordinates.
+    async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem>;
+
+    /// Asks one broker for the offset of a position in each partition. Leaves out partitions that it does not lead.
+    async fn find_offsets(
+        &self,
+        broker: i32,
+        partitions: &[TopicPartition],
+        position: LogPosition,
+    ) -> Result<PartitionOffsets, Problem>;
+
+    /// Sets committed offsets of a consumer group. The service refuses that while the group has members.
+    async fn reset_group(&self, group: &str, offsets: &PartitionOffsets) -> Result<(), Problem>;
+
+    /// Deletes a consumer group with its offsets. The service refuses that while the group has members.
+    async fn delete_group(&self, group: &str) -> Result<(), Problem>;
+
+    /// Writes all messages of `input` once and in order, and calls `on_acknowledged` with those that are replicated.
+    async fn produce(
+        &self,
+        options: &ProducerOptions,
+        input: mpsc::Receiver<Vec<QueuedMessage>>,
+        on_acknowledged: &mut AcknowledgementHandler<'_>,
+    ) -> Result<(), Problem>;
+
+    /// Passes messages to `sink` until the end of the topic (unless following), a stop request, or the sink has enough.
+    async fn consume(
+        &self,
+        options: &ConsumerOptions,
+        sink: &mut dyn MessageSink,
+    ) -> Result<(), Problem>;
+
+    /// Creates a topic whose messages expire, and waits until its partitions have leaders.
+    async fn create_temporary_topic(&self, topic: &TemporaryTopic) -> Result<(), Problem>;
+
+    /// Deletes a topic with its messages. It is no error if the topic does not exist.
+    async fn delete_topic(&self, name: &str) -> Result<(), Problem>;
+}
+
+/// A function that a producer calls with messages once all in-sync replicas have them.
+pub type AcknowledgementHandler<'a> = dyn FnMut(&[QueuedMessage]) + Send + 'a;
+
+/// Receives the messages that a consumer reads.
+pub trait MessageSink: Send {
+    /// Takes a message, and returns `Break` if it is the last one wanted.
+    fn accept(&mut self, message: &StoredMessage) -> ControlFlow<()>;
+
+    /// Delivers the accepted messages; on `Break` the consumer ends without committing them. Also called while idle.
+    fn flush(&mut self) -> ControlFlow<()>;
+
+    /// Takes a note for the user, such as a new assignment or an unavailable partition.
+    fn note(&mut self, text: &str);
+}
+
+/// A broker with the address at which clients inside the cluster's network reach it.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct BrokerAddress {
+    /// Its ID in the service's protocol.
+    pub id: i32,
+    /// Its instance.
+    pub instance: InstanceId,
+    /// Its host name or IP address.
+    pub address: String,
+    /// Its port for clients.
+    pub port: u16,
+}
+
+/// A partition, named by its topic and its index.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct TopicPartition {
+    /// The topic's name.
+    pub topic: String,
+    /// The partition's index.
+    pub partition: i32,
+}
+
+impl TopicPartition {
+    /// Names the partition of a topic with this index.
+    #[must_use]
+    pub fn new(topic: &str, partition: i32) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            partition,
+        }
+    }
+}
+
+impl fmt::Display for TopicPartition {
+    /// Writes `TOPIC-INDEX`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.topic, self.partition)
+    }
+}
+
+/// An offset for each of several partitions.
+pub type PartitionOffsets = BTreeMap<TopicPartition, i64>;
+
+/// A position in a partition. One outside the stored messages means the nearer end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LogPosition {
+    /// The oldest stored message.
+    Start,
+    /// After the newest message.
+    End,
+    /// This offset.
+    Offset(i64),
+    /// This many offsets before the end.
+    BeforeEnd(i64),
+    /// The first message at or after this time, in milliseconds since 1970.
+    Time(i64),
+}
+
+/// The topics, partition offsets, sizes and consumer groups that one broker reports at one moment.
+#[derive(Debug, Clone, Default)]
+pub struct BrokerSample {
+    /// All topics of the cluster, without their settings.
+    pub topics: Vec<TopicInfo>,
+    /// The offsets of the stored messages in each partition that it leads.
+    pub offsets: BTreeMap<TopicPartition, Range<i64>>,
+    /// The bytes that its replicas take on disk, by topic.
+    pub topic_bytes: BTreeMap<String, u64>,
+    /// The groups that it coordinates.
+    pub groups: Vec<ConsumerGroup>,
+}
+
+/// A consumer group with its members and committed offsets.
+#[derive(Debug, Clone, Default)]
+pub struct ConsumerGroup {
+    /// Its name.
+    pub name: String,
+    /// Its state in the service's terms, such as `Stable` or `Empty`.
+    pub state: String,
+    /// Its members.
+    pub members: Vec<GroupMember>,
+    /// The offset of the next message that it reads in each partition.
+    pub committed: PartitionOffsets,
+}
+
+/// A running consumer in a group, with its assigned partitions.
+#[derive(Debug, Clone, Serialize)]
+pub struct GroupMember {
+    /// The ID that the coordinator gave it.
+    pub id: String,
+    /// The name that its program gives itself.
+    pub client: String,
+    /// The address from which it connects.
+    pub address: String,
+    /// The partitions that it reads.
+    pub partitions: Vec<TopicPartition>,
+}
+
+/// The key, value, headers and timestamp of a message.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MessageContent {
+    /// Its key, if it has one.
+    pub key: Option<Bytes>,
+    /// Its value; `None` for a tombstone, which deletes its key from a compacted topic.
+    pub value: Option<Bytes>,
+    /// Its headers, as names with values.
+    pub headers: Vec<(String, Option<Bytes>)>,
+    /// Its time in milliseconds since 1970.
+    pub timestamp_ms: i64,
+}
+
+impl MessageContent {
+    /// Returns the length of the value in bytes; 0 for a tombstone.
+    #[must_use]
+    pub fn value_len(&self) -> usize {
+        self.value.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+/// A message that was read, with its place in the topic.
+#[derive(Debug, Clone)]
+pub struct StoredMessage {
+    /// The index of its partition.
+    pub partition: i32,
+    /// Its offset in the partition.
+    pub offset: i64,
+    /// Its content.
+    pub content: MessageContent,
+}
+
+/// A message that waits to be written.
+#[derive(Debug, Clone)]
+pub struct QueuedMessage {
+    /// Its partition; with `None` the hash of its key decides, or else the producer.
+    pub partition: Option<i32>,
+    /// When it should be sent. The producer only hands this back, so that latency can be counted from it.
+    pub due: Instant,
+    /// Its content.
+    pub content: MessageContent,
+}
+
+/// How a producer compresses batches of messages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum BatchCompression {
+    /// Not at all.
+    None,
+    /// With LZ4.
+    Lz4,
+}
+
+/// The topic, compression and time limit of a producer.
+#[derive(Debug, Clone)]
+pub struct ProducerOptions {
+    /// The topic, which must exist.
+    pub topic: String,
+    /// How batches are compressed.
+    pub compression: BatchCompression,
+    /// How long a partition may accept nothing before the producer fails.
+    pub timeout: Duration,
+}
+
+/// The partitions that a consumer reads: all, given ones, or its share as a member of a group.
+#[derive(Debug, Clone)]
+pub enum PartitionSelection {
+    /// All partitions, also those that are added meanwhile. No offsets are committed.
+    All,
+    /// The partitions with these indexes. No offsets are committed.
+    Given(Vec<i32>),
+    /// The partitions that the group with this name assigns, from its committed offsets on.
+    Group(String),
+}
+
+/// The topic and partitions that a consumer reads, where it starts, and when it ends.
+#[derive(Debug, Clone)]
+pub struct ConsumerOptions {
+    /// The topic, which must exist.
+    pub topic: String,
+    /// The partitions.
+    pub partitions: PartitionSelection,
+    /// Where it starts in partitions without a committed offset.
+    pub from: LogPosition,
+    /// Whether it waits for new messages instead of ending.
+    pub is_following: bool,
+    /// How long a partition may be unavailable before it is reported as missing.
+    pub timeout: Duration,
+    /// Ends the consumer in good order.
+    pub stop: StopSignal,
+}
+
+/// A topic for a benchmark, with the brokers of each partition and a short retention.
+#[derive(Debug, Clone)]
+pub struct TemporaryTopic {
+    /// Its name.
+    pub name: String,
+    /// The brokers with a replica of each partition, the leader first.
+    pub assignment: Vec<Vec<i32>>,
+    /// How long its messages stay if nobody deletes the topic.
+    pub retention: Duration,
+    /// The size of its largest message in bytes.
+    pub max_message_bytes: u64,
+}

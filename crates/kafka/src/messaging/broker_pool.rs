@@ -1,0 +1,162 @@
+//! Connections to the brokers that the inventory names, used so that a frozen broker delays no other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use kafka_protocol::messages::DescribeLogDirsRequest;
+use kafka_protocol::protocol::Request;
+
+use sdtd_driver::messaging::BrokerAddress;
+use sdtd_host::Dialer;
+
+use crate::client::{KafkaClient, metadata_request};
+use crate::endpoint::BrokerEndpoint;
+use crate::error::{BrokerError, Result};
+use crate::metadata::ClusterMetadata;
+
+/// The time limit of a request that a broker answers from memory.
+const QUICK_REQUEST: Duration = Duration::from_secs(5);
+/// How long a broker may take before the next one gets the same question ("hedged requests", Dean and Barroso 2013).
+const HEDGE_DELAY: Duration = Duration::from_millis(200);
+/// The pause before a failed request is sent again.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// One connection to each broker, opened on first use. Clones share the connections.
+#[derive(Clone)]
+pub(super) struct BrokerPool {
+    dialer: Arc<dyn Dialer>,
+    endpoints: Arc<BTreeMap<i32, BrokerEndpoint>>,
+    client: Arc<KafkaClient>,
+    /// Rotates the broker that is asked first, so that one with outdated metadata is not asked for ever.
+    turn: Arc<AtomicUsize>,
+    /// The isolation level of offset lookups: with 1, a partition ends before its first open transaction.
+    pub isolation_level: i8,
+}
+
+impl BrokerPool {
+    /// Creates a pool whose requests may take 5 seconds.
+    pub fn new(dialer: Arc<dyn Dialer>, brokers: &[BrokerAddress]) -> Self {
+        let endpoints = brokers
+            .iter()
+            .map(|broker| (broker.id, BrokerEndpoint::new(&broker.address, broker.port)));
+        Self {
+            client: Arc::new(
+                KafkaClient::new(Arc::clone(&dialer), Vec::new()).with_timeout(QUICK_REQUEST),
+            ),
+            dialer,
+            endpoints: Arc::new(endpoints.collect()),
+            turn: Arc::default(),
+            isolation_level: 0,
+        }
+    }
+
+    /// Returns a pool with connections of its own and another time limit, for requests that brokers hold back.
+    pub fn with_own_connections(&self, timeout: Duration) -> Self {
+        let client = KafkaClient::new(Arc::clone(&self.dialer), Vec::new()).with_timeout(timeout);
+        Self {
+            client: Arc::new(client),
+            ..self.clone()
+        }
+    }
+
+    /// Sends a request to one broker, in no version above `max_version`.
+    pub async fn send<R: Request>(
+        &self,
+        broker: i32,
+        request: &R,
+        max_version: i16,
+    ) -> Result<R::Response> {
+        let endpoint = self
+            .endpoints
+            .get(&broker)
+            .ok_or(BrokerError::UnknownBroker(broker))?;
+        self.client
+            .send_to_endpoint(endpoint, request, max_version)
+            .await
+    }
+
+    /// Calls `ask` for one more broker every 200 ms, and returns the first success; fails if all calls fail.
+    pub async fn ask_any<T, F: Future<Output = Result<T>>>(
+        &self,
+        ask: impl Fn(i32) -> F,
+    ) -> Result<T> {
+        let first = self.turn.fetch_add(1, Ordering::Relaxed) % self.endpoints.len().max(1);
+        let mut brokers: Vec<i32> = self.endpoints.keys().copied().collect();
+        brokers.rotate_left(first);
+        let mut attempts = FuturesUnordered::new();
+        for (place, broker) in (0..).zip(brokers) {
+            let answer = ask(broker);
+            attempts.push(async move {
+                tokio::time::sleep(HEDGE_DELAY * place).await;
+                answer.await
+            });
+        }
+        let mut failures = Vec::new();
+        while let Some(answer) = attempts.next().await {
+            match answer {
+                Ok(answer) => return Ok(answer),
+                Err(error) => failures.push(error),
+            }
+        }
+        Err(BrokerError::NoBroker(failures))
+    }
+
+    /// Repeats `attempt` while it fails for a temporary reason, but begins none after `timeout`.
+    pub async fn retry<T, F: Future<Output = Result<T>>>(
+        timeout: Duration,
+        attempt: impl Fn() -> F,
+    ) -> Result<T> {
+        let started = tokio::time::Instant::now();
+        loop {
+            match attempt().await {
+                Err(error) if error.is_retriable() && started.elapsed() < timeout => {
+                    tokio::time::sleep(RETRY_PAUSE).await
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// Fetches the metadata of these topics, or of all, from the first broker that answers.
+    pub async fn fetch_metadata(&self, topics: Option<&[&str]>) -> Result<ClusterMetadata> {
+        let request = metadata_request(topics);
+        Ok(self
+            .ask_any(|broker| self.send(broker, &request, i16::MAX))
+            .await?
+            .into())
+    }
+
+    /// Finds a broker that answers, and returns a new client that has it as its bootstrap server.
+    pub async fn admin_client(&self) -> Result<KafkaClient> {
+        let request = &metadata_request(Some(&[]));
+        let live = self
+            .ask_any(
+                |broker| async move { self.send(broker, request, i16::MAX).await.map(|_| broker) },
+            )
+            .await?;
+        Ok(KafkaClient::new(
+            Arc::clone(&self.dialer),
+            vec![self.endpoints[&live].clone()],
+        ))
+    }
+
+    /// Fetches the bytes that each topic takes on a broker's disks.
+    pub async fn fetch_topic_sizes(&self, broker: i32) -> Result<BTreeMap<String, u64>> {
+        let request = DescribeLogDirsRequest::default().with_topics(None);
+        let response = self.send(broker, &request, i16::MAX).await?;
+        let mut sizes = BTreeMap::new();
+        for topic in response.results.iter().flat_map(|folder| &folder.topics) {
+            let bytes: i64 = topic
+                .partitions
+                .iter()
+                .map(|replica| replica.partition_size)
+                .sum();
+            *sizes.entry(topic.name.to_string()).or_default() += u64::try_from(bytes).unwrap_or(0);
+        }
+        Ok(sizes)
+    }
+}

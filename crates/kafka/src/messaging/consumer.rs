@@ -1,0 +1,577 @@
+//! A consumer that reads committed messages, alone or as a member of a group.
+//!
+//! 1. Each broker has at most one request in flight, so memory does not grow with the rate of messages.
+//! 2. Unless the consumer follows, it stops fetching at the end that a partition had in the first response.
+//! 3. An offset is committed only after the sink has delivered the messages before it: at least once.
+//! 4. A partition that stays unavailable is reported; the others are still read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use tokio::task::JoinSet;
+
+use sdtd_driver::messaging::{
+    ConsumerOptions, LogPosition, MessageSink, PartitionOffsets, PartitionSelection, TopicPartition,
+};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::text_for_people::join_first;
+
+use super::broker_pool::{BrokerPool, RETRY_PAUSE};
+use super::group_admin::name_partitions;
+use super::group_membership::{AssignedOffsets, GroupMembership, is_temporary};
+use super::partition_leaders::PartitionLeaders;
+use super::record_batches::BatchReader;
+use crate::client::topic_name;
+use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use crate::exchange::BY_NAME;
+
+/// The most bytes in a response, unless its first batch is larger (KIP-74).
+const FETCH_BYTES: i32 = 2 << 20;
+/// How long a broker holds back a request while it has no new messages.
+const FETCH_WAIT_MS: i32 = 200;
+/// How long a response is passed to a slow sink before offsets are committed; the rest is fetched again.
+const DELIVERY_TIME: Duration = Duration::from_secs(1);
+/// The isolation level that hides messages of open transactions and lists aborted ones.
+const READ_COMMITTED: i8 = 1;
+
+/// Passes the messages of a topic to `sink` as the options say; as a member it also joins, commits and leaves.
+pub(super) async fn consume_topic(
+    pool: &BrokerPool,
+    options: &ConsumerOptions,
+    sink: &mut dyn MessageSink,
+) -> Result<(), Problem> {
+    let leaders = PartitionLeaders::watch(pool, &options.topic).await?;
+    let mut consumer = TopicConsumer {
+        options,
+        sink,
+        pool: pool.with_own_connections(options.timeout),
+        initial_partition_count: leaders.partition_count(),
+        leaders,
+        cursors: BTreeMap::new(),
+        requests: JoinSet::new(),
+    };
+    consumer.pool.isolation_level = READ_COMMITTED;
+    match &options.partitions {
+        PartitionSelection::All => {
+            consumer.add_new_partitions();
+            consumer.read_assigned(None).await.map(drop)
+        }
+        PartitionSelection::Given(partitions) => {
+            consumer.assign(
+                partitions
+                    .iter()
+                    .map(|partition| (*partition, None))
+                    .collect(),
+            );
+            consumer.read_assigned(None).await.map(drop)
+        }
+        PartitionSelection::Group(group) => {
+            let mut membership = GroupMembership::new(pool, group);
+            let result = consumer.read_as_member(&mut membership).await;
+            membership.leave().await;
+            result
+        }
+    }
+}
+
+/// Where a consumer continues in a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum NextRead {
+    /// At a position whose offset must be looked up first.
+    Lookup(LogPosition),
+    /// At this offset.
+    Fetch(i64),
+}
+
+/// Since when and why a partition can't be read.
+struct ReadFailure {
+    since: Instant,
+    cause: String,
+    /// Whether it has lasted for the time limit.
+    is_overdue: bool,
+}
+
+/// The progress of a consumer in one partition.
+struct PartitionCursor {
+    next: NextRead,
+    /// The offset at which reading ends; unknown before the first response, and while following.
+    end: Option<i64>,
+    /// The broker whose response is awaited.
+    asked: Option<i32>,
+    /// The broker that was asked last.
+    last_leader: Option<i32>,
+    failure: Option<ReadFailure>,
+}
+
+impl PartitionCursor {
+    /// Whether the partition was read to its end, or has been unavailable for the time limit.
+    fn is_finished(&self) -> bool {
+        matches!((self.next, self.end), (NextRead::Fetch(next), Some(end)) if next >= end)
+            || self
+                .failure
+                .as_ref()
+                .is_some_and(|failure| failure.is_overdue)
+    }
+
+    /// Notes why a request failed after taking `took`. The time of an earlier failure is kept.
+    fn record_failure(&mut self, took: Duration, cause: String) {
+        match &mut self.failure {
+            Some(failure) => failure.cause = cause,
+            None => {
+                self.failure = Some(ReadFailure {
+                    since: Instant::now() - took,
+                    cause,
+                    is_overdue: false,
+                })
+            }
+        }
+    }
+}
+
+/// The answer of a leader about one partition: a looked-up offset, or fetched records.
+enum PartitionAnswer {
+    Offset(i64),
+    Records(Box<PartitionData>),
+}
+
+/// The result of a consumer's request to a broker, with the time that it took.
+struct LeaderResponse {
+    broker: i32,
+    took: Duration,
+    /// The answers by partition index.
+    answers: Result<BTreeMap<i32, PartitionAnswer>>,
+}
+
+/// Why a consumer stopped reading its assigned partitions.
+#[derive(PartialEq, Eq)]
+enum ReadingEnd {
+    /// It has read all that was wanted, or was asked to stop.
+    Finished,
+    /// Its group assigns the partitions again.
+    Rebalance,
+}
+
+/// Reads partitions of one topic from their leaders, and passes the messages to a sink.
+struct TopicConsumer<'a> {
+    options: &'a ConsumerOptions,
+    sink: &'a mut dyn MessageSink,
+    pool: BrokerPool,
+    leaders: PartitionLeaders,
+    initial_partition_count: i32,
+    cursors: BTreeMap<i32, PartitionCursor>,
+    requests: JoinSet<LeaderResponse>,
+}
+
+impl TopicConsumer<'_> {
+    /// Joins the group, reads the assigned partitions and commits, again after each rebalance.
+    async fn read_as_member(&mut self, membership: &mut GroupMembership) -> Result<(), Problem> {
+        let ConsumerOptions {
+            topic,
+            timeout,
+            stop,
+            is_following,
+            ..
+        } = self.options;
+        self.sink.note("joining the group");
+        loop {
+            let joined = tokio::select! {
+                joined = membership.join(topic, *timeout) => joined,
+                () = stop.wait_until_requested() => return Ok(()),
+            };
+            let assigned = match joined {
+                Err(error) if *is_following && is_temporary(&error) => {
+                    self.sink
+                        .note(&format!("still trying to join the group: {error}"));
+                    continue;
+                }
+                joined => joined.map_err(|error| {
+                    Problem::new(error.code(), format!("can't join the group: {error}"))
+                        .with_help("`sdtd status` shows which brokers are down")
+                })?,
+            };
+            self.sink.note(&match assigned.len() {
+                0 => "assigned no partition: other members of the group read them all".to_owned(),
+                _ => format!(
+                    "assigned partitions: {}",
+                    join_first(assigned.keys().map(i32::to_string), 20, ", ")
+                ),
+            });
+            self.assign(assigned);
+            let end = self.read_assigned(Some(membership)).await;
+            let committed = membership.release_assignment(*timeout).await.map_err(|error| {
+                Problem::new(error.code(), format!("the last offsets were not committed, so the group may read messages again: {error}"))
+            });
+            if end? == ReadingEnd::Finished {
+                return committed;
+            }
+            if let Err(problem) = committed {
+                self.sink.note(&problem.cause);
+            }
+        }
+    }
+
+    /// Replaces the partitions to read, and abandons the requests in flight.
+    fn assign(&mut self, assigned: AssignedOffsets) {
+        self.requests = JoinSet::new();
+        self.cursors.clear();
+        for (partition, committed) in assigned {
+            self.add_cursor(partition, committed);
+        }
+    }
+
+    /// Adds a cursor for each partition of the topic that has none yet.
+    fn add_new_partitions(&mut self) {
+        for partition in (0..self.leaders.partition_count()).skip(self.cursors.len()) {
+            self.add_cursor(partition, None);
+        }
+    }
+
+    /// Adds a cursor at the committed offset, or else at the wanted position; at the start if the partition is new.
+    fn add_cursor(&mut self, partition: i32, committed: Option<i64>) {
+        let position = if partition < self.initial_partition_count {
+            self.options.from
+        } else {
+            LogPosition::Start
+        };
+        let next = committed.map_or(NextRead::Lookup(position), NextRead::Fetch);
+        self.cursors.insert(
+            partition,
+            PartitionCursor {
+                next,
+                end: None,
+                asked: None,
+                last_leader: None,
+                failure: None,
+            },
+        );
+    }
+
+    /// Reads until the consumer is done or its group rebalances; fails at the end if partitions were unavailable.
+    async fn read_assigned(
+        &mut self,
+        mut membership: Option<&mut GroupMembership>,
+    ) -> Result<ReadingEnd, Problem> {
+        let partition_count = self.leaders.partition_count();
+        while self.options.is_following || !self.cursors.values().all(PartitionCursor::is_finished)
+        {
+            if matches!(self.options.partitions, PartitionSelection::All) {
+                self.add_new_partitions();
+            }
+            self.send_requests();
+            let flow = tokio::select! {
+                Some(Ok(response)) = self.requests.join_next() => self.handle_response(response)?,
+                () = tokio::time::sleep(RETRY_PAUSE) => ControlFlow::Continue(()),
+            };
+            self.mark_overdue_partitions();
+            if self.sink.flush().is_break() {
+                return Ok(ReadingEnd::Finished);
+            }
+            if let Some(membership) = &membership {
+                membership.mark_delivered(self.next_offsets());
+            }
+            if flow.is_break() || self.options.stop.is_requested() {
+                return Ok(ReadingEnd::Finished);
+            }
+            if let Some(membership) = &mut membership
+                && (membership.has_lost_assignment()
+                    || self.leaders.partition_count() > partition_count)
+            {
+                return Ok(ReadingEnd::Rebalance);
+            }
+        }
+        let topic = &self.options.topic;
+        let missing = self.cursors.iter().filter_map(|(partition, cursor)| {
+            Some(format!(
+                "{topic}-{partition}: {}",
+                cursor.failure.as_ref()?.cause
+            ))
+        });
+        let missing: Vec<String> = missing.collect();
+        if missing.is_empty() {
+            return Ok(ReadingEnd::Finished);
+        }
+        let cause = format!(
+            "{} of {} partitions could not be read to their end",
+            missing.len(),
+            self.cursors.len()
+        );
+        Err(Problem::new(ErrorCode::PartitionUnavailable, cause)
+            .with_log(missing)
+            .with_help("`sdtd status` shows which brokers are down"))
+    }
+
+    /// Returns the offset of the next message in each partition where it is known.
+    fn next_offsets(&self) -> PartitionOffsets {
+        let known = self
+            .cursors
+            .iter()
+            .filter_map(|(partition, cursor)| match cursor.next {
+                NextRead::Fetch(offset) => {
+                    Some((TopicPartition::new(&self.options.topic, *partition), offset))
+                }
+                NextRead::Lookup(_) => None,
+            });
+        known.collect()
+    }
+
+    /// Starts a request to each idle broker that leads partitions which are still to be read.
+    fn send_requests(&mut self) {
+        let busy: BTreeSet<i32> = self
+            .cursors
+            .values()
+            .filter_map(|cursor| cursor.asked)
+            .collect();
+        let mut reads: BTreeMap<i32, BTreeMap<i32, NextRead>> = BTreeMap::new();
+        let mut failing = BTreeSet::new();
+        for (partition, cursor) in &mut self.cursors {
+            if cursor.asked.is_some() || !self.options.is_following && cursor.is_finished() {
+                continue;
+            }
+            match self.leaders.leader_of(*partition) {
+                None => cursor.record_failure(Duration::ZERO, "it has no leader".to_owned()),
+                Some(leader) if busy.contains(&leader) => {}
+                Some(leader) => {
+                    (cursor.asked, cursor.last_leader) = (Some(leader), Some(leader));
+                    reads
+                        .entry(leader)
+                        .or_default()
+                        .insert(*partition, cursor.next);
+                    failing.extend(cursor.failure.as_ref().map(|_| leader));
+                }
+            }
+        }
+        for (broker, reads) in reads {
+            let (pool, topic, is_retry) = (
+                self.pool.clone(),
+                self.options.topic.clone(),
+                failing.contains(&broker),
+            );
+            self.requests.spawn(async move {
+                if is_retry {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                let started = Instant::now();
+                let answers = ask_leader(&pool, broker, &topic, &reads).await;
+                LeaderResponse {
+                    broker,
+                    took: started.elapsed(),
+                    answers,
+                }
+            });
+        }
+    }
+
+    /// Passes a response's messages to the sink and notes its failures; returns `Break` if the sink has enough.
+    fn handle_response(&mut self, response: LeaderResponse) -> Result<ControlFlow<()>, Problem> {
+        let LeaderResponse {
+            broker,
+            took,
+            mut answers,
+        } = response;
+        let until = Instant::now() + DELIVERY_TIME;
+        for (partition, cursor) in self
+            .cursors
+            .iter_mut()
+            .filter(|(_, cursor)| cursor.asked == Some(broker))
+        {
+            cursor.asked = None;
+            let id = TopicPartition::new(&self.options.topic, *partition);
+            let data = match answers.as_mut().map(|answers| answers.remove(partition)) {
+                Err(error) if error.code() == ErrorCode::ServiceProtocolMismatch => {
+                    return Err(Problem::new(error.code(), error.to_string()));
+                }
+                Err(error) => {
+                    cursor.record_failure(took, format!("broker {broker} at {error}"));
+                    continue;
+                }
+                Ok(None) => {
+                    cursor.record_failure(took, format!("broker {broker} does not lead it"));
+                    continue;
+                }
+                Ok(Some(PartitionAnswer::Offset(offset))) => {
+                    if let NextRead::Lookup(LogPosition::Offset(wanted)) = cursor.next
+                        && wanted != offset
+                    {
+                        self.sink.note(&describe_offset_jump(&id, wanted, offset));
+                    }
+                    cursor.next = NextRead::Fetch(offset);
+                    continue;
+                }
+                Ok(Some(PartitionAnswer::Records(data))) => data,
+            };
+            let NextRead::Fetch(offset) = &mut cursor.next else {
+                continue;
+            };
+            match BrokerRefusal::from_code(format!("broker {broker}"), data.error_code, None) {
+                Some(refusal) if refusal.code == ResponseError::OffsetOutOfRange => {
+                    cursor.next = NextRead::Lookup(LogPosition::Offset(*offset))
+                }
+                Some(refusal) if refusal.code.is_retriable() => {
+                    cursor.record_failure(took, refusal.to_string())
+                }
+                Some(refusal) => return Err(BrokerError::Refused(vec![refusal]).into()),
+                None => {
+                    if cursor
+                        .failure
+                        .take()
+                        .is_some_and(|failure| failure.is_overdue)
+                        && self.options.is_following
+                    {
+                        self.sink.note(&format!("{id} is available again"));
+                    }
+                    if !self.options.is_following {
+                        cursor.end.get_or_insert(data.last_stable_offset);
+                    }
+                    let flow =
+                        deliver_records(*data, offset, until, self.sink).map_err(|error| {
+                            Problem::new(
+                            ErrorCode::ServiceProtocolMismatch,
+                            format!(
+                                "{id}: the messages at offset {offset} can't be decoded: {error}"
+                            ),
+                        )
+                        .with_help("start after them with `--partition` and `--from`")
+                        })?;
+                    if flow.is_break() {
+                        return Ok(flow);
+                    }
+                }
+            }
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Marks partitions that have failed for the time limit, with a note if following, and has leaders refreshed.
+    fn mark_overdue_partitions(&mut self) {
+        for (partition, cursor) in &mut self.cursors {
+            let Some(failure) = &mut cursor.failure else {
+                continue;
+            };
+            self.leaders.request_refresh();
+            if failure.is_overdue
+                || cursor.asked.is_some()
+                || failure.since.elapsed() < self.options.timeout
+            {
+                continue;
+            }
+            let has_new_leader = self
+                .leaders
+                .leader_of(*partition)
+                .is_some_and(|leader| Some(leader) != cursor.last_leader);
+            if has_new_leader && failure.since.elapsed() < self.options.timeout * 2 {
+                continue;
+            }
+            failure.is_overdue = true;
+            if self.options.is_following {
+                self.sink.note(&format!(
+                    "{}-{partition} is unavailable, still trying: {}",
+                    self.options.topic, failure.cause
+                ));
+            }
+        }
+    }
+}
+
+/// Describes for the user why reading continues at another offset than the wanted one.
+fn describe_offset_jump(partition: &TopicPartition, wanted: i64, found: i64) -> String {
+    if found > wanted {
+        format!(
+            "{partition}: skipped {} messages before offset {found}, which are deleted already",
+            found - wanted
+        )
+    } else {
+        format!("{partition}: offset {wanted} does not exist; continuing at the end, {found}")
+    }
+}
+
+/// Passes messages to the sink and advances `offset`, until the time `until`; returns `Break` if the sink has enough.
+fn deliver_records(
+    data: PartitionData,
+    offset: &mut i64,
+    until: Instant,
+    sink: &mut dyn MessageSink,
+) -> anyhow::Result<ControlFlow<()>> {
+    let mut reader = BatchReader::new(
+        data.partition_index,
+        data.records.unwrap_or_default(),
+        data.aborted_transactions.unwrap_or_default(),
+    );
+    while let Some(batch) = reader.read_batch()? {
+        for message in &batch.messages {
+            if message.offset < *offset {
+                continue;
+            }
+            let flow = sink.accept(message);
+            *offset = message.offset + 1;
+            if flow.is_break() || Instant::now() > until {
+                return Ok(flow);
+            }
+        }
+        *offset = batch.next_offset.max(*offset);
+    }
+    Ok(ControlFlow::Continue(()))
+}
+
+/// Looks up offsets or fetches records for each partition in `reads`, and returns the answers by partition index.
+async fn ask_leader(
+    pool: &BrokerPool,
+    broker: i32,
+    topic: &str,
+    reads: &BTreeMap<i32, NextRead>,
+) -> Result<BTreeMap<i32, PartitionAnswer>> {
+    let (mut lookups, mut fetches) = (BTreeMap::<LogPosition, Vec<i32>>::new(), Vec::new());
+    for (partition, next) in reads {
+        match next {
+            NextRead::Lookup(position) => lookups.entry(*position).or_default().push(*partition),
+            NextRead::Fetch(offset) => fetches.push(
+                FetchPartition::default()
+                    .with_partition(*partition)
+                    .with_fetch_offset(*offset)
+                    .with_partition_max_bytes(FETCH_BYTES),
+            ),
+        }
+    }
+    let mut answers = BTreeMap::new();
+    for (position, partitions) in lookups {
+        for (id, offset) in pool
+            .resolve_position(broker, &name_partitions(topic, &partitions), position)
+            .await?
+        {
+            answers.insert(id.partition, PartitionAnswer::Offset(offset));
+        }
+    }
+    if fetches.is_empty() {
+        return Ok(answers);
+    }
+    // The broker fills its response in this order, so every partition must be the first at times.
+    fastrand::shuffle(&mut fetches);
+    let request = FetchRequest::default()
+        .with_max_wait_ms(FETCH_WAIT_MS)
+        .with_min_bytes(1)
+        .with_max_bytes(FETCH_BYTES)
+        .with_isolation_level(READ_COMMITTED)
+        .with_topics(vec![
+            FetchTopic::default()
+                .with_topic(topic_name(topic))
+                .with_partitions(fetches),
+        ]);
+    let response = pool.send(broker, &request, BY_NAME).await?;
+    check_refusals([BrokerRefusal::from_code(topic, response.error_code, None)])?;
+    for data in response
+        .responses
+        .into_iter()
+        .flat_map(|topic| topic.partitions)
+    {
+        answers.insert(
+            data.partition_index,
+            PartitionAnswer::Records(Box::new(data)),
+        );
+    }
+    Ok(answers)
+}

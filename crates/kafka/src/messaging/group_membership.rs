@@ -1,0 +1,283 @@
+//! Membership in a consumer group by the classic protocol, with the `range` assignor that all common clients offer.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
+use kafka_protocol::messages::sync_group_request::SyncGroupRequestAssignment;
+use kafka_protocol::messages::{
+    ConsumerProtocolAssignment, ConsumerProtocolSubscription, HeartbeatRequest, JoinGroupRequest,
+    LeaveGroupRequest, SyncGroupRequest, consumer_protocol_assignment,
+};
+use kafka_protocol::protocol::Encodable;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use sdtd_driver::messaging::PartitionOffsets;
+use sdtd_model::StopSignal;
+
+use super::broker_pool::{BrokerPool, RETRY_PAUSE};
+use super::group_admin::{
+    CONSUMER, MemberIdentity, check_group_error, decode_assignment, decode_member_data,
+};
+use crate::client::{to_str_bytes, topic_name};
+use crate::error::{BrokerError, Result};
+
+/// How long the coordinator keeps a member that sends no heartbeat.
+const SESSION_TIMEOUT_MS: i32 = 10_000;
+/// How long a rebalance may take. It waits for members that died, whose sessions last 45 s by default (KIP-735).
+const REBALANCE_TIMEOUT_MS: u16 = 60_000;
+/// How often a member sends a heartbeat, and commits offsets that have changed.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+/// The version of subscriptions and assignments; groups that migrate to KIP-848 need at least this one.
+const MEMBER_DATA_VERSION: i16 = 3;
+// Versions that Kafka 2.7 to 4 all support.
+const JOIN_VERSION: i16 = 5;
+const SYNC_VERSION: i16 = 3;
+const LEAVE_VERSION: i16 = 2;
+/// The refusals by which a working coordinator asks a member to join again.
+const REJOIN_CODES: [ResponseError; 4] = [
+    ResponseError::MemberIdRequired,
+    ResponseError::RebalanceInProgress,
+    ResponseError::UnknownMemberId,
+    ResponseError::IllegalGeneration,
+];
+
+/// Whether joining a group may succeed later, after it failed with this error.
+pub(super) fn is_temporary(error: &BrokerError) -> bool {
+    error.is_retriable() || error.is_refused_only_with(&REJOIN_CODES)
+}
+
+/// The indexes of a member's partitions, each with the group's committed offset if it has one.
+pub(super) type AssignedOffsets = BTreeMap<i32, Option<i64>>;
+
+/// A consumer's membership in a group. While it lasts, a task sends heartbeats and commits delivered offsets.
+pub(super) struct GroupMembership {
+    pool: BrokerPool,
+    identity: MemberIdentity,
+    delivered: watch::Sender<PartitionOffsets>,
+    heartbeats: JoinSet<Result<()>>,
+    /// Set by the heartbeat task when the group begins a rebalance.
+    rebalance: StopSignal,
+}
+
+impl GroupMembership {
+    /// Prepares the membership in a group, without joining it yet.
+    pub fn new(pool: &BrokerPool, group: &str) -> Self {
+        Self {
+            pool: pool.clone(),
+            identity: MemberIdentity::outside_group(group, -1),
+            delivered: watch::Sender::default(),
+            heartbeats: JoinSet::new(),
+            rebalance: StopSignal::default(),
+        }
+    }
+
+    /// Joins the group, starts heartbeats and returns the assignment; fails if no coordinator works for `timeout`.
+    pub async fn join(&mut self, topic: &str, timeout: Duration) -> Result<AssignedOffsets> {
+        let (mut last_contact, mut rejoins) = (Instant::now(), 0);
+        loop {
+            match self.try_join(topic).await {
+                Ok(assigned) => {
+                    self.rebalance = StopSignal::default();
+                    self.heartbeats.spawn(send_heartbeats(
+                        self.pool.clone(),
+                        self.identity.clone(),
+                        self.delivered.subscribe(),
+                        self.rebalance.clone(),
+                    ));
+                    return Ok(assigned);
+                }
+                // A coordinator that can't store the group asks its members to join again for ever.
+                Err(error) if error.is_refused_only_with(&REJOIN_CODES) && rejoins < 3 => {
+                    (last_contact, rejoins) = (Instant::now(), rejoins + 1);
+                }
+                Err(error) if is_temporary(&error) && last_contact.elapsed() < timeout => {}
+                Err(error) => return Err(error),
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Takes part in one rebalance, assigns all partitions if it is the group's leader, and returns its own.
+    async fn try_join(&mut self, topic: &str) -> Result<AssignedOffsets> {
+        let group = self.identity.group.clone();
+        let coordinator = self.pool.find_coordinator(&group).await?;
+        // A quick request first: a frozen coordinator must not get the long time limit of a rebalance.
+        self.pool
+            .fetch_committed_offsets(coordinator, &group)
+            .await?;
+        self.identity.coordinator = coordinator;
+        let rebalance_pool = self.pool.with_own_connections(
+            Duration::from_millis(REBALANCE_TIMEOUT_MS.into()) + HEARTBEAT_INTERVAL,
+        );
+        let subscription =
+            ConsumerProtocolSubscription::default().with_topics(vec![to_str_bytes(topic)]);
+        let assignor = JoinGroupRequestProtocol::default()
+            .with_name(to_str_bytes("range"))
+            .with_metadata(encode_member_data(&subscription)?);
+        let request = JoinGroupRequest::default()
+            .with_group_id(group.clone())
+            .with_member_id(self.identity.member_id.clone())
+            .with_session_timeout_ms(SESSION_TIMEOUT_MS)
+            .with_rebalance_timeout_ms(REBALANCE_TIMEOUT_MS.into())
+            .with_protocol_type(to_str_bytes(CONSUMER))
+            .with_protocols(vec![assignor]);
+        let joined = rebalance_pool
+            .send(coordinator, &request, JOIN_VERSION)
+            .await?;
+        match ResponseError::try_from_code(joined.error_code) {
+            None | Some(ResponseError::MemberIdRequired) => {
+                self.identity.member_id = joined.member_id
+            }
+            Some(ResponseError::UnknownMemberId) => self.identity.member_id = Default::default(),
+            Some(_) => {}
+        }
+        check_group_error(&group, joined.error_code)?;
+        self.identity.generation = joined.generation_id;
+
+        let request = SyncGroupRequest::default()
+            .with_group_id(group.clone())
+            .with_member_id(self.identity.member_id.clone())
+            .with_generation_id(joined.generation_id)
+            .with_assignments(self.assign_partitions(joined.members).await?);
+        let synced = rebalance_pool
+            .send(coordinator, &request, SYNC_VERSION)
+            .await?;
+        check_group_error(&group, synced.error_code)?;
+        let committed = self
+            .pool
+            .fetch_committed_offsets(coordinator, &group)
+            .await?;
+        let assigned = decode_assignment(&synced.assignment)
+            .into_iter()
+            .filter(|id| id.topic == topic);
+        Ok(assigned
+            .map(|id| (id.partition, committed.get(&id).copied()))
+            .collect())
+    }
+
+    /// Divides the partitions of each topic among the members that subscribe to it. Only a leader is given members.
+    async fn assign_partitions(
+        &self,
+        mut members: Vec<JoinGroupResponseMember>,
+    ) -> Result<Vec<SyncGroupRequestAssignment>> {
+        if members.is_empty() {
+            return Ok(Vec::new());
+        }
+        members.sort_by(|a, b| a.member_id.cmp(&b.member_id));
+        let subscriptions: Vec<ConsumerProtocolSubscription> = members
+            .iter()
+            .map(|member| decode_member_data(&member.metadata).unwrap_or_default())
+            .collect();
+        let mut assignments = vec![ConsumerProtocolAssignment::default(); members.len()];
+        for topic in self.pool.fetch_metadata(None).await?.topics {
+            let name = topic_name(&topic.name);
+            let subscribers: Vec<usize> = (0..members.len())
+                .filter(|member| subscriptions[*member].topics.contains(&name.0))
+                .collect();
+            let mut unassigned = topic.partitions.iter().map(|partition| partition.index);
+            for (place, member) in subscribers.iter().enumerate() {
+                let count = unassigned.len().div_ceil(subscribers.len() - place);
+                let share = consumer_protocol_assignment::TopicPartition::default()
+                    .with_topic(name.clone())
+                    .with_partitions(unassigned.by_ref().take(count).collect());
+                assignments[*member].assigned_partitions.push(share);
+            }
+        }
+        let encoded = members
+            .into_iter()
+            .zip(assignments)
+            .map(|(member, assignment)| {
+                Ok(SyncGroupRequestAssignment::default()
+                    .with_member_id(member.member_id)
+                    .with_assignment(encode_member_data(&assignment)?))
+            });
+        encoded.collect()
+    }
+
+    /// Notes the offsets up to which messages were delivered; the next heartbeat commits them.
+    pub fn mark_delivered(&self, offsets: PartitionOffsets) {
+        self.delivered
+            .send_modify(|delivered| delivered.extend(offsets));
+    }
+
+    /// Whether the member must join again, because a rebalance has begun or its heartbeats have failed.
+    pub fn has_lost_assignment(&mut self) -> bool {
+        self.rebalance.is_requested() || self.heartbeats.try_join_next().is_some()
+    }
+
+    /// Stops the heartbeats and commits the delivered offsets; follows a moving coordinator for `timeout`.
+    pub async fn release_assignment(&mut self, timeout: Duration) -> Result<()> {
+        self.heartbeats.shutdown().await;
+        let offsets = self.delivered.send_replace(PartitionOffsets::new());
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        BrokerPool::retry(timeout, || async {
+            let coordinator = self.pool.find_coordinator(&self.identity.group).await?;
+            self.pool
+                .commit_offsets(
+                    &MemberIdentity {
+                        coordinator,
+                        ..self.identity.clone()
+                    },
+                    &offsets,
+                )
+                .await
+        })
+        .await
+    }
+
+    /// Leaves the group. Errors are ignored, since the coordinator also drops a member that is silent.
+    pub async fn leave(self) {
+        let request = LeaveGroupRequest::default()
+            .with_group_id(self.identity.group)
+            .with_member_id(self.identity.member_id);
+        let _ = self
+            .pool
+            .send(self.identity.coordinator, &request, LEAVE_VERSION)
+            .await;
+    }
+}
+
+/// Sends a heartbeat and commits changed offsets each second until one fails; sets `rebalance` when one begins.
+async fn send_heartbeats(
+    pool: BrokerPool,
+    identity: MemberIdentity,
+    delivered: watch::Receiver<PartitionOffsets>,
+    rebalance: StopSignal,
+) -> Result<()> {
+    let request = HeartbeatRequest::default()
+        .with_group_id(identity.group.clone())
+        .with_member_id(identity.member_id.clone())
+        .with_generation_id(identity.generation);
+    let mut committed = PartitionOffsets::new();
+    loop {
+        tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+        let response = pool.send(identity.coordinator, &request, i16::MAX).await?;
+        if response.error_code == ResponseError::RebalanceInProgress.code() {
+            // Heartbeats go on, since a slow sink may need longer than a session to deliver its messages.
+            rebalance.request();
+            continue;
+        }
+        check_group_error(&identity.group, response.error_code)?;
+        let offsets = delivered.borrow().clone();
+        if offsets != committed {
+            pool.commit_offsets(&identity, &offsets).await?;
+            committed = offsets;
+        }
+    }
+}
+
+/// Encodes a subscription or an assignment, preceded by its version.
+fn encode_member_data(data: &impl Encodable) -> Result<Bytes> {
+    let mut bytes = BytesMut::new();
+    bytes.put_i16(MEMBER_DATA_VERSION);
+    data.encode(&mut bytes, MEMBER_DATA_VERSION)
+        .map_err(|error| BrokerError::Exchange(error.to_string()))?;
+    Ok(bytes.freeze())
+}

@@ -1,0 +1,177 @@
+//! A producer, a consumer and the administration of consumer groups, on top of the thin client.
+//!
+//! librdkafka opens its own sockets, so it can't use SSH tunnels; this client works wherever sdtd reaches the hosts.
+//! See `docs/design/live-cluster.md`.
+
+mod broker_pool;
+mod consumer;
+mod group_admin;
+mod group_membership;
+mod offset_lookup;
+mod partition_leaders;
+mod producer;
+mod record_batches;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use tokio::sync::mpsc;
+
+use sdtd_driver::messaging::{
+    AcknowledgementHandler, BrokerAddress, BrokerSample, ConsumerOptions, LogPosition,
+    MessageClient, MessageSink, Messaging, PartitionOffsets, ProducerOptions, QueuedMessage,
+    TemporaryTopic, TopicPartition,
+};
+use sdtd_driver::{DriverRequest, TopicInfo};
+use sdtd_host::Dialer;
+use sdtd_model::event::Problem;
+use sdtd_plan::InstanceView;
+
+use crate::admin::{NewTopic, ignore_unknown_topic};
+use crate::client::metadata_request;
+use crate::driver::KafkaDriver;
+use crate::members::CLIENT;
+use crate::metadata::{ClusterMetadata, TopicMetadata};
+use crate::topics::topic_list::topic_info;
+use broker_pool::BrokerPool;
+use group_admin::MemberIdentity;
+
+/// How long to wait for a broker that is taking over groups from another.
+const COORDINATOR_LOAD: Duration = Duration::from_secs(3);
+
+impl Messaging for KafkaDriver {
+    /// Lists the brokers of the request's service, including leaving ones, without contacting them.
+    fn list_brokers(&self, request: DriverRequest<'_>) -> Vec<BrokerAddress> {
+        let instances = request.view.members.iter().chain(&request.view.leaving);
+        instances
+            .filter(|instance| &instance.id.service == request.service)
+            .filter_map(broker_address)
+            .collect()
+    }
+
+    /// Creates a client that reaches these brokers through `dialer`. It connects when it is first used.
+    fn create_client(
+        &self,
+        dialer: Arc<dyn Dialer>,
+        brokers: &[BrokerAddress],
+    ) -> Arc<dyn MessageClient> {
+        Arc::new(BrokerPool::new(dialer, brokers))
+    }
+}
+
+/// Returns the ID and client address of an instance; `None` if it is not a broker.
+fn broker_address(instance: &InstanceView) -> Option<BrokerAddress> {
+    Some(BrokerAddress {
+        id: instance.number?.try_into().ok()?,
+        instance: instance.id.clone(),
+        address: instance.address.clone(),
+        port: *instance.ports.get(CLIENT)?,
+    })
+}
+
+#[async_trait]
+impl MessageClient for BrokerPool {
+    /// Lists all topics with their partitions but without settings, as the first broker that answers knows them.
+    async fn list_topics(&self) -> Result<Vec<TopicInfo>, Problem> {
+        let metadata = self.fetch_metadata(None).await?;
+        Ok(metadata.topics.iter().map(topic_without_settings).collect())
+    }
+
+    /// Asks one broker for all topics, the partitions that it leads, and the groups that it coordinates.
+    async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem> {
+        let metadata =
+            ClusterMetadata::from(self.send(broker, &metadata_request(None), i16::MAX).await?);
+        let led: Vec<TopicPartition> = metadata
+            .partitions()
+            .filter(|(_, partition)| partition.leader == Some(broker))
+            .map(|(topic, partition)| TopicPartition::new(topic, partition.index))
+            .collect();
+        Ok(BrokerSample {
+            topics: metadata.topics.iter().map(topic_without_settings).collect(),
+            groups: Self::retry(COORDINATOR_LOAD, || self.describe_groups(broker)).await?,
+            offsets: self.fetch_offset_ranges(broker, &led).await?,
+            topic_bytes: self.fetch_topic_sizes(broker).await?,
+        })
+    }
+
+    /// Asks one broker for the offset of a position in each partition. Leaves out partitions that it does not lead.
+    async fn find_offsets(
+        &self,
+        broker: i32,
+        partitions: &[TopicPartition],
+        position: LogPosition,
+    ) -> Result<PartitionOffsets, Problem> {
+        Ok(self.resolve_position(broker, partitions, position).await?)
+    }
+
+    /// Sets committed offsets of a consumer group. The coordinator refuses that while the group has members.
+    async fn reset_group(&self, group: &str, offsets: &PartitionOffsets) -> Result<(), Problem> {
+        let identity = MemberIdentity::outside_group(group, self.find_coordinator(group).await?);
+        Ok(self.commit_offsets(&identity, offsets).await?)
+    }
+
+    /// Deletes a consumer group with its offsets. The coordinator refuses that while the group has members.
+    async fn delete_group(&self, group: &str) -> Result<(), Problem> {
+        Ok(self.admin_client().await?.delete_group(group).await?)
+    }
+
+    /// Writes all messages of `input` once and in order, and calls `on_acknowledged` with those that are replicated.
+    async fn produce(
+        &self,
+        options: &ProducerOptions,
+        input: mpsc::Receiver<Vec<QueuedMessage>>,
+        on_acknowledged: &mut AcknowledgementHandler<'_>,
+    ) -> Result<(), Problem> {
+        producer::TopicProducer::connect(self, options)
+            .await?
+            .run(input, on_acknowledged)
+            .await
+    }
+
+    /// Passes messages to `sink` until the end of the topic (unless following), a stop request, or the sink has enough.
+    async fn consume(
+        &self,
+        options: &ConsumerOptions,
+        sink: &mut dyn MessageSink,
+    ) -> Result<(), Problem> {
+        consumer::consume_topic(self, options, sink).await
+    }
+
+    /// Creates a topic whose messages expire, and waits until its partitions have leaders.
+    async fn create_temporary_topic(&self, topic: &TemporaryTopic) -> Result<(), Problem> {
+        let replicas = topic.assignment.first().map_or(1, Vec::len);
+        let settings = [
+            ("cleanup.policy", "delete".to_owned()),
+            ("retention.ms", topic.retention.as_millis().to_string()),
+            ("min.insync.replicas", replicas.min(2).to_string()),
+            (
+                "max.message.bytes",
+                (topic.max_message_bytes + (1 << 20)).to_string(),
+            ),
+        ];
+        let new_topic = NewTopic {
+            name: topic.name.clone(),
+            assignment: topic.assignment.clone(),
+            config: settings.map(|(key, value)| (key.to_owned(), value)).into(),
+            ..NewTopic::default()
+        };
+        let client = self.admin_client().await?;
+        client.create_topics(&[new_topic], false).await?;
+        Ok(client
+            .wait_for_topic(&topic.name, topic.assignment.len())
+            .await?)
+    }
+
+    /// Deletes a topic with its messages. It is no error if the topic does not exist.
+    async fn delete_topic(&self, name: &str) -> Result<(), Problem> {
+        Ok(ignore_unknown_topic(
+            self.admin_client().await?.delete_topics(&[name]).await,
+        )?)
+    }
+}
+
+/// Converts a topic's metadata to the form that users see, with an empty list of settings.
+fn topic_without_settings(topic: &TopicMetadata) -> TopicInfo {
+    topic_info(topic, &Default::default())
+}

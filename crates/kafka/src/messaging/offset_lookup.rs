@@ -1,0 +1,110 @@
+//! Turns positions such as "the start" or a time into offsets.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
+
+use sdtd_driver::messaging::{LogPosition, PartitionOffsets, TopicPartition};
+
+use super::broker_pool::BrokerPool;
+use crate::client::topic_name;
+use crate::error::Result;
+
+/// The timestamp that asks for the offset after the newest message.
+const LATEST: i64 = -1;
+/// The timestamp that asks for the oldest offset.
+const EARLIEST: i64 = -2;
+/// The last version of `ListOffsets` without the additions for tiered storage.
+const LIST_OFFSETS_VERSION: i16 = 7;
+
+impl BrokerPool {
+    /// Returns the offset of a position in each of these partitions that the broker leads, within the stored range.
+    pub async fn resolve_position(
+        &self,
+        broker: i32,
+        partitions: &[TopicPartition],
+        position: LogPosition,
+    ) -> Result<PartitionOffsets> {
+        let mut offsets = match position {
+            LogPosition::Start => return self.list_offsets(broker, partitions, EARLIEST).await,
+            LogPosition::End => return self.list_offsets(broker, partitions, LATEST).await,
+            _ => PartitionOffsets::new(),
+        };
+        // The ends come first: a message that arrives between the two requests must not be skipped.
+        let ranges = self.fetch_offset_ranges(broker, partitions).await?;
+        let by_time = match position {
+            LogPosition::Time(time) => self.list_offsets(broker, partitions, time.max(0)).await?,
+            _ => PartitionOffsets::new(),
+        };
+        for (partition, range) in ranges {
+            let wanted = match (position, by_time.get(&partition)) {
+                (LogPosition::Offset(offset), _) => offset,
+                (LogPosition::BeforeEnd(count), _) => range.end.saturating_sub(count),
+                // No message is that new.
+                (_, Some(..0)) => range.end,
+                (_, Some(offset)) => *offset,
+                (_, None) => continue,
+            };
+            offsets.insert(partition, wanted.max(range.start).min(range.end));
+        }
+        Ok(offsets)
+    }
+
+    /// Returns the offsets of the stored messages in each of these partitions that the broker leads.
+    pub async fn fetch_offset_ranges(
+        &self,
+        broker: i32,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, Range<i64>>> {
+        let starts = self.list_offsets(broker, partitions, EARLIEST).await?;
+        let ends = self.list_offsets(broker, partitions, LATEST).await?;
+        let ranges = starts.into_iter().filter_map(|(partition, start)| {
+            ends.get(&partition).map(|end| (partition, start..*end))
+        });
+        Ok(ranges.collect())
+    }
+
+    /// Asks a broker for the first offsets at or after a timestamp (-1 if none), and leaves out refused partitions.
+    async fn list_offsets(
+        &self,
+        broker: i32,
+        partitions: &[TopicPartition],
+        timestamp: i64,
+    ) -> Result<PartitionOffsets> {
+        let mut request = ListOffsetsRequest::default()
+            .with_replica_id(BrokerId(-1))
+            .with_isolation_level(self.isolation_level);
+        for of_topic in partitions.chunk_by(|a, b| a.topic == b.topic) {
+            let wanted = of_topic.iter().map(|id| {
+                ListOffsetsPartition::default()
+                    .with_partition_index(id.partition)
+                    .with_timestamp(timestamp)
+            });
+            request.topics.push(
+                ListOffsetsTopic::default()
+                    .with_name(topic_name(&of_topic[0].topic))
+                    .with_partitions(wanted.collect()),
+            );
+        }
+        let mut offsets = PartitionOffsets::new();
+        for topic in self
+            .send(broker, &request, LIST_OFFSETS_VERSION)
+            .await?
+            .topics
+        {
+            for found in topic
+                .partitions
+                .iter()
+                .filter(|found| found.error_code == 0)
+            {
+                offsets.insert(
+                    TopicPartition::new(&topic.name, found.partition_index),
+                    found.offset,
+                );
+            }
+        }
+        Ok(offsets)
+    }
+}

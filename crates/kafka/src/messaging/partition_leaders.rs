@@ -1,0 +1,81 @@
+//! Keeps track of the leaders of a topic's partitions in the background.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use tokio::sync::{Notify, watch};
+use tokio::task::JoinSet;
+
+use super::broker_pool::{BrokerPool, RETRY_PAUSE};
+use crate::error::{BrokerRefusal, Result, check_refusals};
+
+/// How often the leaders are fetched while nothing fails.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The leaders of a topic's partitions, which a task refreshes until this value is dropped.
+pub(super) struct PartitionLeaders {
+    leaders: watch::Receiver<Vec<Option<i32>>>,
+    refresh: Arc<Notify>,
+    _task: JoinSet<()>,
+}
+
+impl PartitionLeaders {
+    /// Fetches the leaders of a topic and starts the task that refreshes them; fails if the topic stays unknown.
+    pub async fn watch(pool: &BrokerPool, topic: &str) -> Result<Self> {
+        let first = BrokerPool::retry(REFRESH_INTERVAL, || fetch_leaders(pool, topic)).await?;
+        let (sender, leaders) = watch::channel(first);
+        let refresh = Arc::new(Notify::new());
+        let (pool, topic, requested) = (pool.clone(), topic.to_owned(), Arc::clone(&refresh));
+        let mut task = JoinSet::new();
+        task.spawn(async move {
+            loop {
+                let _ = tokio::time::timeout(REFRESH_INTERVAL, requested.notified()).await;
+                if let Ok(leaders) = fetch_leaders(&pool, &topic).await {
+                    sender.send_replace(leaders);
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        });
+        Ok(Self {
+            leaders,
+            refresh,
+            _task: task,
+        })
+    }
+
+    /// Returns the number of the topic's partitions, which is at least 1.
+    pub fn partition_count(&self) -> i32 {
+        self.leaders.borrow().len().try_into().unwrap_or(i32::MAX)
+    }
+
+    /// Returns the last known leader of a partition; `None` if it has none or does not exist.
+    pub fn leader_of(&self, partition: i32) -> Option<i32> {
+        *self
+            .leaders
+            .borrow()
+            .get(usize::try_from(partition).ok()?)?
+    }
+
+    /// Has the leaders fetched again soon, without waiting for that.
+    pub fn request_refresh(&self) {
+        self.refresh.notify_one();
+    }
+}
+
+/// Fetches the leader of each partition of a topic, in the order of their indexes; fails if the topic is unknown.
+async fn fetch_leaders(pool: &BrokerPool, topic: &str) -> Result<Vec<Option<i32>>> {
+    let metadata = pool.fetch_metadata(Some(&[topic])).await?;
+    let leaders: Vec<_> = metadata
+        .partitions()
+        .map(|(_, partition)| partition.leader)
+        .collect();
+    if leaders.is_empty() {
+        check_refusals([BrokerRefusal::from_code(
+            topic,
+            ResponseError::UnknownTopicOrPartition.code(),
+            None,
+        )])?;
+    }
+    Ok(leaders)
+}

@@ -1,0 +1,365 @@
+//! An idempotent producer with `acks=all` (KIP-98).
+//!
+//! 1. Messages wait in a queue for each partition; input is taken only while the queues are small.
+//! 2. Each broker has at most one request in flight, with one batch for each partition that it leads.
+//! 3. A batch is sent unchanged until it is acknowledged, so that brokers recognize a duplicate.
+//! 4. The producer fails when a partition has accepted nothing for the time limit.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{Duration, Instant};
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use sdtd_driver::messaging::{AcknowledgementHandler, ProducerOptions, QueuedMessage};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+
+use super::broker_pool::{BrokerPool, RETRY_PAUSE};
+use super::partition_leaders::PartitionLeaders;
+use super::record_batches::{BatchIdentity, encode_batch, estimate_encoded_size};
+use crate::client::topic_name;
+use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use crate::exchange::{ACKS_ALL, BY_NAME};
+
+/// The bytes in all queues above which no input is taken.
+const QUEUE_LIMIT: usize = 4 << 20;
+/// The largest batch of several messages. Brokers accept 1 MiB by default.
+const BATCH_LIMIT: usize = 512 << 10;
+/// The bytes of messages without a key that go to one partition before the next has its turn (KIP-794).
+const STICKY_BYTES: usize = 16 << 10;
+/// The last version of `InitProducerId` that all supported brokers consider stable.
+const INIT_VERSION: i16 = 4;
+
+/// The unacknowledged messages of a partition, and the state of its current batch.
+#[derive(Default)]
+struct PartitionQueue {
+    waiting: VecDeque<QueuedMessage>,
+    batch: Vec<QueuedMessage>,
+    /// The sequence number of the batch's first message.
+    sequence: i32,
+    /// The broker whose response to the batch is awaited.
+    sent_to: Option<i32>,
+    /// When the batch was formed; `None` without a batch.
+    formed_at: Option<Instant>,
+    last_error: Option<String>,
+}
+
+impl PartitionQueue {
+    /// Moves waiting messages into a new batch, up to `limit` bytes but at least one. Keeps an existing batch.
+    fn form_batch(&mut self, limit: usize) {
+        if !self.batch.is_empty() || self.waiting.is_empty() {
+            return;
+        }
+        let mut bytes = 0;
+        let fitting = self.waiting.iter().take_while(|message| {
+            bytes += estimate_encoded_size(message);
+            bytes <= limit
+        });
+        let count = fitting.count().max(1);
+        self.batch.extend(self.waiting.drain(..count));
+        self.formed_at = Some(Instant::now());
+    }
+}
+
+/// Writes messages to the partitions of one topic, each exactly once and in order.
+pub(super) struct TopicProducer<'a> {
+    options: &'a ProducerOptions,
+    pool: BrokerPool,
+    leaders: PartitionLeaders,
+    identity: BatchIdentity,
+    queues: BTreeMap<i32, PartitionQueue>,
+    queued_bytes: usize,
+    /// The size of new batches. It grows while acknowledgements are quick, so that a slow tunnel does not time out.
+    batch_limit: usize,
+    /// The size to which batches may grow; less after the topic has refused one.
+    max_batch_limit: usize,
+    sticky_partition: i32,
+    sticky_bytes: usize,
+    /// The requests in flight; each gives its broker and the response.
+    requests: JoinSet<(i32, Result<ProduceResponse>)>,
+}
+
+impl<'a> TopicProducer<'a> {
+    /// Fetches the topic's leaders and a producer ID, and returns a producer with empty queues.
+    pub async fn connect(pool: &BrokerPool, options: &'a ProducerOptions) -> Result<Self> {
+        let leaders = PartitionLeaders::watch(pool, &options.topic).await?;
+        let identity = BrokerPool::retry(options.timeout, || {
+            pool.ask_any(|broker| request_producer_id(pool, broker))
+        })
+        .await?;
+        Ok(Self {
+            options,
+            pool: pool.with_own_connections(request_timeout(options)),
+            sticky_partition: fastrand::i32(0..leaders.partition_count()),
+            sticky_bytes: STICKY_BYTES,
+            leaders,
+            identity,
+            queues: BTreeMap::new(),
+            queued_bytes: 0,
+            batch_limit: STICKY_BYTES,
+            max_batch_limit: BATCH_LIMIT,
+            requests: JoinSet::new(),
+        })
+    }
+
+    /// Writes messages until `input` is closed and all are acknowledged; fails on a lasting refusal or a timeout.
+    pub async fn run(
+        mut self,
+        mut input: mpsc::Receiver<Vec<QueuedMessage>>,
+        on_acknowledged: &mut AcknowledgementHandler<'_>,
+    ) -> Result<(), Problem> {
+        let mut is_input_open = true;
+        while is_input_open || self.queued_bytes > 0 {
+            self.send_batches()?;
+            let result = tokio::select! {
+                biased;
+                Some(Ok((broker, response))) = self.requests.join_next() => self.handle_response(broker, &response, on_acknowledged),
+                messages = input.recv(), if is_input_open && self.queued_bytes < QUEUE_LIMIT => {
+                    is_input_open = messages.is_some();
+                    messages.into_iter().flatten().for_each(|message| self.enqueue(message));
+                    Ok(())
+                }
+                () = tokio::time::sleep(RETRY_PAUSE) => Ok(()),
+            };
+            if result.is_err() {
+                // The caller reports how many messages were written, so the other responses still count.
+                while let Some(Ok((broker, response))) = self.requests.join_next().await {
+                    let _ = self.handle_response(broker, &response, on_acknowledged);
+                }
+                return result;
+            }
+            self.fail_if_stalled()?;
+        }
+        Ok(())
+    }
+
+    /// Adds a message to the queue of its partition: the given one, that of its key, or the sticky one.
+    fn enqueue(&mut self, message: QueuedMessage) {
+        let size = estimate_encoded_size(&message);
+        let partition = match (message.partition, &message.content.key) {
+            (Some(partition), _) => partition,
+            (None, Some(key)) => partition_of_key(key, self.leaders.partition_count()),
+            (None, None) => self.choose_sticky_partition(size),
+        };
+        self.queued_bytes += size;
+        self.queues
+            .entry(partition)
+            .or_default()
+            .waiting
+            .push_back(message);
+    }
+
+    /// Returns the partition for a message without a key, and moves on to the next one with a leader after 16 KiB.
+    fn choose_sticky_partition(&mut self, message_size: usize) -> i32 {
+        if self.sticky_bytes >= STICKY_BYTES {
+            let count = self.leaders.partition_count();
+            let mut following = (1..=count).map(|step| (self.sticky_partition + step) % count);
+            self.sticky_partition = following
+                .find(|partition| self.leaders.leader_of(*partition).is_some())
+                .unwrap_or(0);
+            self.sticky_bytes = 0;
+        }
+        self.sticky_bytes += message_size;
+        self.sticky_partition
+    }
+
+    /// Starts a request to each idle broker that leads partitions with unsent messages.
+    fn send_batches(&mut self) -> Result<()> {
+        let busy: BTreeSet<i32> = self
+            .queues
+            .values()
+            .filter_map(|queue| queue.sent_to)
+            .collect();
+        let mut batches: BTreeMap<i32, Vec<PartitionProduceData>> = BTreeMap::new();
+        for (partition, queue) in &mut self.queues {
+            let leader = self.leaders.leader_of(*partition);
+            if queue.sent_to.is_some() || leader.is_some_and(|leader| busy.contains(&leader)) {
+                continue;
+            }
+            queue.form_batch(self.batch_limit.min(self.max_batch_limit));
+            if queue.batch.is_empty() {
+                continue;
+            }
+            let Some(leader) = leader else {
+                queue.last_error = Some("it has no leader".to_owned());
+                self.leaders.request_refresh();
+                continue;
+            };
+            let identity = BatchIdentity {
+                sequence: queue.sequence,
+                ..self.identity
+            };
+            let records = encode_batch(&queue.batch, identity, self.options.compression)
+                .map_err(|error| BrokerError::Exchange(error.to_string()))?;
+            queue.sent_to = Some(leader);
+            batches.entry(leader).or_default().push(
+                PartitionProduceData::default()
+                    .with_index(*partition)
+                    .with_records(Some(records)),
+            );
+        }
+        for (broker, batches) in batches {
+            let topic = TopicProduceData::default()
+                .with_name(topic_name(&self.options.topic))
+                .with_partition_data(batches);
+            // The broker gives up first, so that a slow follower is not mistaken for a dead leader.
+            let timeout_ms = request_timeout(self.options).mul_f32(0.8).as_millis();
+            let request = ProduceRequest::default()
+                .with_acks(ACKS_ALL)
+                .with_timeout_ms(timeout_ms.try_into().unwrap_or(i32::MAX))
+                .with_topic_data(vec![topic]);
+            let pool = self.pool.clone();
+            self.requests.spawn(async move {
+                let response = pool.send(broker, &request, BY_NAME).await;
+                if !response.as_ref().is_ok_and(is_fully_accepted) {
+                    tokio::time::sleep(RETRY_PAUSE).await;
+                }
+                (broker, response)
+            });
+        }
+        Ok(())
+    }
+
+    /// Completes the batches that a broker accepted, keeps the others for a retry, and fails on a lasting refusal.
+    fn handle_response(
+        &mut self,
+        broker: i32,
+        response: &Result<ProduceResponse>,
+        on_acknowledged: &mut AcknowledgementHandler<'_>,
+    ) -> Result<(), Problem> {
+        for queue in self
+            .queues
+            .values_mut()
+            .filter(|queue| queue.sent_to == Some(broker))
+        {
+            queue.sent_to = None;
+            queue.last_error = response
+                .as_ref()
+                .err()
+                .map(|error| format!("broker {broker} at {error}"));
+        }
+        if !response.as_ref().is_ok_and(is_fully_accepted) {
+            self.leaders.request_refresh();
+        }
+        let mut result = Ok(());
+        let topics = response.iter().flat_map(|response| &response.responses);
+        for answer in topics.flat_map(|topic| &topic.partition_responses) {
+            let queue = self.queues.entry(answer.index).or_default();
+            let size: usize = queue.batch.iter().map(estimate_encoded_size).sum();
+            let refusal = BrokerRefusal::from_code(
+                format!("broker {broker}"),
+                answer.error_code,
+                answer.error_message.as_deref(),
+            );
+            let Some(refusal) =
+                refusal.filter(|refusal| refusal.code != ResponseError::DuplicateSequenceNumber)
+            else {
+                on_acknowledged(&queue.batch);
+                self.queued_bytes -= size;
+                queue.sequence = queue.sequence.wrapping_add(queue.batch.len() as i32) & i32::MAX;
+                queue.batch.clear();
+                self.batch_limit = match queue.formed_at.take() {
+                    Some(formed_at) if formed_at.elapsed() < request_timeout(self.options) / 5 => {
+                        self.batch_limit.max(size * 2)
+                    }
+                    _ => STICKY_BYTES.max(size / 2),
+                };
+                continue;
+            };
+            let is_too_large = matches!(
+                refusal.code,
+                ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge
+            );
+            if is_too_large && queue.batch.len() > 1 {
+                self.max_batch_limit = size / 2;
+                queue
+                    .batch
+                    .drain(..)
+                    .rev()
+                    .for_each(|message| queue.waiting.push_front(message));
+            } else if is_too_large {
+                result = Err(message_too_large(&self.options.topic, size));
+            } else if refusal.code.is_retriable() {
+                queue.last_error = Some(refusal.to_string());
+            } else {
+                result = Err(BrokerError::Refused(vec![refusal]).into());
+            }
+        }
+        result
+    }
+
+    /// Fails if a batch has waited longer than the time limit, and names the partitions with their last errors.
+    fn fail_if_stalled(&self) -> Result<(), Problem> {
+        let ProducerOptions { topic, timeout, .. } = self.options;
+        let oldest = self
+            .queues
+            .values()
+            .filter_map(|queue| queue.formed_at)
+            .min();
+        if oldest.is_none_or(|formed_at| formed_at.elapsed() < *timeout) {
+            return Ok(());
+        }
+        let errors = self.queues.iter().filter_map(|(partition, queue)| {
+            Some(format!(
+                "{topic}-{partition}: {}",
+                queue.last_error.as_ref()?
+            ))
+        });
+        let cause = format!(
+            "messages were not acknowledged within {} s",
+            timeout.as_secs(),
+        );
+        Err(Problem::new(ErrorCode::PartitionUnavailable, cause).with_log(errors.take(10).collect()).with_help("`sdtd status` shows which brokers are down; unacknowledged messages may or may not be stored"))
+    }
+}
+
+/// Returns the time limit of one request: a third of the producer's, so that a new leader gets its chance.
+fn request_timeout(options: &ProducerOptions) -> Duration {
+    options.timeout / 3
+}
+
+/// Whether a broker accepted all batches of a request.
+fn is_fully_accepted(response: &ProduceResponse) -> bool {
+    let mut partitions = response
+        .responses
+        .iter()
+        .flat_map(|topic| &topic.partition_responses);
+    partitions.all(|partition| partition.error_code == 0)
+}
+
+/// Asks a broker for a new producer ID, and returns the identity of a first batch.
+async fn request_producer_id(pool: &BrokerPool, broker: i32) -> Result<BatchIdentity> {
+    let request = InitProducerIdRequest::default().with_transactional_id(None);
+    let response = pool.send(broker, &request, INIT_VERSION).await?;
+    check_refusals([BrokerRefusal::from_code(
+        format!("a producer ID from broker {broker}"),
+        response.error_code,
+        None,
+    )])?;
+    Ok(BatchIdentity {
+        producer_id: response.producer_id.0,
+        epoch: response.producer_epoch,
+        sequence: 0,
+    })
+}
+
+/// Returns the partition that Kafka's Java client chooses for a key.
+fn partition_of_key(key: &[u8], partition_count: i32) -> i32 {
+    (murmur2::murmur2(key, murmur2::KAFKA_SEED).cast_signed() & i32::MAX) % partition_count
+}
+
+/// Returns the problem of a message that is larger than its topic allows, with the command that raises the limit.
+fn message_too_large(topic: &str, size: usize) -> Problem {
+    let limit = (size + 1024).next_power_of_two();
+    Problem::new(
+        ErrorCode::ServiceRefused,
+        format!("a message of about {size} bytes is too large for topic `{topic}`"),
+    )
+    .with_help(format!(
+        "allow it with `sdtd topics alter {topic} --config max.message.bytes={limit}`"
+    ))
+}

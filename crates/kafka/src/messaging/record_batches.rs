@@ -1,0 +1,248 @@
+//! Encodes and decodes record batches, with compression and transactions (KIP-98).
+
+use std::collections::BTreeSet;
+use std::io::{Read, Write};
+
+use anyhow::{Result, ensure};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::compression::{Decompressor, Snappy};
+use kafka_protocol::messages::fetch_response::AbortedTransaction;
+use kafka_protocol::records::{
+    Compression, NO_PARTITION_LEADER_EPOCH, Record, RecordBatchDecoder, RecordBatchEncoder,
+    RecordEncodeOptions, TimestampType,
+};
+use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
+
+use sdtd_driver::messaging::{BatchCompression, MessageContent, QueuedMessage, StoredMessage};
+
+use crate::client::to_str_bytes;
+
+// Places of fields in a batch's header that the library does not expose.
+const LENGTH_AT: usize = 8;
+const LENGTH_END: usize = 12;
+const LAST_OFFSET_DELTA_AT: usize = 23;
+const MAX_TIMESTAMP_AT: usize = 35;
+/// The most bytes to which a batch may expand.
+const DECOMPRESSED_LIMIT: u64 = 128 << 20;
+
+/// The producer ID, epoch and first sequence number by which a broker recognizes a batch that it has already.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct BatchIdentity {
+    pub producer_id: i64,
+    pub epoch: i16,
+    pub sequence: i32,
+}
+
+/// Encodes messages as one record batch.
+pub(super) fn encode_batch(
+    messages: &[QueuedMessage],
+    identity: BatchIdentity,
+    compression: BatchCompression,
+) -> Result<Bytes> {
+    let mut records = Vec::with_capacity(messages.len());
+    for (index, QueuedMessage { content, .. }) in (0..).zip(messages) {
+        let headers = content
+            .headers
+            .iter()
+            .map(|(name, value)| (to_str_bytes(name), value.clone()));
+        records.push(Record {
+            transactional: false,
+            control: false,
+            delete_horizon: false,
+            partition_leader_epoch: NO_PARTITION_LEADER_EPOCH,
+            producer_id: identity.producer_id,
+            producer_epoch: identity.epoch,
+            timestamp_type: TimestampType::Creation,
+            offset: i64::from(index),
+            sequence: identity.sequence.wrapping_add(index),
+            timestamp: content.timestamp_ms,
+            key: content.key.clone(),
+            value: content.value.clone(),
+            headers: headers.collect(),
+        });
+    }
+    let (compression, compressor) = match compression {
+        BatchCompression::None => (Compression::None, None),
+        BatchCompression::Lz4 => (Compression::Lz4, Some(compress_lz4)),
+    };
+    let mut batch = BytesMut::with_capacity(messages.iter().map(estimate_encoded_size).sum());
+    let options = RecordEncodeOptions {
+        version: 2,
+        compression,
+    };
+    RecordBatchEncoder::encode_with_custom_compression(&mut batch, &records, &options, compressor)?;
+    Ok(batch.freeze())
+}
+
+/// Estimates the bytes that a message takes in an uncompressed batch, erring on the high side.
+pub(super) fn estimate_encoded_size(message: &QueuedMessage) -> usize {
+    const OVERHEAD: usize = 32;
+    let content = &message.content;
+    let headers = content
+        .headers
+        .iter()
+        .map(|(name, value)| OVERHEAD + name.len() + value.as_ref().map_or(0, Bytes::len));
+    OVERHEAD
+        + content.key.as_ref().map_or(0, Bytes::len)
+        + content.value_len()
+        + headers.sum::<usize>()
+}
+
+/// Appends `records` to `batch` as an LZ4 frame.
+fn compress_lz4(records: &mut BytesMut, batch: &mut BytesMut, _: Compression) -> Result<()> {
+    let mut encoder = FrameEncoder::with_frame_info(
+        FrameInfo::new().block_size(BlockSize::Max64KB),
+        batch.writer(),
+    );
+    encoder.write_all(records)?;
+    encoder.finish()?;
+    Ok(())
+}
+
+/// Decompresses the records of a batch; fails if gzip, LZ4 or zstd expand them to 128 MiB or more.
+fn decompress(records: &mut Bytes, compression: Compression) -> Result<Bytes> {
+    let reader: Box<dyn Read> = match compression {
+        Compression::None => return Ok(records.clone()),
+        Compression::Snappy => return Snappy::decompress(records, |plain| Ok(plain.clone())),
+        Compression::Gzip => Box::new(flate2::read::MultiGzDecoder::new(&records[..])),
+        Compression::Lz4 => Box::new(FrameDecoder::new(&records[..])),
+        Compression::Zstd => Box::new(ruzstd::decoding::StreamingDecoder::new(&records[..])?),
+    };
+    let mut plain = Vec::new();
+    let length = reader.take(DECOMPRESSED_LIMIT).read_to_end(&mut plain)?;
+    ensure!(
+        (length as u64) < DECOMPRESSED_LIMIT,
+        "the batch expands to more than 128 MiB"
+    );
+    Ok(plain.into())
+}
+
+/// The messages of a record batch that a consumer may see, and the offset at which it continues.
+pub(super) struct DecodedBatch {
+    pub messages: Vec<StoredMessage>,
+    /// It can be well after the last message, since compaction keeps a batch's range of offsets.
+    pub next_offset: i64,
+}
+
+/// Decodes the fetched records of a partition batch by batch, and hides aborted transactions and their markers.
+pub(super) struct BatchReader {
+    partition: i32,
+    records: Bytes,
+    /// Aborted transactions that have not begun yet.
+    aborted: Vec<AbortedTransaction>,
+    /// The producers whose current transaction was aborted.
+    aborting_producers: BTreeSet<i64>,
+}
+
+impl BatchReader {
+    /// Creates a reader for the records and aborted transactions of a fetch response.
+    pub fn new(partition: i32, records: Bytes, aborted: Vec<AbortedTransaction>) -> Self {
+        Self {
+            partition,
+            records,
+            aborted,
+            aborting_producers: BTreeSet::new(),
+        }
+    }
+
+    /// Decodes the next batch; `None` if no complete batch is left.
+    pub fn read_batch(&mut self) -> Result<Option<DecodedBatch>> {
+        let Some(mut length) = self.records.get(LENGTH_AT..LENGTH_END) else {
+            return Ok(None);
+        };
+        let length = LENGTH_END + usize::try_from(length.get_i32())?;
+        if length > self.records.len() {
+            return Ok(None);
+        }
+        let batch = self.records.split_to(length);
+        let decoded = RecordBatchDecoder::decode_with_custom_compression(
+            &mut batch.clone(),
+            Some(decompress),
+        )?;
+        let next_offset =
+            (&batch[..]).get_i64() + i64::from((&batch[LAST_OFFSET_DELTA_AT..]).get_i32()) + 1;
+        let begun = self
+            .aborted
+            .extract_if(.., |transaction| transaction.first_offset < next_offset);
+        self.aborting_producers
+            .extend(begun.map(|transaction| transaction.producer_id.0));
+        let mut messages = Vec::with_capacity(decoded.records.len());
+        for record in decoded.records {
+            if record.control {
+                self.aborting_producers.remove(&record.producer_id);
+                continue;
+            }
+            if record.transactional && self.aborting_producers.contains(&record.producer_id) {
+                continue;
+            }
+            let content = MessageContent {
+                key: record.key,
+                value: record.value,
+                headers: record
+                    .headers
+                    .into_iter()
+                    .map(|(name, value)| (name.to_string(), value))
+                    .collect(),
+                timestamp_ms: match record.timestamp_type {
+                    TimestampType::Creation => record.timestamp,
+                    TimestampType::LogAppend => (&batch[MAX_TIMESTAMP_AT..]).get_i64(),
+                },
+            };
+            messages.push(StoredMessage {
+                partition: self.partition,
+                offset: record.offset,
+                content,
+            });
+        }
+        Ok(Some(DecodedBatch {
+            messages,
+            next_offset,
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn aborted_messages_markers_and_a_cut_batch_are_hidden() {
+        let template =
+            RecordBatchDecoder::decode(&mut crate::exchange::record_batch(b"x").unwrap())
+                .unwrap()
+                .records
+                .remove(0);
+        let mut log = BytesMut::new();
+        // Producer 7 aborts its first transaction and commits its second.
+        for (offset, (producer_id, control)) in (0..).zip([
+            (7, false),
+            (8, false),
+            (7, true),
+            (7, false),
+            (7, true),
+            (8, false),
+        ]) {
+            let record = Record {
+                offset,
+                producer_id,
+                control,
+                transactional: true,
+                ..template.clone()
+            };
+            let options = RecordEncodeOptions {
+                version: 2,
+                compression: Compression::None,
+            };
+            RecordBatchEncoder::encode(&mut log, [&record], &options).unwrap();
+        }
+        log.truncate(log.len() - 1);
+        let aborted = AbortedTransaction::default().with_producer_id(7.into());
+        let mut reader = BatchReader::new(0, log.freeze(), vec![aborted]);
+        let (mut offsets, mut next_offset) = (Vec::new(), 0);
+        while let Some(batch) = reader.read_batch().unwrap() {
+            offsets.extend(batch.messages.iter().map(|message| message.offset));
+            next_offset = batch.next_offset;
+        }
+        assert_eq!((offsets, next_offset), (vec![1, 3], 5));
+    }
+}

@@ -1,0 +1,71 @@
+//! Samples one broker: everything every 5 seconds, and only the end offsets of its partitions in between.
+
+use std::sync::Arc;
+
+use sdtd_driver::messaging::{
+    BrokerAddress, BrokerSample, LogPosition, MessageClient, PartitionOffsets,
+};
+use sdtd_model::event::Problem;
+
+use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, sampling_timer};
+
+/// A broker with its samples so far.
+pub(crate) struct BrokerSampler {
+    pub broker: BrokerAddress,
+    /// The full samples of the last 10 seconds.
+    pub history: SampleHistory<BrokerSample>,
+    /// The end offsets of the last 3 seconds.
+    pub end_offsets: SampleHistory<PartitionOffsets>,
+}
+
+impl BrokerSampler {
+    /// Creates a sampler without samples.
+    pub fn new(broker: &BrokerAddress) -> Self {
+        Self {
+            broker: broker.clone(),
+            history: SampleHistory::new(3),
+            end_offsets: SampleHistory::new(4),
+        }
+    }
+
+    /// Samples the broker each second for ever, and records its failures.
+    pub async fn sample_forever(self: Arc<Self>, client: Arc<dyn MessageClient>) {
+        let mut timer = sampling_timer(FAST_INTERVAL);
+        let started = tokio::time::Instant::now() - FAST_INTERVAL / 2;
+        let mut last_round = 0;
+        loop {
+            // All brokers take their full samples at the same moments, since a lag combines the answers of two.
+            let round = (timer.tick().await - started).as_secs() / SLOW_INTERVAL.as_secs();
+            let end_offsets = match self.history.window().filter(|_| round == last_round) {
+                Some(window) => {
+                    let led: Vec<_> = window.newest.offsets.keys().cloned().collect();
+                    client
+                        .find_offsets(self.broker.id, &led, LogPosition::End)
+                        .await
+                }
+                None => self.record_full_sample(&*client).await,
+            };
+            last_round = round;
+            if let Err(problem) = &end_offsets {
+                self.history.record(Err(problem.cause.clone()));
+            }
+            self.end_offsets
+                .record(end_offsets.map_err(|problem| problem.cause));
+        }
+    }
+
+    /// Takes and records a full sample, and returns the end offsets in it.
+    async fn record_full_sample(
+        &self,
+        client: &dyn MessageClient,
+    ) -> Result<PartitionOffsets, Problem> {
+        let sample = client.sample_broker(self.broker.id).await?;
+        let end_offsets = sample
+            .offsets
+            .iter()
+            .map(|(partition, range)| (partition.clone(), range.end))
+            .collect();
+        self.history.record(Ok(sample));
+        Ok(end_offsets)
+    }
+}

@@ -1,0 +1,225 @@
+//! Parses the output of `sample.sh`. The fields are those of proc(5) and of the kernel's `iostats.rst`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The clock ticks per second in `/proc` (`USER_HZ`), on all architectures that sdtd supports.
+const TICKS_PER_SECOND: f64 = 100.0;
+/// The bytes of a sector in `/proc/diskstats`, whatever the disk's own size is.
+const SECTOR_BYTES: f64 = 512.0;
+
+/// The counters and gauges of a host at one moment. Times are in seconds, sizes in bytes.
+#[derive(Debug, Default)]
+pub(crate) struct HostCounters {
+    pub uptime: f64,
+    pub cpu_count: f64,
+    pub cpu_busy: f64,
+    pub cpu_total: f64,
+    /// The CPU time that a container may use in each period; 0 or less without a limit.
+    pub cgroup_quota: f64,
+    pub cgroup_period: f64,
+    pub cgroup_cpu: f64,
+    pub memory_total: f64,
+    pub memory_available: f64,
+    pub page_size: f64,
+    pub temperature_c: Option<f64>,
+    /// The free space of the data folder that has the least.
+    pub disk_free: Option<f64>,
+    /// The major and minor numbers of the devices under the data folders.
+    pub data_devices: BTreeSet<(u64, u64)>,
+    pub disks: BTreeMap<(u64, u64), DiskCounters>,
+    pub links: BTreeMap<String, LinkCounters>,
+    /// The process IDs of each unit.
+    pub units: BTreeMap<String, Vec<String>>,
+    pub processes: BTreeMap<String, ProcessCounters>,
+}
+
+/// The name of a block device, and the bytes written and the seconds busy since boot.
+#[derive(Debug)]
+pub(crate) struct DiskCounters {
+    pub name: String,
+    pub written: f64,
+    pub busy: f64,
+}
+
+/// The bytes that a network interface has received and sent, and its speed in bytes per second if known.
+#[derive(Debug, Default)]
+pub(crate) struct LinkCounters {
+    pub received: f64,
+    pub sent: f64,
+    pub speed: Option<f64>,
+}
+
+/// The state letter of a process, its CPU seconds, and its pages of anonymous memory.
+#[derive(Debug, Default)]
+pub(crate) struct ProcessCounters {
+    pub state: String,
+    pub cpu: f64,
+    pub pages: f64,
+}
+
+/// The whitespace-separated fields of a line.
+struct LineFields<'a>(Vec<&'a str>);
+
+impl<'a> LineFields<'a> {
+    /// Splits a text at whitespace.
+    fn split(text: &'a str) -> Self {
+        Self(text.split_whitespace().collect())
+    }
+
+    /// Returns the field at an index; empty if there is none.
+    fn text(&self, index: usize) -> &'a str {
+        self.0.get(index).copied().unwrap_or_default()
+    }
+
+    /// Returns the field at an index as a number; 0 if it is missing or none.
+    fn number(&self, index: usize) -> f64 {
+        self.text(index).parse().unwrap_or(0.0)
+    }
+
+    /// Returns the field after the first one that equals `label`; `None` if there is none.
+    fn after(&self, label: &str) -> Option<&'a str> {
+        self.0
+            .iter()
+            .skip_while(|field| **field != label)
+            .nth(1)
+            .copied()
+    }
+}
+
+impl HostCounters {
+    /// Adds what one line of the script's output says, and ignores a line that it does not know.
+    pub fn add_line(&mut self, line: &str) {
+        let Some((source, text)) = line.split_once(':') else {
+            return;
+        };
+        let fields = LineFields::split(text);
+        let path: Vec<&str> = source.trim_start_matches('/').split('/').collect();
+        match (path.as_slice(), fields.text(0)) {
+            (["page"], _) => self.page_size = fields.number(0),
+            (["device"], number) => self
+                .data_devices
+                .extend(number.parse().map(split_device_number)),
+            (["free"], _) => {
+                self.disk_free = Some(
+                    (fields.number(0) * fields.number(1)).min(self.disk_free.unwrap_or(f64::MAX)),
+                )
+            }
+            (["unit"], unit) => {
+                _ = self.units.insert(
+                    unit.to_owned(),
+                    fields.0.iter().skip(1).map(ToString::to_string).collect(),
+                )
+            }
+            (["proc", "uptime"], _) => self.uptime = fields.number(0),
+            (["proc", "stat"], "cpu") => {
+                self.cpu_total =
+                    (1..=8).map(|index| fields.number(index)).sum::<f64>() / TICKS_PER_SECOND;
+                self.cpu_busy =
+                    self.cpu_total - (fields.number(4) + fields.number(5)) / TICKS_PER_SECOND;
+            }
+            (["proc", "stat"], name) if name.starts_with("cpu") => self.cpu_count += 1.0,
+            (["proc", "meminfo"], "MemTotal:") => self.memory_total = fields.number(1) * 1024.0,
+            (["proc", "meminfo"], "MemAvailable:") => {
+                self.memory_available = fields.number(1) * 1024.0
+            }
+            (["proc", "diskstats"], _) => {
+                let disk = DiskCounters {
+                    name: fields.text(2).to_owned(),
+                    written: fields.number(9) * SECTOR_BYTES,
+                    busy: fields.number(12) / 1e3,
+                };
+                self.disks
+                    .insert((fields.number(0) as u64, fields.number(1) as u64), disk);
+            }
+            (["proc", "net", "dev"], name) if name.ends_with(':') && name != "lo:" => {
+                let link = self
+                    .links
+                    .entry(name.trim_end_matches(':').to_owned())
+                    .or_default();
+                (link.received, link.sent) = (fields.number(1), fields.number(9));
+            }
+            (["proc", pid, "stat"], _) => {
+                // The program's name, in parentheses, may contain anything.
+                let fields = LineFields::split(text.rsplit(')').next().unwrap_or_default());
+                let process = self.processes.entry((*pid).to_owned()).or_default();
+                process.state = fields.text(0).to_owned();
+                process.cpu = (fields.number(11) + fields.number(12)) / TICKS_PER_SECOND;
+            }
+            (["proc", pid, "statm"], _) => {
+                self.processes.entry((*pid).to_owned()).or_default().pages =
+                    fields.number(1) - fields.number(2)
+            }
+            ([.., link, "speed"], _) => self.limit_link_speed(link, fields.number(0) * 1e6),
+            ([.., "temp"], _) => self.temperature_c = Some(fields.number(0) / 1e3),
+            ([.., "cpu.max"], _) => {
+                (self.cgroup_quota, self.cgroup_period) =
+                    (fields.number(0) / 1e6, fields.number(1) / 1e6)
+            }
+            ([.., "cpu.stat"], "usage_usec") => self.cgroup_cpu = fields.number(1) / 1e6,
+            ([.., "cpu.cfs_quota_us"], _) => self.cgroup_quota = fields.number(0) / 1e6,
+            ([.., "cpu.cfs_period_us"], _) => self.cgroup_period = fields.number(0) / 1e6,
+            ([.., "cpuacct.usage"], _) => self.cgroup_cpu = fields.number(0) / 1e9,
+            (_, "dev") if source.starts_with("qdisc") => {
+                let rate = fields.after("rate").or(fields.after("bandwidth"));
+                self.limit_link_speed(fields.text(1), rate.and_then(parse_bit_rate).unwrap_or(0.0));
+            }
+            _ => {}
+        }
+    }
+
+    /// Lowers the known speed of a link to this one. A speed of 0 or less means unknown, and changes nothing.
+    fn limit_link_speed(&mut self, link: &str, bits_per_second: f64) {
+        if bits_per_second > 0.0 {
+            let speed = &mut self.links.entry(link.to_owned()).or_default().speed;
+            *speed = Some((bits_per_second / 8.0).min(speed.unwrap_or(f64::MAX)));
+        }
+    }
+}
+
+/// Splits a device number of stat(2) into its major and minor numbers.
+fn split_device_number(device: u64) -> (u64, u64) {
+    (
+        (device >> 8) & 0xfff,
+        (device & 0xff) | ((device >> 12) & 0xfff00),
+    )
+}
+
+/// Parses a rate as `tc` prints it, such as `16Mbit`, into bits per second; `None` for other texts.
+fn parse_bit_rate(text: &str) -> Option<f64> {
+    let mut units = [("Gbit", 1e9), ("Mbit", 1e6), ("Kbit", 1e3)].into_iter();
+    units.find_map(|(unit, factor)| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * factor))
+}
+
+#[cfg(test)]
+mod tests {
+    use sdtd_shell_testing::ShellTest;
+
+    use super::*;
+
+    #[test]
+    fn the_script_samples_once_for_each_line_whatever_is_missing() {
+        for test in ShellTest::in_each_shell() {
+            let own_pid = std::process::id().to_string();
+            test.write("units/live/pid", &format!("{own_pid} 1\n"));
+            test.write("units/dead/pid", "99999999 1\n");
+            let script = format!(
+                "units='live absent dead' state={} has_pid_files=yes; set -- / '/no such folder'\n{}",
+                test.path_text(""),
+                include_str!("sample.sh")
+            );
+            let output = test.run_with_input(&script, "\n\n").stdout;
+            let samples: Vec<&str> = output.split_terminator("\nend\n").collect();
+            assert_eq!(samples.len(), 2, "{output}");
+            let mut counters = HostCounters::default();
+            samples[1].lines().for_each(|line| counters.add_line(line));
+            assert!(
+                counters.cpu_total > 0.0
+                    && counters.memory_total > 0.0
+                    && counters.disk_free.is_some(),
+                "{output}"
+            );
+            assert_eq!(Vec::from_iter(counters.processes.keys()), [&own_pid]);
+            assert!(counters.units["absent"].is_empty());
+        }
+    }
+}

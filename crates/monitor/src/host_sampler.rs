@@ -1,0 +1,186 @@
+//! Samples one host with a script that keeps running there, and the metrics of its instances.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use sdtd_catalog::hook_environment;
+use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{HostError, InteractiveScript, RemoteHost};
+use sdtd_inventory::Host;
+use sdtd_model::format::shell::quote;
+use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_run::session::{HostConnector, Session};
+use sdtd_run::verify::Prober;
+
+use crate::host_counters::HostCounters;
+use crate::host_usage::HostUsage;
+use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, sampling_timer};
+use crate::service_metrics::MetricsSampler;
+
+/// The samples that are kept of a host: one minute.
+const HISTORY_LENGTH: usize = 60;
+/// How long a sample may take before the host is reported as missing.
+const DEADLINE: Duration = Duration::from_secs(3);
+/// How long the first sample may take, which includes the start of `sudo` and the shell.
+const START_DEADLINE: Duration = Duration::from_secs(15);
+/// How long the script runs before its host ends it; it is then started again.
+const SCRIPT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+
+/// A host with its instances, the script that samples it, and the samples so far.
+pub(crate) struct HostSampler {
+    pub host: Host,
+    pub instances: Vec<InstanceView>,
+    pub history: SampleHistory<HostUsage>,
+    pub metrics: Vec<MetricsSampler>,
+    script: String,
+}
+
+impl HostSampler {
+    /// Creates the sampler of a host, marked as failing if the session could not connect to it.
+    pub fn new(session: &Session, view: &ClusterView, host: &Host, paths: &HostStatePaths) -> Self {
+        let instances: Vec<InstanceView> = view
+            .members
+            .iter()
+            .chain(&view.leaving)
+            .filter(|instance| instance.id.host == host.name)
+            .cloned()
+            .collect();
+        let mut metrics = Vec::new();
+        for instance in &instances {
+            let role = session
+                .catalog
+                .role_spec(&instance.id.service, &instance.id.role);
+            metrics.extend(
+                role.iter()
+                    .flat_map(|role| &role.metrics)
+                    .map(|spec| MetricsSampler::new(instance, spec)),
+            );
+        }
+        let history = SampleHistory::new(HISTORY_LENGTH);
+        if let Some((_, error)) = session.missing.iter().find(|(name, _)| name == &host.name) {
+            history.record(Err(error.to_string()));
+        }
+        Self {
+            script: sampling_script(&instances, paths),
+            host: host.clone(),
+            instances,
+            history,
+            metrics,
+        }
+    }
+
+    /// Samples the host and its instances for ever. First waits for a connection if the prober has none to the host.
+    pub async fn sample_forever(self: Arc<Self>, mut prober: Prober, connector: HostConnector) {
+        while !prober.connected_hosts.contains_key(&self.host.name) {
+            tokio::time::sleep(SLOW_INTERVAL).await;
+            let (connected, _) = connector.connect(vec![self.host.clone()]).await;
+            prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, 1);
+        }
+        let remote = &prober.connected_hosts[&self.host.name];
+        let usage = async {
+            loop {
+                let Err(error) = self.sample_until_failure(remote).await;
+                self.history.record(Err(error.to_string()));
+                tokio::time::sleep(FAST_INTERVAL).await;
+                if remote.run_script(":", DEADLINE, &mut |_| {}).await.is_err() {
+                    let _ = remote.reconnect().await;
+                }
+            }
+        };
+        tokio::join!(
+            usage,
+            join_all(
+                self.metrics
+                    .iter()
+                    .map(|metrics| metrics.sample_forever(&prober))
+            )
+        );
+    }
+
+    /// Waits for `work` however long it takes, and marks the host as missing once `deadline` has passed.
+    /// An overloaded host answers late, and SSH ends the connection to a dead one.
+    async fn mark_missing_if_late<T>(
+        &self,
+        work: impl Future<Output = T>,
+        deadline: Duration,
+    ) -> T {
+        let mut work = std::pin::pin!(work);
+        if let Ok(result) = tokio::time::timeout(deadline, &mut work).await {
+            return result;
+        }
+        self.history
+            .record(Err("it is overloaded, off or cut off".to_owned()));
+        work.await
+    }
+
+    /// Starts the script and records a sample each second; returns only when the script or its connection ends.
+    async fn sample_until_failure(
+        &self,
+        remote: &RemoteHost,
+    ) -> Result<std::convert::Infallible, HostError> {
+        let script = remote
+            .start_interactive_script(&self.script, SCRIPT_LIFETIME)
+            .await?;
+        let mut script = script.ok_or_else(script_ended)?;
+        let mut previous = self
+            .mark_missing_if_late(read_counters(&mut script), START_DEADLINE)
+            .await?;
+        let mut timer = sampling_timer(FAST_INTERVAL);
+        timer.reset();
+        loop {
+            timer.tick().await;
+            let counters = self
+                .mark_missing_if_late(read_counters(&mut script), DEADLINE)
+                .await?;
+            if let Some(usage) = HostUsage::between(&previous, &counters) {
+                self.history.record(Ok(usage));
+            }
+            previous = counters;
+        }
+    }
+}
+
+/// Asks the running script for one sample, and parses it.
+async fn read_counters(script: &mut InteractiveScript) -> Result<HostCounters, HostError> {
+    script.send_lines("\n").await?;
+    let mut counters = HostCounters::default();
+    loop {
+        match script.read_line().await?.ok_or_else(script_ended)?.as_str() {
+            "end" => return Ok(counters),
+            line => counters.add_line(line),
+        }
+    }
+}
+
+/// Returns the error of a host on which the sampling script no longer runs.
+fn script_ended() -> HostError {
+    HostError::Lost("the script that samples it has ended".to_owned())
+}
+
+/// Returns `sample.sh` with the units and data folders of these instances; without data, sdtd's own folder counts.
+fn sampling_script(instances: &[InstanceView], paths: &HostStatePaths) -> String {
+    let units: Vec<&str> = instances
+        .iter()
+        .map(|instance| instance.unit.as_str())
+        .collect();
+    let lists = instances
+        .iter()
+        .filter_map(|instance| instance.env.get(hook_environment::DATA));
+    let mut folders: Vec<String> = lists
+        .flat_map(|list| list.split_terminator(':'))
+        .map(|folder| quote(folder).to_string())
+        .collect();
+    if folders.is_empty() {
+        folders.push(quote(&paths.state).to_string());
+    }
+    format!(
+        "units={} state={} has_pid_files={}\nset -- {}\n{}",
+        quote(&units.join(" ")),
+        quote(&paths.state),
+        if paths.pidfiles { "yes" } else { "" },
+        folders.join(" "),
+        include_str!("sample.sh")
+    )
+}

@@ -1,0 +1,211 @@
+//! Computes how busy a host was from two samples of its counters.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::host_counters::{DiskCounters, HostCounters};
+
+/// How busy a host's CPU, memory, data disk and network were between two samples. Fractions go from 0 to 1.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct HostUsage {
+    /// The busy fraction of all cores, or of the quota in a container that has one.
+    pub cpu: f64,
+    /// The number of cores that `cpu` refers to.
+    pub cores: f64,
+    /// The memory that is not available to new programs.
+    pub memory_used_bytes: u64,
+    /// All memory.
+    pub memory_total_bytes: u64,
+    /// The fraction of time in which the busiest data disk had requests.
+    pub disk_busy: f64,
+    /// What was written to that disk.
+    pub disk_write_bytes_per_s: f64,
+    /// The free space of the data folder that has the least.
+    pub disk_free_bytes: Option<u64>,
+    /// What the network interface with the most traffic received.
+    pub received_bytes_per_s: f64,
+    /// What that interface sent.
+    pub sent_bytes_per_s: f64,
+    /// The speed of that interface, or the rate of its traffic shaping; `None` if unknown, as with Wi-Fi.
+    pub link_bytes_per_s: Option<f64>,
+    /// The temperature in degrees Celsius, if the host has a sensor.
+    pub temperature_c: Option<f64>,
+    /// The processes of each unit.
+    #[serde(skip)]
+    pub units: BTreeMap<String, ProcessUsage>,
+}
+
+/// Whether the processes of an instance run, are stopped by a signal, or do not exist.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ProcessState {
+    /// They run.
+    Running,
+    /// At least one is stopped, as by SIGSTOP.
+    Frozen,
+    /// There is none.
+    #[default]
+    Down,
+}
+
+/// The state, CPU and memory of all processes of an instance together.
+#[derive(Debug, Clone, Copy, Default, Serialize)]
+pub struct ProcessUsage {
+    /// Whether they run.
+    pub state: ProcessState,
+    /// The cores that they used; 1 is one core.
+    pub cpu_cores: f64,
+    /// Their anonymous memory.
+    pub memory_bytes: u64,
+}
+
+impl HostUsage {
+    /// Computes the usage between two samples; `None` unless the second one is later.
+    pub(crate) fn between(before: &HostCounters, after: &HostCounters) -> Option<Self> {
+        let seconds = Some(after.uptime - before.uptime).filter(|seconds| *seconds > 0.0)?;
+        let mut usage = Self {
+            cpu: (after.cpu_busy - before.cpu_busy)
+                / (after.cpu_total - before.cpu_total).max(f64::EPSILON),
+            cores: after.cpu_count,
+            memory_used_bytes: (after.memory_total - after.memory_available) as u64,
+            memory_total_bytes: after.memory_total as u64,
+            disk_free_bytes: after.disk_free.map(|bytes| bytes as u64),
+            temperature_c: after.temperature_c,
+            ..Self::default()
+        };
+        if after.cgroup_quota > 0.0 && after.cgroup_quota < after.cgroup_period * after.cpu_count {
+            usage.cores = after.cgroup_quota / after.cgroup_period;
+            usage.cpu = (after.cgroup_cpu - before.cgroup_cpu) / seconds / usage.cores;
+        }
+        usage.cpu = usage.cpu.clamp(0.0, 1.0);
+        for (device, disk) in data_disks(after) {
+            let earlier = before.disks.get(device).unwrap_or(disk);
+            let busy = ((disk.busy - earlier.busy) / seconds).min(1.0);
+            if busy >= usage.disk_busy {
+                usage.disk_busy = busy;
+                usage.disk_write_bytes_per_s = (disk.written - earlier.written).max(0.0) / seconds;
+            }
+        }
+        for (name, link) in &after.links {
+            let earlier = before.links.get(name).unwrap_or(link);
+            let (received, sent) = (
+                (link.received - earlier.received) / seconds,
+                (link.sent - earlier.sent) / seconds,
+            );
+            if received + sent > usage.received_bytes_per_s + usage.sent_bytes_per_s {
+                (
+                    usage.received_bytes_per_s,
+                    usage.sent_bytes_per_s,
+                    usage.link_bytes_per_s,
+                ) = (received, sent, link.speed);
+            }
+        }
+        for (unit, pids) in &after.units {
+            usage
+                .units
+                .insert(unit.clone(), sum_processes(pids, before, after));
+        }
+        Some(usage)
+    }
+
+    /// Returns the used fraction of the link in its busier direction; `None` if its speed is unknown.
+    #[must_use]
+    pub fn link_busy(&self) -> Option<f64> {
+        Some(
+            (self.received_bytes_per_s.max(self.sent_bytes_per_s) / self.link_bytes_per_s?)
+                .min(1.0),
+        )
+    }
+}
+
+/// Returns the disks under the data folders, or all real disks if the file system hides them (btrfs, overlayfs).
+fn data_disks(counters: &HostCounters) -> impl Iterator<Item = (&(u64, u64), &DiskCounters)> {
+    let are_known = counters
+        .data_devices
+        .iter()
+        .any(|device| counters.disks.contains_key(device));
+    counters
+        .disks
+        .iter()
+        .filter(move |(device, disk)| match are_known {
+            true => counters.data_devices.contains(device),
+            false => !["loop", "ram", "zram"]
+                .iter()
+                .any(|prefix| disk.name.starts_with(prefix)),
+        })
+}
+
+/// Adds up the CPU and memory of these processes between two samples, and ignores those that have ended.
+fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -> ProcessUsage {
+    let mut sum = ProcessUsage::default();
+    for pid in pids {
+        let Some(process) = after
+            .processes
+            .get(pid)
+            .filter(|process| process.state != "Z")
+        else {
+            continue;
+        };
+        let earlier = before.processes.get(pid).unwrap_or(process);
+        sum.cpu_cores += (process.cpu - earlier.cpu).max(0.0) / (after.uptime - before.uptime);
+        sum.memory_bytes += (process.pages * after.page_size) as u64;
+        sum.state = match process.state == "T" || sum.state == ProcessState::Frozen {
+            true => ProcessState::Frozen,
+            false => ProcessState::Running,
+        };
+    }
+    sum
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the counters of a Raspberry Pi after `n` times two seconds of steady load, with more lines.
+    fn counters(n: u32, more: &str) -> HostCounters {
+        let text = format!(
+            "page:16384\ndevice:45826\nfree:100 4096\n/sys/class/net/eth0/speed:1000\nunit:db 7 8\nunit:web 9\n\
+             /proc/uptime:{}.00 1.00\n/proc/stat:cpu  {n}00 0 0 {n}00 {}00 0 0 0 0 0\n/proc/stat:cpu0 1\n/proc/stat:cpu1 1\n\
+             /proc/diskstats: 179 2 mmcblk0p2 0 0 0 0 0 0 {n}000 0 0 {n}000 0\n/proc/diskstats: 8 0 sda 0 0 0 0 0 0 0 0 0 {}000 0\n\
+             /proc/net/dev:    lo: {n}000000000 0\n/proc/net/dev:  eth0: {n}000000 0 0 0 0 0 0 0 {n}000 0\n\
+             /proc/7/stat:7 (a) b: c) T 1 1 1 0 -1 0 0 0 0 0 {n}00 0\n/proc/7/statm:100 30 20\n{more}",
+            2 * n,
+            2 * n,
+            2 * n
+        );
+        let mut counters = HostCounters::default();
+        text.lines().for_each(|line| counters.add_line(line));
+        counters
+    }
+
+    #[test]
+    fn usage_is_that_of_the_data_disk_and_the_real_link() {
+        let usage = HostUsage::between(&counters(1, ""), &counters(2, "")).unwrap();
+        assert_eq!(
+            (usage.cpu, usage.disk_busy, usage.disk_write_bytes_per_s),
+            (0.25, 0.5, 256e3)
+        );
+        assert_eq!(
+            (usage.link_busy(), usage.disk_free_bytes),
+            (Some(0.004), Some(409_600))
+        );
+        let db = usage.units["db"];
+        assert_eq!(
+            (db.state, db.cpu_cores, db.memory_bytes),
+            (ProcessState::Frozen, 0.5, 163_840)
+        );
+        assert_eq!(usage.units["web"].state, ProcessState::Down);
+    }
+
+    #[test]
+    fn a_cpu_quota_and_traffic_shaping_count_as_capacity() {
+        let limits = "/sys/fs/cgroup/cpu.max:50000 100000\n/sys/fs/cgroup/cpu.stat:usage_usec 1000000\n\
+                      qdisc tbf 8001: dev eth0 root refcnt 3 rate 8Mbit burst 32Kb lat 50ms";
+        let usage = HostUsage::between(&counters(1, ""), &counters(2, limits)).unwrap();
+        assert_eq!(
+            (usage.cpu, usage.cores, usage.link_busy()),
+            (1.0, 0.5, Some(0.5))
+        );
+    }
+}

@@ -1,0 +1,21 @@
+//! Samples a running cluster: hosts, instances, topics and consumer groups. It changes nothing.
+//!
+//! 1. Each host, broker and source of metrics is sampled by itself with a deadline, so a dead one delays no other.
+//! 2. Samples go into ring buffers of fixed size.
+//! 3. [`Collector::snapshot`] reads only these buffers. What does not answer is listed as missing, never shown as zero.
+//!
+//! See `docs/design/live-cluster.md`.
+
+mod broker_sampler;
+mod collector;
+mod host_counters;
+mod host_sampler;
+mod host_usage;
+mod sample_history;
+mod service_metrics;
+mod topic_snapshots;
+
+pub use collector::{ClusterSnapshot, Collector, HostSnapshot, InstanceSnapshot};
+pub use host_usage::{HostUsage, ProcessState, ProcessUsage};
+pub use sample_history::MissingSource;
+pub use topic_snapshots::{GroupPartition, GroupSnapshot, PartitionSnapshot, TopicSnapshot};

@@ -1,0 +1,172 @@
+//! Ring buffers for the samples of one source, and the rhythm in which they are filled.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use tokio::time::{Interval, MissedTickBehavior};
+
+/// How often hosts and end offsets are sampled.
+pub(crate) const FAST_INTERVAL: Duration = Duration::from_secs(1);
+/// How often groups, sizes and the metrics of services are sampled. Most consumers commit every 5 seconds.
+pub(crate) const SLOW_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Returns a timer that ticks at once and then after each `period`, and skips ticks that were missed.
+pub(crate) fn sampling_timer(period: Duration) -> Interval {
+    let mut timer = tokio::time::interval(period);
+    timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    timer
+}
+
+/// A host, broker or instance that does not answer, with the cause.
+#[derive(Debug, Clone, Serialize)]
+pub struct MissingSource {
+    /// The name of the host or instance.
+    pub source: String,
+    /// Why it could not be sampled.
+    pub cause: String,
+    /// The seconds since its last answer; `None` if it never answered.
+    pub silent_for_s: Option<u64>,
+}
+
+impl fmt::Display for MissingSource {
+    /// Writes a sentence with the source, the time since its last answer, and the cause.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.silent_for_s {
+            Some(seconds) => write!(
+                f,
+                "{} has not answered for {seconds} s: {}",
+                self.source, self.cause
+            ),
+            None => write!(f, "{} does not answer: {}", self.source, self.cause),
+        }
+    }
+}
+
+/// The oldest and the newest sample in a ring buffer, from which rates are computed.
+pub(crate) struct SampleWindow<T> {
+    pub oldest: Arc<T>,
+    pub newest: Arc<T>,
+    pub newest_at: Instant,
+    /// The time between the two; 0 if there is only one sample.
+    pub seconds: f64,
+}
+
+impl<T> SampleWindow<T> {
+    /// Returns by how much a counter grew per second; `None` without two values, or if it went down.
+    pub fn rate_of(&self, counter: impl Fn(&T) -> Option<f64>) -> Option<f64> {
+        let growth = counter(&self.newest)? - counter(&self.oldest)?;
+        (self.seconds > 0.0 && growth >= 0.0).then(|| growth / self.seconds)
+    }
+}
+
+/// The samples of a source with their times, and why the last attempt failed if it did.
+struct HistoryContent<T> {
+    samples: VecDeque<(Instant, Arc<T>)>,
+    error: Option<String>,
+}
+
+/// A ring buffer with the last samples of a source, which one task fills while others read it.
+pub(crate) struct SampleHistory<T> {
+    capacity: usize,
+    content: Mutex<HistoryContent<T>>,
+}
+
+impl<T> SampleHistory<T> {
+    /// Creates an empty buffer that keeps `capacity` samples.
+    pub fn new(capacity: usize) -> Self {
+        Self {
+            capacity,
+            content: Mutex::new(HistoryContent {
+                samples: VecDeque::new(),
+                error: None,
+            }),
+        }
+    }
+
+    /// Adds a sample in place of the oldest, or marks the source as failing until the next sample.
+    pub fn record(&self, result: Result<T, String>) {
+        let mut content = self.lock();
+        content.error = result.as_ref().err().cloned();
+        content
+            .samples
+            .extend(result.map(|sample| (Instant::now(), Arc::new(sample))));
+        if content.samples.len() > self.capacity {
+            content.samples.pop_front();
+        }
+    }
+
+    /// Returns the oldest and the newest sample; `None` if there is none or the source is failing.
+    pub fn window(&self) -> Option<SampleWindow<T>> {
+        let content = self.lock();
+        let (oldest_at, oldest) = content
+            .samples
+            .front()
+            .filter(|_| content.error.is_none())?
+            .clone();
+        let (newest_at, newest) = content.samples.back()?.clone();
+        Some(SampleWindow {
+            oldest,
+            newest,
+            newest_at,
+            seconds: (newest_at - oldest_at).as_secs_f64(),
+        })
+    }
+
+    /// Returns all kept samples, the oldest first.
+    pub fn samples(&self) -> Vec<Arc<T>> {
+        self.lock()
+            .samples
+            .iter()
+            .map(|(_, sample)| Arc::clone(sample))
+            .collect()
+    }
+
+    /// Whether the source has given `count` samples, or is failing.
+    pub fn has_samples_or_error(&self, count: usize) -> bool {
+        let content = self.lock();
+        content.samples.len() >= count || content.error.is_some()
+    }
+
+    /// Describes the source under this name if its last sample failed; else `None`.
+    pub fn as_missing(&self, name: &dyn fmt::Display) -> Option<MissingSource> {
+        let content = self.lock();
+        Some(MissingSource {
+            cause: content.error.clone()?,
+            source: name.to_string(),
+            silent_for_s: content.samples.back().map(|(at, _)| at.elapsed().as_secs()),
+        })
+    }
+
+    /// Locks the buffer, also after a panic in another thread.
+    fn lock(&self) -> MutexGuard<'_, HistoryContent<T>> {
+        self.content.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_buffer_keeps_its_size_and_hides_the_values_of_a_failing_source() {
+        let history = SampleHistory::new(3);
+        (0..100).for_each(|number| history.record(Ok(number)));
+        assert_eq!(history.samples(), [97, 98, 99].map(Arc::new));
+        history.record(Err("down".to_owned()));
+        assert!(history.window().is_none());
+        assert_eq!(history.as_missing(&"pi1").unwrap().cause, "down");
+        history.record(Ok(0));
+        assert!(history.as_missing(&"pi1").is_none());
+        assert_eq!(
+            history
+                .window()
+                .unwrap()
+                .rate_of(|number| Some(f64::from(*number))),
+            None,
+            "the counter was reset"
+        );
+    }
+}

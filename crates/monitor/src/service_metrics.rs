@@ -1,0 +1,88 @@
+//! Samples the metrics that a service's descriptor defines under `metrics:`.
+
+use indexmap::IndexMap;
+use regex_lite::Regex;
+
+use sdtd_catalog::Probe;
+use sdtd_catalog::descriptor::MetricsSpec;
+use sdtd_driver::ProbeAnswer;
+use sdtd_plan::InstanceView;
+use sdtd_run::verify::Prober;
+
+use crate::sample_history::{SLOW_INTERVAL, SampleHistory, sampling_timer};
+
+/// One entry of a role's `metrics:` for one instance, with its last two samples.
+pub(crate) struct MetricsSampler {
+    pub instance: InstanceView,
+    pub history: SampleHistory<IndexMap<String, f64>>,
+    spec: MetricsSpec,
+}
+
+impl MetricsSampler {
+    /// Creates a sampler without samples. An HTTP probe without a pattern is made to capture the entire body.
+    pub fn new(instance: &InstanceView, spec: &MetricsSpec) -> Self {
+        let mut spec = spec.clone();
+        if let Probe::Http { pattern, .. } = &mut spec.probe {
+            pattern.get_or_insert_with(|| "(?s).*".to_owned());
+        }
+        Self {
+            instance: instance.clone(),
+            history: SampleHistory::new(2),
+            spec,
+        }
+    }
+
+    /// Runs the probe every 5 seconds for ever, and records the numbers in its answer or its failure.
+    pub async fn sample_forever(&self, prober: &Prober) {
+        let mut timer = sampling_timer(SLOW_INTERVAL);
+        loop {
+            timer.tick().await;
+            self.history.record(
+                match prober
+                    .probe_instance(&self.spec.probe, &self.instance)
+                    .await
+                {
+                    ProbeAnswer::Yes(text) => {
+                        extract_metrics(&self.spec, &text.unwrap_or_default())
+                    }
+                    ProbeAnswer::NotYet(cause) | ProbeAnswer::Broken(cause) => Err(cause),
+                },
+            );
+        }
+    }
+
+    /// Returns the newest gauges, and the rates of counters as `NAME/s`; nothing while the probe fails.
+    pub fn current_values(&self) -> IndexMap<String, f64> {
+        let Some(window) = self.history.window() else {
+            return IndexMap::new();
+        };
+        let gauges = self
+            .spec
+            .gauges
+            .keys()
+            .filter_map(|name| Some((name.clone(), *window.newest.get(name)?)));
+        let rates = self.spec.counters.keys().filter_map(|name| {
+            Some((
+                format!("{name}/s"),
+                window.rate_of(|values| values.get(name).copied())?,
+            ))
+        });
+        gauges.chain(rates).collect()
+    }
+}
+
+/// Returns for each metric the sum of the numbers that its pattern captures; leaves out those without a match.
+fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<IndexMap<String, f64>, String> {
+    let mut values = IndexMap::new();
+    for (name, pattern) in spec.gauges.iter().chain(&spec.counters) {
+        let pattern = Regex::new(pattern)
+            .map_err(|error| format!("the pattern of metric `{name}` is not valid: {error}"))?;
+        for number in pattern
+            .captures_iter(text)
+            .filter_map(|found| found.get(1)?.as_str().parse::<f64>().ok())
+        {
+            *values.entry(name.clone()).or_default() += number;
+        }
+    }
+    Ok(values)
+}

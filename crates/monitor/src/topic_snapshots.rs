@@ -1,0 +1,338 @@
+//! Combines the samples of all brokers into topics and consumer groups with rates and lags.
+//! A value is `None` if a broker that it depends on does not answer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use sdtd_driver::messaging::{
+    BrokerSample, ConsumerGroup, GroupMember, PartitionOffsets, TopicPartition,
+};
+use sdtd_driver::{PartitionInfo, TopicInfo};
+
+use crate::broker_sampler::BrokerSampler;
+use crate::sample_history::{SLOW_INTERVAL, SampleWindow};
+
+/// A topic with its size, its rate of new messages, and its partitions.
+#[derive(Debug, Clone, Serialize)]
+pub struct TopicSnapshot {
+    /// Its name.
+    pub name: String,
+    /// Whether it belongs to the service rather than to users.
+    pub is_internal: bool,
+    /// The offsets between start and end; more than the messages if the topic is compacted.
+    pub messages: Option<i64>,
+    /// The rate of new messages over the last 3 seconds.
+    pub messages_per_s: Option<f64>,
+    /// The size of all its replicas.
+    pub disk_bytes: Option<u64>,
+    /// Its partitions.
+    pub partitions: Vec<PartitionSnapshot>,
+}
+
+/// A partition with its replicas, its stored offsets and its rate of new messages.
+#[derive(Debug, Clone, Serialize)]
+pub struct PartitionSnapshot {
+    /// Its index, leader and replicas.
+    #[serde(flatten)]
+    pub info: PartitionInfo,
+    /// Whether all its replicas are in sync, and on brokers that answer.
+    pub is_healthy: bool,
+    /// The offsets of its stored messages.
+    pub offsets: Option<Range<i64>>,
+    /// The rate of new messages over the last 3 seconds.
+    pub messages_per_s: Option<f64>,
+}
+
+/// A consumer group with its members, its lag, and how fast it catches up.
+#[derive(Debug, Clone, Serialize)]
+pub struct GroupSnapshot {
+    /// Its name.
+    pub name: String,
+    /// Its state in the service's terms.
+    pub state: String,
+    /// Its members.
+    pub members: Vec<GroupMember>,
+    /// The unread messages in the partitions in which it has committed an offset; also `None` without any.
+    pub lag: Option<i64>,
+    /// How fast its committed offsets advance.
+    pub read_per_s: Option<f64>,
+    /// How fast messages arrive in those partitions.
+    pub written_per_s: Option<f64>,
+    /// The seconds until it has caught up at these rates; also `None` if the lag does not shrink.
+    pub catch_up_s: Option<f64>,
+    /// The partitions that are assigned to it or have an offset of it.
+    pub partitions: Vec<GroupPartition>,
+}
+
+/// The position and lag of a consumer group in one partition.
+#[derive(Debug, Clone, Serialize)]
+pub struct GroupPartition {
+    /// The partition.
+    #[serde(flatten)]
+    pub id: TopicPartition,
+    /// The group's offset; `None` if it has committed none.
+    pub committed: Option<i64>,
+    /// The offset after the newest message.
+    pub end: Option<i64>,
+    /// The stored messages from the group's offset on.
+    pub lag: Option<i64>,
+    /// How fast the group's offset advances.
+    pub read_per_s: Option<f64>,
+}
+
+impl GroupSnapshot {
+    /// Returns the names of the topics that the group reads, sorted.
+    #[must_use]
+    pub fn topic_names(&self) -> Vec<&str> {
+        let mut names: Vec<&str> = self
+            .partitions
+            .iter()
+            .map(|partition| partition.id.topic.as_str())
+            .collect();
+        names.dedup();
+        names
+    }
+}
+
+/// The recent samples of all brokers that answer; the broker with the newest full sample is first.
+pub(crate) struct BrokerWindows {
+    answering: BTreeSet<i32>,
+    full: Vec<SampleWindow<BrokerSample>>,
+    end_offsets: Vec<SampleWindow<PartitionOffsets>>,
+}
+
+impl BrokerWindows {
+    /// Takes the present samples of the brokers that are not failing.
+    pub fn collect(samplers: &[Arc<BrokerSampler>]) -> Self {
+        let mut full: Vec<_> = samplers
+            .iter()
+            .filter_map(|sampler| sampler.history.window())
+            .collect();
+        full.sort_by_key(|window| std::cmp::Reverse(window.newest_at));
+        Self {
+            full,
+            answering: samplers
+                .iter()
+                .filter(|sampler| sampler.history.window().is_some())
+                .map(|sampler| sampler.broker.id)
+                .collect(),
+            end_offsets: samplers
+                .iter()
+                .filter_map(|sampler| sampler.end_offsets.window())
+                .collect(),
+        }
+    }
+
+    /// Returns all topics of the newest sample, with the offsets and rates that their leaders report.
+    pub fn topics(&self) -> Vec<TopicSnapshot> {
+        let topics = self
+            .full
+            .iter()
+            .take(1)
+            .flat_map(|window| &window.newest.topics);
+        topics.map(|topic| self.topic_snapshot(topic)).collect()
+    }
+
+    /// Adds offsets, rates and sizes from all brokers to a topic's metadata.
+    fn topic_snapshot(&self, topic: &TopicInfo) -> TopicSnapshot {
+        let mut partitions = Vec::new();
+        for info in &topic.partitions {
+            let id = TopicPartition::new(&topic.name, info.index);
+            let newest_end = self
+                .end_offsets
+                .iter()
+                .find_map(|window| window.newest.get(&id).copied());
+            partitions.push(PartitionSnapshot {
+                info: info.clone(),
+                is_healthy: self.stored_offsets(&id).is_some()
+                    && info.replicas.iter().all(|broker| {
+                        info.in_sync.contains(broker) && self.answering.contains(broker)
+                    }),
+                offsets: self
+                    .stored_offsets(&id)
+                    .map(|range| range.start..newest_end.unwrap_or(range.end)),
+                messages_per_s: self
+                    .end_offsets
+                    .iter()
+                    .find_map(|window| window.rate_of(|ends| Some(*ends.get(&id)? as f64))),
+            });
+        }
+        let mut replicas = topic
+            .partitions
+            .iter()
+            .flat_map(|partition| &partition.replicas);
+        let sizes = self
+            .full
+            .iter()
+            .filter_map(|window| window.newest.topic_bytes.get(&topic.name));
+        TopicSnapshot {
+            name: topic.name.clone(),
+            is_internal: topic.internal,
+            messages: partitions
+                .iter()
+                .map(|partition| {
+                    partition
+                        .offsets
+                        .as_ref()
+                        .map(|range| range.end - range.start)
+                })
+                .sum(),
+            messages_per_s: partitions
+                .iter()
+                .map(|partition| partition.messages_per_s)
+                .sum(),
+            disk_bytes: replicas
+                .all(|broker| self.answering.contains(broker))
+                .then(|| sizes.sum()),
+            partitions,
+        }
+    }
+
+    /// Returns the groups of all coordinators that answer, sorted by name, with their lags and rates.
+    pub fn groups(&self) -> Vec<GroupSnapshot> {
+        let mut groups = BTreeMap::new();
+        for window in &self.full {
+            for group in &window.newest.groups {
+                groups
+                    .entry(&group.name)
+                    .or_insert_with(|| self.group_snapshot(group, window));
+            }
+        }
+        groups.into_values().collect()
+    }
+
+    /// Computes the lags and rates of a group from the samples of its coordinator and of the partitions' leaders.
+    fn group_snapshot(
+        &self,
+        group: &ConsumerGroup,
+        coordinator: &SampleWindow<BrokerSample>,
+    ) -> GroupSnapshot {
+        let assigned = group.members.iter().flat_map(|member| &member.partitions);
+        let mut partitions = Vec::new();
+        for id in assigned
+            .chain(group.committed.keys())
+            .collect::<BTreeSet<_>>()
+        {
+            let (committed, stored) = (group.committed.get(id).copied(), self.stored_offsets(id));
+            partitions.push(GroupPartition {
+                id: id.clone(),
+                committed,
+                end: stored.map(|range| range.end),
+                lag: committed
+                    .zip(stored)
+                    .map(|(offset, range)| (range.end - offset.max(range.start)).max(0)),
+                read_per_s: coordinator.rate_of(|sample| {
+                    let same = sample
+                        .groups
+                        .iter()
+                        .find(|other| other.name == group.name)?;
+                    Some(*same.committed.get(id)? as f64)
+                }),
+            });
+        }
+        let committed = partitions
+            .iter()
+            .filter(|partition| partition.committed.is_some());
+        let lag: Option<i64> = committed.clone().map(|partition| partition.lag).sum();
+        let lag = lag.filter(|_| !group.committed.is_empty());
+        let read_per_s: Option<f64> = committed
+            .clone()
+            .map(|partition| partition.read_per_s)
+            .sum();
+        let written_per_s: Option<f64> = committed
+            .map(|partition| self.write_rate(&partition.id))
+            .sum();
+        let catch_up_s = match (lag, read_per_s, written_per_s) {
+            (Some(0), ..) => Some(0.0),
+            // A consumer that keeps up still lags by what it reads between two commits.
+            (Some(lag), Some(read), Some(written))
+                if lag as f64 <= read.min(written) * SLOW_INTERVAL.as_secs_f64() =>
+            {
+                Some(0.0)
+            }
+            (Some(lag), Some(read), Some(written)) if read > written => {
+                Some(lag as f64 / (read - written))
+            }
+            _ => None,
+        };
+        GroupSnapshot {
+            name: group.name.clone(),
+            state: group.state.clone(),
+            members: group.members.clone(),
+            lag,
+            read_per_s,
+            written_per_s,
+            catch_up_s,
+            partitions,
+        }
+    }
+
+    /// Returns the stored offsets of a partition in its leader's last full sample; `None` if no leader answers.
+    fn stored_offsets(&self, id: &TopicPartition) -> Option<&Range<i64>> {
+        self.full
+            .iter()
+            .find_map(|window| window.newest.offsets.get(id))
+    }
+
+    /// Returns a partition's new messages per second between its leader's full samples; `None` without two of them.
+    fn write_rate(&self, id: &TopicPartition) -> Option<f64> {
+        self.full
+            .iter()
+            .find_map(|window| window.rate_of(|sample| Some(sample.offsets.get(id)?.end as f64)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the group after 5 seconds in which its offset went from 100 to `committed`, and the end from 1000 on.
+    fn group_after(committed: i64, stored: Option<Range<i64>>) -> GroupSnapshot {
+        let id = TopicPartition::new("clicks", 0);
+        let [oldest, newest] =
+            [(100, Some(0..1000)), (committed, stored)].map(|(committed, stored)| {
+                Arc::new(BrokerSample {
+                    offsets: stored
+                        .map(|range| (id.clone(), range))
+                        .into_iter()
+                        .collect(),
+                    groups: vec![ConsumerGroup {
+                        committed: [(id.clone(), committed)].into(),
+                        ..ConsumerGroup::default()
+                    }],
+                    ..BrokerSample::default()
+                })
+            });
+        let window = SampleWindow {
+            oldest,
+            newest,
+            newest_at: std::time::Instant::now(),
+            seconds: 5.0,
+        };
+        BrokerWindows {
+            full: vec![window],
+            answering: BTreeSet::new(),
+            end_offsets: Vec::new(),
+        }
+        .groups()
+        .remove(0)
+    }
+
+    #[test]
+    fn a_group_catches_up_by_the_difference_of_the_rates() {
+        for (committed, stored, lag, catch_up_s) in [
+            (300, Some(0..1100), Some(800), Some(40.0)),
+            (2000, Some(0..2900), Some(900), Some(0.0)),
+            (150, Some(0..1100), Some(950), None),
+            (100, Some(900..1000), Some(100), None),
+            (1001, Some(0..1000), Some(0), Some(0.0)),
+            (300, None, None, None),
+        ] {
+            let group = group_after(committed, stored);
+            assert_eq!((group.lag, group.catch_up_s), (lag, catch_up_s));
+        }
+    }
+}

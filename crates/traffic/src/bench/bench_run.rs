@@ -1,0 +1,365 @@
+//! Runs a benchmark: starts workers, creates a topic, runs the steps, and removes the topic however they end.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use tokio::time::Instant;
+
+use sdtd_driver::messaging::{BrokerAddress, MessageClient, TemporaryTopic};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_monitor::Collector;
+use sdtd_run::session::{Facts, Session};
+
+use super::bench_result::BenchResult;
+use super::forecast::{LoadForecast, WARM_UP};
+use super::step_measurement::{StepMeasurement, StepRecorder};
+use super::verdict::BenchVerdict;
+use super::worker_process::{LoadPlacement, WorkerLauncher, WorkerProcess};
+use super::worker_protocol::{WorkerReport, WorkerSetup, WorkerStep};
+use super::workload::{PayloadPool, Workload};
+use crate::quantities::{format_throughput, now_ms};
+
+/// The beginning of a benchmark's topic. The second at which it expires and a random number follow.
+const TOPIC_PREFIX: &str = "sdtd-bench-";
+/// How long the messages of a benchmark that was killed stay on the disks.
+const RETENTION: Duration = Duration::from_secs(600);
+/// How often a search tries a fixed rate, each time 90 % of what the step before reached.
+const SEARCH_ATTEMPTS: u32 = 3;
+/// The time from ordering a step until a host's last sample covers only time under load.
+const SAMPLING_DELAY: Duration = Duration::from_secs(3);
+
+/// A note or a measurement that a running benchmark has for the user.
+#[derive(Debug)]
+pub enum BenchEvent<'a> {
+    /// A sentence, such as which step begins.
+    Note(String),
+    /// The measurement of the running step so far; sent each second.
+    Progress(&'a StepMeasurement),
+}
+
+/// The rate of a step for all workers together, how long it lasts, and the bytes after which it ends early.
+#[derive(Clone, Copy)]
+struct StepLimits {
+    bytes_per_s: Option<f64>,
+    duration: Duration,
+    max_bytes: f64,
+}
+
+/// The cluster, workload and observers of one benchmark.
+pub struct BenchRun<'a> {
+    /// The connections to the hosts, and the signal that interrupts the run.
+    pub session: &'a Session,
+    /// The facts of the reachable hosts.
+    pub facts: &'a Facts,
+    /// The name of the service's driver.
+    pub driver: &'a str,
+    /// The client that creates and deletes the topic.
+    pub client: &'a dyn MessageClient,
+    /// All brokers.
+    pub brokers: &'a [BrokerAddress],
+    /// A collector that watches the hosts and brokers.
+    pub collector: &'a Collector,
+    /// The load.
+    pub workload: Workload,
+    /// How long each measured step lasts.
+    pub duration: Duration,
+    /// The limits of the disks.
+    pub forecast: &'a LoadForecast,
+    /// Shows progress to the user.
+    pub on_event: &'a dyn Fn(BenchEvent<'_>),
+}
+
+impl BenchRun<'_> {
+    /// Runs the benchmark on a new topic, and deletes that topic also after a failure or an interruption.
+    ///
+    /// # Errors
+    /// When no worker can be started, one fails, a disk fills up, or the run is interrupted.
+    pub async fn run(&self, placement: &LoadPlacement) -> Result<BenchResult, Problem> {
+        let lifetime = self.duration * (SEARCH_ATTEMPTS + 1) + Duration::from_secs(3600);
+        let topic = format!(
+            "{TOPIC_PREFIX}{}-{:08x}",
+            now_ms().unsigned_abs() / 1000 + lifetime.as_secs(),
+            fastrand::u32(..)
+        );
+        let setup = WorkerSetup {
+            driver: self.driver.to_owned(),
+            brokers: self.brokers.to_vec(),
+            topic,
+            workload: self.workload,
+        };
+        let launcher = WorkerLauncher {
+            session: self.session,
+            facts: self.facts,
+            setup: &setup,
+            note: &|text| self.note(text),
+        };
+        let mut workers = self
+            .unless_interrupted(launcher.start_workers(placement))
+            .await?;
+        for topic in self
+            .client
+            .list_topics()
+            .await?
+            .iter()
+            .filter(|topic| is_expired_topic(&topic.name))
+        {
+            self.delete_topic(&topic.name).await;
+        }
+        // Creating is never interrupted: the topic could appear after its deletion.
+        let result = match self
+            .client
+            .create_temporary_topic(&self.plan_topic(&setup.topic, workers.len()))
+            .await
+        {
+            Ok(()) => {
+                self.unless_interrupted(self.run_steps(&mut workers, &setup.topic))
+                    .await
+            }
+            Err(problem) => Err(problem),
+        };
+        join_all(workers.into_iter().map(|worker| worker.script.close())).await;
+        self.delete_topic(&setup.topic).await;
+        result
+    }
+
+    /// Returns the result of `work`, or drops it and fails as soon as the run is interrupted.
+    async fn unless_interrupted<T>(
+        &self,
+        work: impl Future<Output = Result<T, Problem>>,
+    ) -> Result<T, Problem> {
+        tokio::select! {
+            result = work => result,
+            () = self.session.stop.wait_until_requested() => Err(Problem::new(ErrorCode::Interrupted, "the benchmark was interrupted")),
+        }
+    }
+
+    /// Deletes a benchmark's topic, and tells the user that it is gone or how to delete it.
+    async fn delete_topic(&self, topic: &str) {
+        self.note(match self.client.delete_topic(topic).await {
+            Ok(()) => format!("Deleted topic {topic}; the brokers free its space within a minute."),
+            Err(problem) => format!(
+                "Could not delete the topic ({}). Run `sdtd topics delete {topic}`.",
+                problem.cause
+            ),
+        });
+    }
+
+    /// Shows a sentence to the user.
+    fn note(&self, text: String) {
+        (self.on_event)(BenchEvent::Note(text));
+    }
+
+    /// Describes a topic in which every broker leads one partition for each worker, and has equally many replicas.
+    fn plan_topic(&self, name: &str, worker_count: usize) -> TemporaryTopic {
+        let ring = self.brokers.iter().map(|broker| broker.id).cycle();
+        let assignment = (0..self.brokers.len() * worker_count).map(|partition| {
+            ring.clone()
+                .skip(partition)
+                .take(self.workload.replicas)
+                .collect()
+        });
+        TemporaryTopic {
+            name: name.to_owned(),
+            assignment: assignment.collect(),
+            retention: RETENTION,
+            max_message_bytes: PayloadPool::generate(self.workload.payload).mean_size() as u64,
+        }
+    }
+
+    /// Warms up, then measures the wanted rate, or else the peak and then lower rates until one is sustained.
+    async fn run_steps(
+        &self,
+        workers: &mut [WorkerProcess],
+        topic: &str,
+    ) -> Result<BenchResult, Problem> {
+        let wanted = self.workload.bytes_per_s.map(|rate| rate as f64);
+        // The forecast has checked a given rate. A search divides the space among its steps.
+        let shares = if wanted.is_some() {
+            1
+        } else {
+            SEARCH_ATTEMPTS + 2
+        };
+        let limits = StepLimits {
+            bytes_per_s: wanted,
+            duration: self.duration,
+            max_bytes: self.forecast.max_bytes / f64::from(shares),
+        };
+        self.note(format!("Warming up for {} s.", WARM_UP.as_secs()));
+        self.run_step(
+            workers,
+            topic,
+            StepLimits {
+                duration: WARM_UP,
+                ..limits
+            },
+        )
+        .await?;
+        let mut steady = self.announce_and_run_step(workers, topic, limits).await?;
+        let peak = wanted.is_none().then(|| steady.clone());
+        for _ in 0..SEARCH_ATTEMPTS {
+            if wanted.is_some() || steady.is_sustained() {
+                break;
+            }
+            let bytes_per_s = Some((steady.throughput() * 0.9).max(1.0));
+            steady = self
+                .announce_and_run_step(
+                    workers,
+                    topic,
+                    StepLimits {
+                        bytes_per_s,
+                        ..limits
+                    },
+                )
+                .await?;
+        }
+        Ok(BenchResult {
+            time_ms: now_ms(),
+            workload: self.workload,
+            brokers: self.brokers.len(),
+            load_on: workers.iter().map(WorkerProcess::place).collect(),
+            verdict: BenchVerdict::new(
+                peak.as_ref().unwrap_or(&steady),
+                &self.workload,
+                self.forecast,
+            ),
+            peak,
+            steady,
+        })
+    }
+
+    /// Tells the user the rate and duration of a step, runs it, and says so if its share of the disks ended it early.
+    async fn announce_and_run_step(
+        &self,
+        workers: &mut [WorkerProcess],
+        topic: &str,
+        limits: StepLimits,
+    ) -> Result<StepMeasurement, Problem> {
+        let rate = limits
+            .bytes_per_s
+            .map_or("as fast as possible".to_owned(), format_throughput);
+        self.note(format!(
+            "Writing {rate} for {} s.",
+            limits.duration.as_secs()
+        ));
+        let step = self.run_step(workers, topic, limits).await?;
+        if step.acknowledged.bytes_per_s * step.acknowledged.seconds > limits.max_bytes * 0.99 {
+            self.note(format!(
+                "The step ended after {:.0} s, to keep half of the disks' free space.",
+                step.acknowledged.seconds
+            ));
+        }
+        Ok(step)
+    }
+
+    /// Has all workers run their share of a step while it samples the hosts; fails if a worker does or a disk fills.
+    async fn run_step(
+        &self,
+        workers: &mut [WorkerProcess],
+        topic: &str,
+        limits: StepLimits,
+    ) -> Result<StepMeasurement, Problem> {
+        let measurement = StepMeasurement {
+            wanted_bytes_per_s: limits.bytes_per_s,
+            read_back: self.workload.is_read_back.then(Default::default),
+            ..StepMeasurement::default()
+        };
+        let recorder = RefCell::new(StepRecorder {
+            measurement,
+            ..StepRecorder::default()
+        });
+        let (share, mut partitions) = (1.0 / workers.len() as f64, 0..);
+        let mut running = std::pin::pin!(try_join_all(workers.iter_mut().map(|worker| {
+            let step = WorkerStep {
+                partitions: partitions.by_ref().take(self.brokers.len()).collect(),
+                bytes_per_s: limits.bytes_per_s.map(|rate| rate * share),
+                duration: limits.duration,
+                max_bytes: (limits.max_bytes * share) as u64,
+            };
+            run_worker_step(worker, step, &recorder)
+        })));
+        let started = Instant::now();
+        let mut timer = tokio::time::interval_at(started + SAMPLING_DELAY, Duration::from_secs(1));
+        loop {
+            let now = tokio::select! {
+                result = &mut running => return result.map(|_| recorder.borrow().measure()),
+                now = timer.tick() => now,
+            };
+            let snapshot = self.collector.snapshot();
+            self.forecast.check_free_space(&snapshot)?;
+            // Later the workers only empty their queues.
+            if now <= started + limits.duration + SAMPLING_DELAY / 2 {
+                recorder.borrow_mut().add_snapshot(&snapshot, topic);
+            }
+            (self.on_event)(BenchEvent::Progress(&recorder.borrow().measure()));
+        }
+    }
+}
+
+/// Orders a step from a worker, and adds its reports to the recorder until it is done.
+async fn run_worker_step(
+    worker: &mut WorkerProcess,
+    step: WorkerStep,
+    recorder: &RefCell<StepRecorder>,
+) -> Result<(), Problem> {
+    let place = worker.place();
+    let reports = async {
+        worker.send(&step).await?;
+        while let WorkerReport::Progress {
+            acknowledged,
+            read_back,
+            cpu_cores,
+        } = worker.read_report().await?
+        {
+            let mut recorder = recorder.borrow_mut();
+            recorder.acknowledged.add(&acknowledged);
+            recorder.read_back.add(&read_back);
+            recorder
+                .measurement
+                .worker_cores
+                .insert(place.clone(), cpu_cores);
+        }
+        anyhow::Ok(())
+    };
+    reports.await.map_err(|error| {
+        Problem::new(
+            ErrorCode::BenchLoadFailed,
+            format!("the load on {place} failed: {error:#}"),
+        )
+        .with_help("`sdtd status` shows whether the brokers survived it")
+    })
+}
+
+/// Whether a topic has exactly the kind of name that benchmarks give, and the time in that name has passed.
+fn is_expired_topic(name: &str) -> bool {
+    let parts = name
+        .strip_prefix(TOPIC_PREFIX)
+        .and_then(|rest| rest.split_once('-'));
+    parts.is_some_and(|(expiry, random)| {
+        expiry.len() == 10
+            && random.len() == 8
+            && hex::decode(random).is_ok()
+            && expiry
+                .parse()
+                .is_ok_and(|expiry: i64| expiry < now_ms() / 1000)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn topics_of_users_and_of_running_benchmarks_are_never_expired() {
+        assert!(is_expired_topic("sdtd-bench-1700000000-00c0ffee"));
+        for name in [
+            "sdtd-bench-9700000000-00c0ffee",
+            "sdtd-bench-2026-12",
+            "sdtd-bench-1700000000-results1",
+            "sdtd-bench",
+        ] {
+            assert!(!is_expired_topic(name), "{name}");
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Measures the throughput and latency of a cluster, and names what limits it.
+//!
+//! 1. A [`LoadForecast`] says what the load means for each host, and refuses one that could fill a disk.
+//! 2. Copies of this program, the workers, run on hosts or on this machine. They connect to the brokers directly.
+//! 3. Each worker writes and reads partitions of its own, so latency needs no synchronized clocks.
+//! 4. Latency counts from when a message was due, so a stall counts for all messages that it delays.
+//! 5. The [`BenchVerdict`] comes from the hosts' usage during the step with the highest load.
+
+mod bench_result;
+mod bench_run;
+mod forecast;
+mod load_worker;
+mod step_measurement;
+mod verdict;
+mod worker_process;
+mod worker_protocol;
+mod workload;
+
+pub use bench_result::BenchResult;
+pub use bench_run::{BenchEvent, BenchRun};
+pub use forecast::LoadForecast;
+pub use load_worker::run_load_worker;
+pub use step_measurement::{LatencyPercentiles, StepMeasurement};
+pub use verdict::BenchVerdict;
+pub use worker_process::LoadPlacement;
+pub use workload::{PayloadKind, Workload};

@@ -1,0 +1,237 @@
+//! Starts the workers of a benchmark: on hosts that can run this program, or else on this machine.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use futures_util::future::join_all;
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+
+use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{
+    CommandChannel, InteractiveScript, LocalMachine, PackageUpload, PrivilegeMethod, RemoteHost,
+    ShellHost,
+};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::format::shell::quote;
+use sdtd_model::id::{CpuArchitecture, HostName};
+use sdtd_run::session::{Facts, Session};
+
+use super::worker_protocol::{WorkerReport, WorkerSetup};
+
+/// The most hosts that are chosen to generate load.
+const MAX_WORKERS: usize = 3;
+/// How long a worker may be silent.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
+/// When a host ends a worker at the latest. A worker ends by itself when its connection does.
+const WORKER_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// Where the load of a benchmark is generated.
+#[derive(Debug, Clone)]
+pub enum LoadPlacement {
+    /// On up to three hosts that can run this program, preferably without a broker; else on this machine.
+    Automatic,
+    /// On this machine.
+    ThisMachine,
+    /// On all of these hosts.
+    Hosts(Vec<HostName>),
+}
+
+/// A running worker, with its host; `None` for this machine.
+pub(super) struct WorkerProcess {
+    pub host: Option<HostName>,
+    pub script: InteractiveScript,
+}
+
+impl WorkerProcess {
+    /// Runs a script that ends in a worker, sends the setup, and waits until the worker has reached all brokers.
+    async fn start(
+        shell: &ShellHost,
+        host: Option<HostName>,
+        script: &str,
+        setup: &WorkerSetup,
+    ) -> Result<Self> {
+        let mut worker = Self {
+            host,
+            script: shell
+                .start_interactive_script(&format!("exec 2>&1\n{script}"), WORKER_LIFETIME)
+                .await?,
+        };
+        // If this fails, the script has ended, and its last line says why.
+        let _ = worker.send(setup).await;
+        worker.read_report().await?;
+        Ok(worker)
+    }
+
+    /// Sends an order as a line of JSON.
+    pub async fn send(&mut self, order: &impl Serialize) -> Result<()> {
+        Ok(self
+            .script
+            .send_lines(&(serde_json::to_string(order)? + "\n"))
+            .await?)
+    }
+
+    /// Waits for the next report; fails if the worker reports a failure, ends, or is silent for a minute.
+    pub async fn read_report(&mut self) -> Result<WorkerReport> {
+        let mut last_line = "the worker has ended".to_owned();
+        while let Some(line) = tokio::time::timeout(REPORT_TIMEOUT, self.script.read_line())
+            .await
+            .context("the worker does not answer")??
+        {
+            match serde_json::from_str(&line) {
+                Ok(WorkerReport::Failed(problem)) => bail!(problem.cause),
+                Ok(report) => return Ok(report),
+                Err(_) => last_line = line,
+            }
+        }
+        bail!(last_line)
+    }
+
+    /// Returns the name of the worker's host, or `this machine`.
+    pub fn place(&self) -> String {
+        self.host
+            .as_ref()
+            .map_or("this machine", HostName::as_str)
+            .to_owned()
+    }
+}
+
+/// The session, facts and setup with which workers are started, and a function that shows notes to the user.
+pub(super) struct WorkerLauncher<'a> {
+    pub session: &'a Session,
+    pub facts: &'a Facts,
+    pub setup: &'a WorkerSetup,
+    pub note: &'a dyn Fn(String),
+}
+
+impl WorkerLauncher<'_> {
+    /// Starts at least one worker as the placement says; only an automatic one falls back to this machine.
+    pub async fn start_workers(
+        &self,
+        placement: &LoadPlacement,
+    ) -> Result<Vec<WorkerProcess>, Problem> {
+        self.try_start_workers(placement).await.map_err(|error| {
+            Problem::new(ErrorCode::BenchLoadFailed, format!("{error:#}"))
+                .with_help("the load never goes through SSH tunnels: run sdtd inside the cluster's network, or choose other hosts with `--load-on`")
+        })
+    }
+
+    /// Does the work of [`Self::start_workers`], with plain errors.
+    async fn try_start_workers(&self, placement: &LoadPlacement) -> Result<Vec<WorkerProcess>> {
+        let program = std::env::current_exe()?;
+        let hosts = match placement {
+            LoadPlacement::Automatic => self.choose_hosts(),
+            LoadPlacement::ThisMachine => Vec::new(),
+            LoadPlacement::Hosts(hosts) => hosts.iter().collect(),
+        };
+        let mut workers = Vec::new();
+        if !hosts.is_empty() {
+            let names: Vec<&str> = hosts.iter().map(|host| host.as_str()).collect();
+            (self.note)(format!(
+                "Starting the load generator on {}; the first time, this copies sdtd there.",
+                names.join(", ")
+            ));
+            let sha256 = hex::encode(Sha256::digest(std::fs::read(&program)?));
+            let upload = PackageUpload {
+                file: &program,
+                sha256: &sha256,
+                size: program.metadata()?.len(),
+            };
+            let started = join_all(hosts.iter().map(|host| self.start_on_host(host, upload))).await;
+            for (host, worker) in hosts.iter().zip(started) {
+                match worker.with_context(|| format!("{host} can't generate the load")) {
+                    Err(error) if matches!(placement, LoadPlacement::Automatic) => {
+                        (self.note)(format!("{error:#}"))
+                    }
+                    worker => workers.push(worker?),
+                }
+            }
+        }
+        if workers.is_empty() {
+            let shell = ShellHost {
+                channel: CommandChannel::Local(LocalMachine),
+                rights: PrivilegeMethod::No,
+            };
+            let script = format!("exec {} bench-worker", quote(&program.to_string_lossy()));
+            workers.push(
+                WorkerProcess::start(&shell, None, &script, self.setup)
+                    .await
+                    .context("this machine can't generate the load")?,
+            );
+        }
+        Ok(workers)
+    }
+
+    /// Chooses up to three hosts that can run this program: those without a broker, or else those with most cores.
+    fn choose_hosts(&self) -> Vec<&HostName> {
+        let suitable = self
+            .facts
+            .keys()
+            .filter(|host| self.suitable_shell(host).is_ok());
+        let (with_broker, without): (Vec<_>, Vec<_>) = suitable.partition(|host| {
+            self.setup
+                .brokers
+                .iter()
+                .any(|broker| &broker.instance.host == *host)
+        });
+        let mut hosts = if without.is_empty() {
+            with_broker
+        } else {
+            without
+        };
+        hosts.sort_by_key(|host| std::cmp::Reverse(self.facts[*host].cpus));
+        hosts.truncate(MAX_WORKERS);
+        hosts
+    }
+
+    /// Returns the connection to a host; fails unless it is a deployed SSH host with this program's architecture.
+    fn suitable_shell(&self, host: &HostName) -> Result<&ShellHost> {
+        let (Some(RemoteHost::Shell(shell)), Some(facts)) =
+            (self.session.connected_hosts.get(host), self.facts.get(host))
+        else {
+            bail!("it is unreachable")
+        };
+        ensure!(shell.is_remote(), "it is a local host; use `--load-here`");
+        ensure!(facts.record.is_some(), "the cluster is not deployed there");
+        ensure!(
+            cfg!(target_os = "linux") && CpuArchitecture::current() == Some(facts.arch),
+            "this build of sdtd does not run on Linux for {}",
+            facts.arch
+        );
+        Ok(shell)
+    }
+
+    /// Copies this program into sdtd's folder on a host unless it is there, and starts it as a worker, as `nobody`.
+    async fn start_on_host(
+        &self,
+        host: &HostName,
+        upload: PackageUpload<'_>,
+    ) -> Result<WorkerProcess> {
+        let shell = self.suitable_shell(host)?;
+        ensure!(
+            self.facts[host]
+                .disks
+                .values()
+                .all(|disk| disk.free_mb << 20 > 2 * upload.size),
+            "its disk is almost full"
+        );
+        let paths = self
+            .session
+            .host_state_paths()
+            .remove(host)
+            .context("it is not in the inventory")?;
+        let paths = HostStatePaths {
+            incoming: format!("{}/bench", paths.state),
+            ..paths
+        };
+        shell.upload_package(&paths, upload, &|_| {}).await?;
+        let script = format!(
+            "program={} sum={}\n{}",
+            quote(&paths.package_path(upload.sha256)),
+            upload.sha256,
+            include_str!("start_worker.sh")
+        );
+        WorkerProcess::start(shell, Some(host.clone()), &script, self.setup).await
+    }
+}

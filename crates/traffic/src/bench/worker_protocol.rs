@@ -1,0 +1,58 @@
+//! The lines of JSON between `sdtd bench` and its workers. Both sides are the same build, so there are no versions.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_driver::messaging::BrokerAddress;
+use sdtd_model::event::Problem;
+
+use super::workload::Workload;
+
+/// The first line to a worker: the brokers, the topic and the workload.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct WorkerSetup {
+    /// The name of the service's driver.
+    pub driver: String,
+    pub brokers: Vec<BrokerAddress>,
+    pub topic: String,
+    pub workload: Workload,
+}
+
+/// An order to a worker to write to its partitions for a while, at a rate or as fast as possible.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct WorkerStep {
+    pub partitions: Vec<i32>,
+    pub bytes_per_s: Option<f64>,
+    pub duration: Duration,
+    /// The bytes of values after which the step ends early.
+    pub max_bytes: u64,
+}
+
+/// The messages that a worker had acknowledged, or read back, since its last report.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct TrafficReport {
+    /// The bytes of their values.
+    pub bytes: u64,
+    /// Latencies in microseconds, each with its number of messages.
+    pub latencies: Vec<(u64, u64)>,
+    /// The seconds from the start of the step to the last such message.
+    pub last_at_s: f64,
+}
+
+/// A line from a worker to `sdtd bench`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum WorkerReport {
+    /// It runs and reaches all brokers.
+    Ready,
+    /// Its traffic since the last report, and the mean number of cores that it has used in this step.
+    Progress {
+        acknowledged: TrafficReport,
+        read_back: TrafficReport,
+        cpu_cores: f64,
+    },
+    /// It has finished the step.
+    StepDone,
+    /// It has failed, and ends.
+    Failed(Problem),
+}

@@ -1,0 +1,68 @@
+//! The load that a user asks for.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use sdtd_driver::messaging::BatchCompression;
+
+use crate::samples::SampleKind;
+
+/// The bytes of different values that a worker sends in turn; far more than a compressor looks back.
+const POOL_BYTES: usize = 1 << 20;
+
+/// The content of a benchmark's messages: random bytes of one size, or a kind of sample.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PayloadKind {
+    /// This many random bytes.
+    RandomBytes(u64),
+    /// Invented JSON documents.
+    Sample(SampleKind),
+}
+
+/// Message values that were generated in advance, so that generating costs nothing during a run.
+pub(super) struct PayloadPool(pub Vec<Bytes>);
+
+impl PayloadPool {
+    /// Generates values of this kind until they add up to 1 MiB; the same ones each time.
+    pub fn generate(kind: PayloadKind) -> Self {
+        let (mut random, mut values, mut bytes) = (fastrand::Rng::with_seed(1), Vec::new(), 0);
+        while bytes < POOL_BYTES {
+            let value: Bytes = match kind {
+                PayloadKind::RandomBytes(size) => (0..size).map(|_| random.u8(..)).collect(),
+                PayloadKind::Sample(sample) => {
+                    sample.generate(&mut random).value.unwrap_or_default()
+                }
+            };
+            bytes += value.len().max(16);
+            values.push(value);
+        }
+        Self(values)
+    }
+
+    /// Returns the mean size of the values in bytes.
+    pub fn mean_size(&self) -> f64 {
+        self.0.iter().map(Bytes::len).sum::<usize>() as f64 / self.0.len() as f64
+    }
+
+    /// Returns the fraction of their size to which LZ4 shrinks the values.
+    pub fn compression_ratio(&self) -> f64 {
+        let plain = self.0.concat();
+        lz4_flex::block::compress(&plain).len() as f64 / plain.len() as f64
+    }
+}
+
+/// The rate, content, replication and compression of a benchmark. Only results of equal workloads are compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Workload {
+    /// The bytes of values per second; `None` to search for the highest sustainable rate.
+    pub bytes_per_s: Option<u64>,
+    /// The content of the messages.
+    pub payload: PayloadKind,
+    /// The replicas of each partition.
+    pub replicas: usize,
+    /// How batches are compressed.
+    pub compression: BatchCompression,
+    /// Whether a consumer reads all messages while they are written.
+    pub is_read_back: bool,
+}

@@ -1,0 +1,152 @@
+//! Reads the messages of `sdtd produce` from lines or samples. Everything before a malformed line is sent, nothing after.
+
+use std::io::{BufRead, BufReader, Read};
+
+use sdtd_driver::messaging::QueuedMessage;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+
+use crate::message_feeder::MessageFeeder;
+use crate::message_text::{MessageFormat, ParsedMessage};
+use crate::samples::SampleKind;
+
+/// The longest line of input in bytes.
+const LINE_LIMIT: u64 = 100 << 20;
+
+/// An open file or the standard input, with its name for messages.
+pub struct LineSource {
+    /// Its name.
+    pub name: String,
+    /// Its content.
+    pub reader: Box<dyn Read + Send>,
+}
+
+/// How the partition of a new message is chosen.
+#[derive(Debug, Clone, Copy)]
+pub enum PartitionChoice {
+    /// By the hash of its key; without a key, by the producer.
+    ByKey,
+    /// Always this one.
+    Fixed(i32),
+    /// The one that its line names, if any.
+    FromLine {
+        /// The number of the topic's partitions.
+        partition_count: usize,
+    },
+}
+
+/// Turns lines or samples into messages for a producer, up to a given number.
+pub struct MessageInput {
+    /// Paces the messages and hands them over.
+    pub feeder: MessageFeeder,
+    /// The format of lines.
+    pub format: MessageFormat,
+    /// What stands between key and value in a line of text or hex.
+    pub key_separator: Option<String>,
+    /// How partitions are chosen.
+    pub partition: PartitionChoice,
+    /// How many more messages may be sent.
+    pub remaining: u64,
+}
+
+impl MessageInput {
+    /// Sends invented messages until the number is reached or the producer ends.
+    pub fn feed_samples(mut self, kind: SampleKind) {
+        let mut random = fastrand::Rng::new();
+        while self.wants_more() {
+            self.feeder.wait_until_due();
+            self.send(ParsedMessage {
+                partition: None,
+                content: kind.generate(&mut random),
+            });
+        }
+        self.feeder.flush();
+    }
+
+    /// Sends a message for each line of the sources, up to the first malformed line.
+    ///
+    /// # Errors
+    /// When a line is malformed or can't be read; the problem names its source and number.
+    pub fn feed_lines(mut self, sources: Vec<LineSource>) -> Result<(), Problem> {
+        let result = sources
+            .into_iter()
+            .try_for_each(|source| self.feed_source(source));
+        self.feeder.flush();
+        result
+    }
+
+    /// Sends a message for each line of one source; fails with the number of the first malformed line.
+    fn feed_source(&mut self, source: LineSource) -> Result<(), Problem> {
+        let mut reader = BufReader::with_capacity(64 << 10, source.reader);
+        let (mut line, mut number) = (Vec::new(), 0_u64);
+        while self.wants_more() {
+            // The next read may wait for somebody who types.
+            if !reader.buffer().contains(&b'\n') {
+                self.feeder.flush();
+            }
+            line.clear();
+            number += 1;
+            let sent = match reader
+                .by_ref()
+                .take(LINE_LIMIT)
+                .read_until(b'\n', &mut line)
+            {
+                Ok(0) => break,
+                Ok(length) if length as u64 == LINE_LIMIT => {
+                    Err("it is longer than 100 MiB".to_owned())
+                }
+                Ok(_) => self.send_line(&line),
+                Err(error) => Err(error.to_string()),
+            };
+            sent.map_err(|cause| {
+                Problem::new(ErrorCode::MalformedMessage, format!("{}, line {number}: {cause}", source.name))
+                    .with_help(format!("correct it and send the rest (`tail -n +{number}`); `--format text` sends lines as they are"))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Parses a line and sends its message; skips an empty line of JSON. The error says why the line is malformed.
+    fn send_line(&mut self, line: &[u8]) -> Result<(), String> {
+        let line = line
+            .strip_suffix(b"\r\n")
+            .or(line.strip_suffix(b"\n"))
+            .unwrap_or(line);
+        if line.is_empty() && self.format == MessageFormat::Json {
+            return Ok(());
+        }
+        self.feeder.wait_until_due();
+        let message = self
+            .format
+            .parse_line(line, self.key_separator.as_deref())?;
+        if let (PartitionChoice::FromLine { partition_count }, Some(partition)) =
+            (self.partition, message.partition)
+            && !usize::try_from(partition).is_ok_and(|index| index < partition_count)
+        {
+            return Err(format!("the topic has no partition {partition}"));
+        }
+        self.send(message);
+        Ok(())
+    }
+
+    /// Counts a message and hands it to the feeder with its chosen partition.
+    fn send(&mut self, message: ParsedMessage) {
+        let partition = match self.partition {
+            PartitionChoice::ByKey => None,
+            PartitionChoice::Fixed(partition) => Some(partition),
+            PartitionChoice::FromLine { .. } => message.partition,
+        };
+        self.remaining -= 1;
+        self.feeder.forgive_delay();
+        self.feeder.push(QueuedMessage {
+            partition,
+            due: self.feeder.next_due(),
+            content: message.content,
+        });
+    }
+
+    /// Whether the number of messages is not reached yet, and the producer still takes them.
+    fn wants_more(&self) -> bool {
+        self.remaining > 0 && self.feeder.is_open()
+    }
+}

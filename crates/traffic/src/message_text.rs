@@ -1,0 +1,270 @@
+//! Messages as lines of text, JSON or hex.
+//!
+//! Anybody can write to a topic, so no format lets a control character through. Values are never parsed and written
+//! again, so numbers keep all their digits. JSON and hex give the exact bytes back.
+
+use std::fmt::Write;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use sdtd_driver::messaging::{MessageContent, StoredMessage};
+
+use crate::quantities::now_ms;
+
+/// How a message is written as a line.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum MessageFormat {
+    /// The value as text.
+    Text,
+    /// An object with partition, offset, timestamp, key, value and headers.
+    Json,
+    /// The value as hexadecimal digits.
+    Hex,
+}
+
+/// Bytes in JSON: a string if they are UTF-8, else `{"base64": "…"}`.
+#[derive(Serialize, Deserialize)]
+#[serde(
+    untagged,
+    deny_unknown_fields,
+    expecting = r#"a key or value must be a string, null or {"base64": "…"}"#
+)]
+enum JsonBytes {
+    Text(String),
+    Binary { base64: String },
+}
+
+impl JsonBytes {
+    /// Wraps bytes as text if they are UTF-8, else as Base64.
+    fn encode(bytes: &Bytes) -> Self {
+        match str::from_utf8(bytes) {
+            Ok(text) => Self::Text(text.to_owned()),
+            Err(_) => Self::Binary {
+                base64: BASE64_STANDARD.encode(bytes),
+            },
+        }
+    }
+
+    /// Returns the bytes; fails on invalid Base64.
+    fn decode(self) -> Result<Bytes, String> {
+        match self {
+            Self::Text(text) => Ok(text.into()),
+            Self::Binary { base64 } => BASE64_STANDARD
+                .decode(base64)
+                .map(Bytes::from)
+                .map_err(|error| format!("invalid Base64: {error}")),
+        }
+    }
+}
+
+/// A message as a line of JSON. In input, only `value` is required.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with the field `value`")]
+struct JsonMessage {
+    partition: Option<i32>,
+    offset: Option<i64>,
+    timestamp: Option<i64>,
+    key: Option<JsonBytes>,
+    // A missing value must not pass for a tombstone, which deletes data.
+    #[serde(deserialize_with = "Option::deserialize")]
+    value: Option<JsonBytes>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    headers: Vec<(String, Option<JsonBytes>)>,
+}
+
+/// A message that was parsed from a line, with the partition that the line names.
+#[derive(Debug)]
+pub struct ParsedMessage {
+    /// The partition, if the line names one.
+    pub partition: Option<i32>,
+    /// The content; its time is now unless the line has one.
+    pub content: MessageContent,
+}
+
+impl MessageFormat {
+    /// Appends a message to `line` without a line break. Text and hex show at most `max_bytes` of its value.
+    pub fn write_message(self, message: &StoredMessage, max_bytes: usize, line: &mut String) {
+        if self == Self::Json {
+            return write_json(message, line);
+        }
+        let Some(value) = &message.content.value else {
+            return line.push_str("(null)");
+        };
+        let shown = &value[..value.len().min(max_bytes)];
+        match self {
+            Self::Hex => line.push_str(&hex::encode(shown)),
+            _ => write_escaped(shown, line),
+        }
+        if shown.len() < value.len() {
+            let _ = write!(line, "… ({} bytes in all; --full shows them)", value.len());
+        }
+    }
+
+    /// Parses a line without its line break. In text and hex, a key may stand before `key_separator`.
+    ///
+    /// # Errors
+    /// A sentence that says why the line is malformed.
+    pub fn parse_line(
+        self,
+        line: &[u8],
+        key_separator: Option<&str>,
+    ) -> Result<ParsedMessage, String> {
+        if self == Self::Json {
+            return parse_json(line);
+        }
+        let mut content = MessageContent {
+            timestamp_ms: now_ms(),
+            ..MessageContent::default()
+        };
+        let mut value = line;
+        if let Some(separator) = key_separator {
+            let at = memchr::memmem::find(line, separator.as_bytes())
+                .ok_or_else(|| format!("no `{separator}` between key and value"))?;
+            content.key = Some(Bytes::copy_from_slice(&line[..at]));
+            value = &line[at + separator.len()..];
+        }
+        content.value = Some(match self {
+            Self::Hex => hex::decode(value)
+                .map_err(|error| format!("invalid hex: {error}"))?
+                .into(),
+            _ => Bytes::copy_from_slice(value),
+        });
+        Ok(ParsedMessage {
+            partition: None,
+            content,
+        })
+    }
+}
+
+/// Appends bytes to `line` as text, with control characters and invalid UTF-8 as escapes such as `\n` and `\xff`.
+pub fn write_escaped(bytes: &[u8], line: &mut String) {
+    for chunk in bytes.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            match can_disturb_terminal(character) {
+                true => line.extend(character.escape_default()),
+                false => line.push(character),
+            }
+        }
+        line.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+}
+
+/// Whether a character is a control character, breaks a line, or changes the direction of text.
+fn can_disturb_terminal(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Appends a message to `line` as JSON, and also escapes the control characters that JSON itself allows.
+fn write_json(message: &StoredMessage, line: &mut String) {
+    let content = &message.content;
+    let headers = content
+        .headers
+        .iter()
+        .map(|(name, value)| (name.clone(), value.as_ref().map(JsonBytes::encode)));
+    let document = JsonMessage {
+        partition: Some(message.partition),
+        offset: Some(message.offset),
+        timestamp: Some(content.timestamp_ms),
+        key: content.key.as_ref().map(JsonBytes::encode),
+        value: content.value.as_ref().map(JsonBytes::encode),
+        headers: headers.collect(),
+    };
+    for character in serde_json::to_string(&document).unwrap_or_default().chars() {
+        match can_disturb_terminal(character) {
+            true => _ = write!(line, "\\u{:04x}", u32::from(character)),
+            false => line.push(character),
+        }
+    }
+}
+
+/// Parses a line that [`write_json`] wrote, or one with fewer fields; the error names the column.
+fn parse_json(line: &[u8]) -> Result<ParsedMessage, String> {
+    let document: JsonMessage = serde_json::from_slice(line).map_err(|error| {
+        let mut cause = String::new();
+        write_escaped(
+            error
+                .to_string()
+                .replace("line 1 column", "column")
+                .as_bytes(),
+            &mut cause,
+        );
+        cause
+    })?;
+    let headers = document
+        .headers
+        .into_iter()
+        .map(|(name, value)| Ok((name, value.map(JsonBytes::decode).transpose()?)));
+    let content = MessageContent {
+        key: document.key.map(JsonBytes::decode).transpose()?,
+        value: document.value.map(JsonBytes::decode).transpose()?,
+        headers: headers.collect::<Result<_, String>>()?,
+        timestamp_ms: document
+            .timestamp
+            .filter(|time| *time >= 0)
+            .unwrap_or_else(now_ms),
+    };
+    Ok(ParsedMessage {
+        partition: document.partition,
+        content,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hostile_values_are_harmless_and_json_gives_them_back() {
+        for (value, text) in [
+            (
+                Some(&br#"{"id":18446744073709551615}"#[..]),
+                r#"{"id":18446744073709551615}"#,
+            ),
+            (Some(b"\x1b[2J\r\n\0"), r"\u{1b}[2J\r\n\u{0}"),
+            (
+                Some("é\u{9b}\u{7f}\u{202e}".as_bytes()),
+                r"é\u{9b}\u{7f}\u{202e}",
+            ),
+            (Some(b"a\xff\xc3"), r"a\xff\xc3"),
+            (Some(b""), ""),
+            (None, "(null)"),
+        ] {
+            let value = value.map(Bytes::from_static);
+            let content = MessageContent {
+                key: value.clone(),
+                headers: vec![("h".to_owned(), value.clone())],
+                value,
+                timestamp_ms: 7,
+            };
+            let message = StoredMessage {
+                partition: 1,
+                offset: 2,
+                content,
+            };
+            let (mut shown, mut json) = (String::new(), String::new());
+            MessageFormat::Text.write_message(&message, 100, &mut shown);
+            MessageFormat::Json.write_message(&message, 1, &mut json);
+            assert_eq!(shown, text);
+            assert!(!json.contains(can_disturb_terminal), "{json:?}");
+            assert_eq!(
+                parse_json(json.as_bytes()).unwrap().content,
+                message.content
+            );
+        }
+    }
+
+    #[test]
+    fn malformed_lines_have_a_cause() {
+        for (line, cause) in [
+            (r#"{"key":"a"}"#, "missing field `value`"),
+            (r#"{"value":7}"#, "must be a string"),
+            (r#"{"value":{"base64":"!"}}"#, "Base64"),
+            ("{", "column 1"),
+        ] {
+            let error = parse_json(line.as_bytes()).unwrap_err();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+}

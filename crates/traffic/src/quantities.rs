@@ -1,0 +1,149 @@
+//! Positions, durations and sizes as users write and read them. Errors are sentences for the command line.
+
+use std::time::Duration;
+
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Span, Timestamp, ZonedDateTime, civil};
+
+use sdtd_driver::messaging::LogPosition;
+
+/// Parses `start`, `end`, an offset, `-N` (before the end), `6 hours ago`, or a date with an optional local time.
+///
+/// # Errors
+/// When the text is none of these.
+pub fn parse_position(text: &str) -> Result<LogPosition, String> {
+    Ok(match (text, text.parse::<i64>()) {
+        ("start" | "beginning" | "earliest", _) => LogPosition::Start,
+        ("end" | "latest", _) => LogPosition::End,
+        (_, Ok(offset @ 0..)) => LogPosition::Offset(offset),
+        (_, Ok(negative)) => LogPosition::BeforeEnd(negative.saturating_neg()),
+        _ => {
+            let help = r#"write start, end, an offset, -10 for the last ten, "6 hours ago", or "2026-12-24 18:00""#;
+            LogPosition::Time(parse_time(text).ok_or(help)?.as_millisecond())
+        }
+    })
+}
+
+/// Parses a time in the past such as `6 hours ago`, or a date and time, local unless it has an offset; else `None`.
+fn parse_time(text: &str) -> Option<Timestamp> {
+    if text.ends_with(" ago") {
+        return Some(
+            ZonedDateTime::now()
+                .checked_add(text.parse::<Span>().ok()?)
+                .ok()?
+                .timestamp(),
+        );
+    }
+    text.parse().ok().or_else(|| {
+        TimeZone::system()
+            .to_timestamp(text.parse::<civil::DateTime>().ok()?)
+            .ok()
+    })
+}
+
+/// Parses a duration from 1 second to 30 days, such as `30s` or `5m`; a bare number means seconds.
+///
+/// # Errors
+/// When the text is none, or out of that range.
+pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    let parsed = text
+        .parse()
+        .map(SignedDuration::from_secs)
+        .or_else(|_| text.parse::<SignedDuration>());
+    let valid = parsed
+        .ok()
+        .filter(|duration| (1..=30 * 24 * 3600).contains(&duration.as_secs()));
+    Ok(valid
+        .ok_or("write a duration of at least one second, such as 30s, 5m or 2h")?
+        .unsigned_abs())
+}
+
+/// Parses a positive number of bytes with an optional decimal unit, such as `500`, `1K`, `2.5MB` or `100MB/s`.
+///
+/// # Errors
+/// When the text is none.
+pub fn parse_bytes(text: &str) -> Result<u64, String> {
+    let size = text
+        .trim_end_matches("/s")
+        .parse::<bytesize::ByteSize>()
+        .ok();
+    Ok(size
+        .filter(|size| size.0 > 0)
+        .ok_or("write a number of bytes above 0, such as 500, 20K or 100M")?
+        .0)
+}
+
+/// Returns the present time in milliseconds since 1970.
+#[must_use]
+pub fn now_ms() -> i64 {
+    Timestamp::now().as_millisecond()
+}
+
+/// Formats milliseconds since 1970 as a local date and time, to the second; `?` if out of range.
+#[must_use]
+pub fn format_local_time(timestamp_ms: i64) -> String {
+    match Timestamp::from_millisecond(timestamp_ms) {
+        Ok(time) => time
+            .to_zoned_datetime(TimeZone::system())
+            .strftime("%F %T")
+            .to_string(),
+        Err(_) => "?".to_owned(),
+    }
+}
+
+/// Formats bytes with a decimal unit, such as `62.0 MB`.
+#[must_use]
+pub fn format_size(bytes: f64) -> String {
+    bytesize::ByteSize(bytes as u64).display().si().to_string()
+}
+
+/// Formats bytes per second with a decimal unit, such as `62.0 MB/s`.
+#[must_use]
+pub fn format_throughput(bytes_per_s: f64) -> String {
+    format_size(bytes_per_s) + "/s"
+}
+
+/// Formats a fraction as a rounded percentage, such as `98%`.
+#[must_use]
+pub fn format_percent(fraction: f64) -> String {
+    format!("{:.0}%", fraction * 100.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn positions_are_parsed() {
+        assert_eq!(parse_position("-10"), Ok(LogPosition::BeforeEnd(10)));
+        assert_eq!(
+            parse_position("1970-01-01T01:00:01+01:00"),
+            Ok(LogPosition::Time(1000))
+        );
+        let Ok(LogPosition::Time(time)) = parse_position("6 hours ago") else {
+            unreachable!()
+        };
+        assert_eq!((now_ms() - time) / 3_600_000, 6);
+        for text in ["2026-12-24", "2026-12-24 18:00", "2 days ago", "90s ago"] {
+            assert!(
+                matches!(parse_position(text), Ok(LogPosition::Time(_))),
+                "{text}"
+            );
+        }
+        for text in ["", "6 hours", "soon", "2026-13-01"] {
+            assert!(parse_position(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn sizes_and_durations_are_positive() {
+        assert_eq!(
+            ["100M", "2.5MB/s", "0", "x"].map(|text| parse_bytes(text).ok()),
+            [Some(100_000_000), Some(2_500_000), None, None]
+        );
+        assert_eq!(
+            ["5m", "7", "0s", "-3s"].map(|text| Some(parse_duration(text).ok()?.as_secs())),
+            [Some(300), Some(7), None, None]
+        );
+    }
+}

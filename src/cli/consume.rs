@@ -1,0 +1,136 @@
+//! `sdtd consume`: prints the messages of a topic, alone or as a member of a consumer group.
+
+use std::time::Duration;
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+
+use sdtd_driver::messaging::{ConsumerOptions, LogPosition, PartitionSelection};
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_traffic::message_filter::MessageFilter;
+use sdtd_traffic::message_text::MessageFormat;
+use sdtd_traffic::quantities::{parse_duration, parse_position};
+
+use crate::report::{MessagePrinter, Output, PrinterOptions};
+
+use super::live_cluster::{MessageService, with_reachable_hosts};
+use super::{GlobalArgs, InventoryArg, output_error};
+
+/// The messages per second that `--follow` shows on a terminal.
+const TERMINAL_RATE: u64 = 200;
+/// The bytes of a value that are shown on a terminal.
+const TERMINAL_BYTES: usize = 2000;
+
+/// Arguments of `sdtd consume`.
+#[derive(Debug, Args)]
+pub struct ConsumeArgs {
+    /// The topic.
+    topic: String,
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Wait for new messages until Ctrl-C, instead of stopping at the end.
+    #[arg(short, long)]
+    follow: bool,
+    /// Where to start in each partition: start, end, an offset, -10 for the last ten, "6 hours ago", "2026-12-24 18:00".
+    /// By default the start; the end with --follow and no group. A group's own offsets take precedence.
+    #[arg(long, value_name = "POSITION", value_parser = parse_position, allow_negative_numbers = true)]
+    from: Option<LogPosition>,
+    /// Read as a member of this consumer group, and commit what was read.
+    #[arg(short, long, conflicts_with = "partition", value_parser = NonEmptyStringValueParser::new())]
+    group: Option<String>,
+    /// Read only this partition (may be repeated).
+    #[arg(short, long, value_name = "N", value_delimiter = ',')]
+    partition: Vec<i32>,
+    #[command(flatten)]
+    filter: MessageFilter,
+    /// Stop after N messages were shown.
+    #[arg(short = 'n', long, value_name = "N")]
+    count: Option<std::num::NonZeroU64>,
+    /// How messages are printed; text, or json with --json. With -v, text and hex show partition, offset, time and key.
+    #[arg(long)]
+    format: Option<MessageFormat>,
+    /// Show at most N messages per second, and count the rest as skipped; 200 with --follow on a terminal.
+    #[arg(long, value_name = "N", requires = "follow", conflicts_with = "group")]
+    max_rate: Option<u64>,
+    /// On a terminal too, skip no message and shorten no value.
+    #[arg(long)]
+    full: bool,
+    /// How long a partition may be unavailable before it is reported as missing.
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
+    timeout: Duration,
+}
+
+impl ConsumeArgs {
+    /// Returns how messages are filtered and shown; on a terminal with limits, unless `--full` is given.
+    fn printer_options(&self, global: &GlobalArgs) -> PrinterOptions {
+        let is_limited = Output::is_terminal() && !self.full;
+        PrinterOptions {
+            format: global.message_format(self.format),
+            filter: self.filter.clone(),
+            verbosity: global.verbosity(),
+            count: self.count.map(u64::from),
+            max_per_second: self
+                .max_rate
+                .or((is_limited && self.is_tailing()).then_some(TERMINAL_RATE)),
+            max_value_bytes: if is_limited {
+                TERMINAL_BYTES
+            } else {
+                usize::MAX
+            },
+        }
+    }
+
+    /// Whether the user follows a topic without a group, so that nobody relies on seeing every message.
+    fn is_tailing(&self) -> bool {
+        self.follow && self.group.is_none()
+    }
+}
+
+/// Runs `sdtd consume`: prints messages to standard output, and notes and a summary to standard error.
+///
+/// # Errors
+/// When the topic does not exist, partitions can't be read, or it is interrupted before the end.
+pub async fn run(global: &GlobalArgs, args: &ConsumeArgs) -> Result<(), CommandFailure> {
+    let (mut name, mut inventory) = (args.topic.clone(), args.inventory.clone());
+    inventory.separate_from_subject("topic", &mut name)?;
+    with_reachable_hosts(global, &inventory, "consume", async |run, facts| {
+        let service = MessageService::find(run, facts)?;
+        let topic = service.find_topic(&name, &args.partition).await?;
+        let options = ConsumerOptions {
+            partitions: match &args.group {
+                Some(group) => PartitionSelection::Group(group.clone()),
+                None if args.partition.is_empty() => PartitionSelection::All,
+                None => PartitionSelection::Given(args.partition.clone()),
+            },
+            topic: topic.name,
+            from: args.from.unwrap_or(if args.is_tailing() {
+                LogPosition::End
+            } else {
+                LogPosition::Start
+            }),
+            is_following: args.follow,
+            timeout: args.timeout * global.patience,
+            stop: run.session.stop.clone(),
+        };
+        let mut printer = MessagePrinter::new(args.printer_options(global));
+        if args.follow && !global.quiet {
+            crate::report::print_note(&format!("following {name}; Ctrl-C stops"));
+        }
+if args.group.is_some() && args.from.is_some() {
+crate::report::print_note("--from applies only where the group has no offset yet; `sdtd groups reset` moves its offsets");
+}
+        let result = service.client.consume(&options, &mut printer).await;
+        printer.finish().map_err(output_error)?;
+        result?;
+        if options.stop.is_requested() && !args.follow {
+            return Err(CommandFailure::from_cause(
+                FailureKind::Interrupted,
+                ErrorCode::Interrupted,
+                "interrupted before the end of the topic",
+            ));
+        }
+        Ok(())
+    })
+    .await
+}

@@ -1,0 +1,110 @@
+//! What the commands share that use a running cluster. They take no lock, and work while hosts are down.
+
+use std::sync::Arc;
+
+use sdtd_driver::TopicInfo;
+use sdtd_driver::messaging::{BrokerAddress, MessageClient};
+use sdtd_model::error::CommandFailure;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_monitor::Collector;
+use sdtd_run::session::Facts;
+
+use super::service_handle::ServiceHandle;
+use super::setup::{self, CommandRun};
+use super::topic_lookup::take_topic;
+use super::{GlobalArgs, InventoryArg};
+
+/// Connects to the reachable hosts, calls `work` with their facts, and disconnects; fails if none is reachable.
+pub async fn with_reachable_hosts(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    command: &str,
+    work: impl AsyncFnOnce(&CommandRun, &Facts) -> Result<(), CommandFailure>,
+) -> Result<(), CommandFailure> {
+    let mut opened = setup::open_inventory(global, inventory)?;
+    // Standard output is for messages and documents alone; `plan` shows these warnings.
+    opened.loaded.warnings.findings.clear();
+    let mut run = setup::begin_run(
+        &global.without_screen(),
+        opened,
+        command,
+        setup::UnreachablePolicy::Ignore,
+    )
+    .await?;
+    let (facts, failed) = run.session.fetch_reachable_facts().await;
+    let result = if facts.is_empty() {
+        setup::fail_if_unreachable(&global.without_screen(), &failed)
+    } else {
+        work(&run, &facts).await
+    };
+    run.close().await;
+    result
+}
+
+/// The cluster's service with topics, its brokers, and a client that reaches them through the hosts.
+pub struct MessageService {
+    pub handle: ServiceHandle,
+    pub brokers: Vec<BrokerAddress>,
+    pub client: Arc<dyn MessageClient>,
+}
+
+impl MessageService {
+    /// Finds the service with topics and creates its client, without contacting a broker; fails if there is none.
+    pub fn find(run: &CommandRun, facts: &Facts) -> Result<Self, CommandFailure> {
+        let handle = ServiceHandle::find_with_facts(
+            run,
+            facts,
+            |descriptor| descriptor.topics.as_ref(),
+            "has topics",
+        )?;
+        let messaging = handle.driver.require_messaging()?;
+        let request = handle.driver_request();
+        let brokers = messaging.list_brokers(request);
+        let client = messaging.create_client(Arc::clone(request.dialer), &brokers);
+        Ok(Self {
+            handle,
+            brokers,
+            client,
+        })
+    }
+
+    /// Starts a collector that samples the brokers.
+    pub fn start_collector(&self) -> Collector {
+        let mut collector = Collector::default();
+        collector.watch_brokers(&self.client, &self.brokers);
+        collector
+    }
+
+    /// Fetches a topic; fails if it does not exist or lacks one of these partitions.
+    pub async fn find_topic(
+        &self,
+        name: &str,
+        partitions: &[i32],
+    ) -> Result<TopicInfo, CommandFailure> {
+        let topics = self
+            .client
+            .list_topics()
+            .await
+            .map_err(|problem| problem.with_help("`sdtd status` shows which brokers run"))?;
+        let topic = take_topic(topics, name)?;
+        if let Some(unknown) = partitions.iter().find(|index| {
+            topic
+                .partitions
+                .iter()
+                .all(|partition| partition.index != **index)
+        }) {
+            let help = format!(
+                "its partitions are 0 to {}",
+                topic.partitions.len().saturating_sub(1)
+            );
+            return Err(Problem::new(
+                ErrorCode::UnknownTopic,
+                format!("topic `{name}` has no partition {unknown}"),
+            )
+            .with_help(help)
+            .into());
+        }
+        Ok(topic)
+    }
+}

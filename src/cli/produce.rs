@@ -1,0 +1,217 @@
+//! `sdtd produce`: writes lines or invented samples to a topic.
+
+use std::io::IsTerminal;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use tokio::sync::mpsc;
+
+use sdtd_driver::TopicInfo;
+use sdtd_driver::messaging::{BatchCompression, ProducerOptions, QueuedMessage};
+use sdtd_model::StopSignal;
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_traffic::message_feeder::MessageFeeder;
+use sdtd_traffic::message_input::{LineSource, MessageInput, PartitionChoice};
+use sdtd_traffic::message_text::MessageFormat;
+use sdtd_traffic::quantities::{format_size, parse_duration};
+use sdtd_traffic::samples::SampleKind;
+
+use crate::report::{StatusLine, count_noun, print_note, standard_output};
+
+use super::inventory_arg::InventoryOption;
+use super::live_cluster::{MessageService, with_reachable_hosts};
+use super::questions::usage_error;
+use super::{GlobalArgs, output_error, print_text};
+
+/// The samples per second if neither a rate nor a count is given, so that nobody fills a disk by accident.
+const DEFAULT_SAMPLE_RATE: u32 = 10;
+
+/// Arguments of `sdtd produce`.
+#[derive(Debug, Args)]
+pub struct ProduceArgs {
+    /// The topic, which must exist.
+    topic: String,
+    #[command(flatten)]
+    inventory: InventoryOption,
+    /// Send these texts as messages, instead of the lines of standard input.
+    #[arg(value_name = "MESSAGE", conflicts_with_all = ["file", "sample"])]
+    messages: Vec<String>,
+    /// Send the lines of this file instead of those of standard input (may be repeated).
+    #[arg(long, value_name = "FILE")]
+    file: Vec<PathBuf>,
+    /// Send invented messages until Ctrl-C: 10 per second, unless --rate or --count is given.
+    #[arg(long, conflicts_with_all = ["file", "format", "key_separator", "keep_partitions"])]
+    sample: Option<SampleKind>,
+    /// Send N messages per second.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
+    /// Stop after N messages.
+    #[arg(short = 'n', long, value_name = "N")]
+    count: Option<u64>,
+    /// What a line is; text, or with --json a line that `sdtd consume --json` has printed.
+    #[arg(long)]
+    format: Option<MessageFormat>,
+    /// In text and hex, take what stands before this separator as the key; \t is a tab.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
+    key_separator: Option<String>,
+    /// Write to this partition, instead of choosing one by the key.
+    #[arg(short, long, value_name = "N")]
+    partition: Option<i32>,
+    /// Write each JSON line to the partition that it names.
+    #[arg(long, conflicts_with = "partition")]
+    keep_partitions: bool,
+    /// Compress batches with LZ4.
+    #[arg(long)]
+    compress: bool,
+    /// How long a partition may accept nothing before the command fails.
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_duration)]
+    timeout: Duration,
+}
+
+impl ProduceArgs {
+    /// Opens all files at once, so that a missing one stops everything; else returns the arguments or standard input.
+    fn open_sources(&self) -> anyhow::Result<Vec<LineSource>> {
+        let mut sources = Vec::new();
+        for path in &self.file {
+            let file = std::fs::File::open(path)
+                .with_context(|| format!("can't read {}", path.display()))?;
+            sources.push(LineSource {
+                name: path.display().to_string(),
+                reader: Box::new(file),
+            });
+        }
+        if !self.messages.is_empty() {
+            sources.push(LineSource {
+                name: "the arguments".to_owned(),
+                reader: Box::new(std::io::Cursor::new(self.messages.join("\n") + "\n")),
+            });
+        }
+        if sources.is_empty() {
+            sources.push(LineSource {
+                name: "standard input".to_owned(),
+                reader: Box::new(std::io::stdin()),
+            });
+        }
+        Ok(sources)
+    }
+
+    /// Creates the input that sends messages for a topic to `sender`, at the rate and in the number asked for.
+    fn create_input(
+        &self,
+        global: &GlobalArgs,
+        topic: &TopicInfo,
+        sender: mpsc::Sender<Vec<QueuedMessage>>,
+    ) -> MessageInput {
+        let rate = self
+            .rate
+            .or(self.is_endless().then_some(DEFAULT_SAMPLE_RATE));
+        MessageInput {
+            feeder: MessageFeeder::new(sender, rate.map(f64::from)),
+            format: global.message_format(self.format),
+            key_separator: self
+                .key_separator
+                .as_ref()
+                .map(|text| text.replace("\\t", "\t")),
+            partition: match self.partition {
+                Some(partition) => PartitionChoice::Fixed(partition),
+                None if self.keep_partitions => PartitionChoice::FromLine {
+                    partition_count: topic.partitions.len(),
+                },
+                None => PartitionChoice::ByKey,
+            },
+            remaining: self.count.unwrap_or(u64::MAX),
+        }
+    }
+
+    /// Whether samples are sent until Ctrl-C.
+    fn is_endless(&self) -> bool {
+        self.sample.is_some() && self.count.is_none()
+    }
+}
+
+/// Runs `sdtd produce`: sends the messages, waits until they are replicated, and says how many were.
+///
+/// # Errors
+/// When the topic does not exist, a line is malformed, or messages are not acknowledged.
+pub async fn run(global: &GlobalArgs, args: &ProduceArgs) -> Result<(), CommandFailure> {
+    let (name, inventory) = (&args.topic, args.inventory.clone().into());
+    if let Some(file) = args
+        .messages
+        .iter()
+        .find(|text| std::path::Path::new(text).is_file())
+    {
+        return Err(usage_error(
+            format!("`{file}` is a file, not a message"),
+            "send its lines with `--file`, or name an inventory with `-i`",
+        ));
+    }
+    let sources = args.open_sources()?;
+    with_reachable_hosts(global, &inventory, "produce", async |run, facts| {
+        let service = MessageService::find(run, facts)?;
+        let topic = service.find_topic(name, args.partition.as_slice()).await?;
+        if topic.internal {
+            return Err(usage_error(format!("`{name}` is an internal topic"), "`sdtd topics list` shows those that you can write to"));
+        }
+        let is_typed = args.sample.is_none() && args.file.is_empty() && args.messages.is_empty() && std::io::stdin().is_terminal();
+        if is_typed {
+            print_note("type one message per line; Ctrl-D ends");
+        }
+        let (sender, from_thread) = mpsc::channel(1);
+        let (input, sample) = (args.create_input(global, &topic, sender), args.sample);
+        let reading = tokio::task::spawn_blocking(move || match sample {
+            Some(kind) => {
+                input.feed_samples(kind);
+                Ok(())
+            }
+            None => input.feed_lines(sources),
+        });
+        let options = ProducerOptions {
+            topic: topic.name,
+            compression: if args.compress { BatchCompression::Lz4 } else { BatchCompression::None },
+            timeout: args.timeout * global.patience,
+        };
+        let status = (!is_typed && !global.quiet).then(StatusLine::start);
+        let (mut count, mut bytes) = (0, 0);
+        let written = service.client.produce(&options, close_on_stop(from_thread, run.session.stop.clone()), &mut |messages| {
+            count += messages.len();
+            bytes += messages.iter().map(|message| message.content.value_len()).sum::<usize>();
+            if let Some(status) = &status {
+                status.show(format!("sent {}; Ctrl-C stops", count_noun(count, "message")));
+            }
+        }).await;
+        drop(status);
+
+        let sent = count_noun(count, "message");
+        written.map_err(|problem| problem.with_log(vec![format!("acknowledged before that: {sent}; with several partitions, not necessarily the first ones")]))?;
+        if !run.session.stop.is_requested() {
+            reading.await.context("the input failed")?.map_err(|problem| problem.with_log(vec![format!("{sent} sent before it, none after it")]))?;
+        } else if !args.is_endless() && !is_typed {
+            return Err(CommandFailure::new(FailureKind::Interrupted, Problem::new(ErrorCode::Interrupted, format!("interrupted after the first {sent}"))));
+        }
+        if global.json {
+            let summary = serde_json::json!({ "v": sdtd_model::event::SCHEMA, "topic": name, "messages": count, "bytes": bytes });
+            return standard_output().write_json_line(&summary).map_err(output_error);
+        }
+        print_text(&format!("Sent {sent} ({}) to {name}.", format_size(bytes as f64)))
+    }).await
+}
+
+/// Returns a channel with the same messages that also closes on a stop request, while its source still waits for input.
+fn close_on_stop(
+    mut source: mpsc::Receiver<Vec<QueuedMessage>>,
+    stop: StopSignal,
+) -> mpsc::Receiver<Vec<QueuedMessage>> {
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        tokio::select! {
+            () = stop.wait_until_requested() => print_note("waiting for the last acknowledgements; Ctrl-C again stops at once"),
+            () = async { while let Some(messages) = source.recv().await && sender.send(messages).await.is_ok() {} } => {}
+        }
+    });
+    receiver
+}

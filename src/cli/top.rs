@@ -1,0 +1,47 @@
+//! `sdtd top`: shows hosts, instances, topics and groups in a terminal, refreshed each second. It changes nothing.
+
+use clap::Args;
+
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event::SCHEMA;
+
+use crate::report::{self, Output, standard_output, top_screen};
+
+use super::live_cluster::{MessageService, with_reachable_hosts};
+use super::{GlobalArgs, InventoryArg, output_error, print_text};
+
+/// Arguments of `sdtd top`.
+#[derive(Debug, Args)]
+pub struct TopArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Measure for 5 seconds, print all tables, and end; the default without a terminal and with --json.
+    #[arg(long)]
+    once: bool,
+}
+
+/// Runs `sdtd top` until the user quits, or prints one snapshot if there is no terminal or `--once` is given.
+///
+/// # Errors
+/// When no host can be reached.
+pub async fn run(global: &GlobalArgs, args: &TopArgs) -> Result<(), CommandFailure> {
+    // A host that comes back must not cause a question about its key on the full screen.
+    let without_questions = GlobalArgs {
+        yes: true,
+        ..global.clone()
+    };
+    with_reachable_hosts(&without_questions, &args.inventory, "top", async |run, facts| {
+        let session = &run.session;
+        let mut collector = MessageService::find(run, facts).map(|service| service.start_collector()).unwrap_or_default();
+        collector.watch_hosts(session, &session.create_prober(session.cluster_view(facts)));
+        let cluster = session.cluster.name.as_str();
+        if !args.once && !global.json && Output::is_terminal() && report::can_ask() {
+            return top_screen::show_until_quit(cluster, &collector, &session.stop).await.map_err(output_error);
+        }
+        let snapshot = collector.snapshot_with_rates().await;
+        if global.json {
+            return standard_output().write_json(&serde_json::json!({ "v": SCHEMA, "cluster": cluster, "snapshot": snapshot })).map_err(output_error);
+        }
+        print_text(&report::format_all_views(cluster, &snapshot))
+    }).await
+}

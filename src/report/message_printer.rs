@@ -1,0 +1,166 @@
+//! Prints the messages of `sdtd consume`. They are the user's data, so secrets are not masked in them.
+
+use std::io::{self, BufWriter, Stdout, Write};
+use std::ops::ControlFlow;
+use std::time::{Duration, Instant};
+
+use sdtd_driver::messaging::{MessageSink, StoredMessage};
+use sdtd_traffic::message_filter::MessageFilter;
+use sdtd_traffic::message_text::{MessageFormat, write_escaped};
+use sdtd_traffic::quantities::format_local_time;
+
+use super::ask::print_note;
+use super::event_formatter::Verbosity;
+use super::style::count_noun;
+
+/// Which messages are printed, how many, and in which form.
+pub struct PrinterOptions {
+    /// The form of a line.
+    pub format: MessageFormat,
+    /// The messages that are wanted.
+    pub filter: MessageFilter,
+    /// Verbose adds the place and key to text and hex; quiet leaves out the summary.
+    pub verbosity: Verbosity,
+    /// The number of printed messages after which reading ends.
+    pub count: Option<u64>,
+    /// The most messages that are printed in a second; further ones are skipped.
+    pub max_per_second: Option<u64>,
+    /// The most bytes of a value that text and hex show.
+    pub max_value_bytes: usize,
+}
+
+/// How many messages were read, printed, and skipped because they came too fast.
+#[derive(Clone, Copy, Default)]
+struct PrintCounts {
+    read: usize,
+    shown: u64,
+    skipped: usize,
+}
+
+/// Filters messages, prints them to standard output, and says on standard error how many it skipped.
+pub struct MessagePrinter {
+    options: PrinterOptions,
+    output: BufWriter<Stdout>,
+    /// The first error of the output; nothing is written after it.
+    write_result: io::Result<()>,
+    line: String,
+    counts: PrintCounts,
+    second_began: Instant,
+    counts_at_second: PrintCounts,
+}
+
+impl MessagePrinter {
+    /// Creates a printer that has printed nothing yet.
+    #[must_use]
+    pub fn new(options: PrinterOptions) -> Self {
+        Self {
+            options,
+            output: BufWriter::new(io::stdout()),
+            write_result: Ok(()),
+            line: String::new(),
+            counts: PrintCounts::default(),
+            second_began: Instant::now(),
+            counts_at_second: PrintCounts::default(),
+        }
+    }
+
+    /// Prints how many messages were read, shown and skipped, unless it is quiet or the output was closed.
+    ///
+    /// # Errors
+    /// When messages could not be written; a reader that went away is no error.
+    pub fn finish(self) -> io::Result<()> {
+        match self.write_result {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
+            result => result?,
+        }
+        let PrintCounts {
+            read,
+            shown,
+            skipped,
+        } = self.counts;
+        let read = count_noun(read, "message");
+        if skipped > 0 {
+            print_note(&format!(
+                "read {read}, showed {shown}, skipped {skipped} that came too fast"
+            ));
+        } else if self.options.verbosity != Verbosity::Quiet {
+            print_note(&format!("read {read}, showed {shown}"));
+        }
+        Ok(())
+    }
+
+    /// Writes a message as a line to the buffered output.
+    fn write_line(&mut self, message: &StoredMessage) -> io::Result<()> {
+        let PrinterOptions {
+            format,
+            verbosity,
+            max_value_bytes,
+            ..
+        } = self.options;
+        self.line.clear();
+        if verbosity == Verbosity::Verbose && format != MessageFormat::Json {
+            self.line += &format!(
+                "{}:{}  {}  ",
+                message.partition,
+                message.offset,
+                format_local_time(message.content.timestamp_ms)
+            );
+            write_escaped(
+                message.content.key.as_deref().unwrap_or(b"(null)"),
+                &mut self.line,
+            );
+            self.line += "  ";
+        }
+        format.write_message(message, max_value_bytes, &mut self.line);
+        self.line.push('\n');
+        self.output.write_all(self.line.as_bytes())
+    }
+}
+
+impl MessageSink for MessagePrinter {
+    /// Prints a message unless it is filtered out or over the rate; returns `Break` at the count or on a write error.
+    fn accept(&mut self, message: &StoredMessage) -> ControlFlow<()> {
+        self.counts.read += 1;
+        if !self.options.filter.matches(&message.content) {
+            return ControlFlow::Continue(());
+        }
+        if self.options.max_per_second == Some(self.counts.shown - self.counts_at_second.shown) {
+            self.counts.skipped += 1;
+            return ControlFlow::Continue(());
+        }
+        self.counts.shown += 1;
+        self.write_result = self.write_line(message);
+        if self.write_result.is_err() || self.options.count == Some(self.counts.shown) {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    }
+
+    /// Flushes the output, and once a second notes skipped messages; returns `Break` after a write error.
+    fn flush(&mut self) -> ControlFlow<()> {
+        if self.write_result.is_ok() {
+            self.write_result = self.output.flush();
+        }
+        if self.second_began.elapsed() >= Duration::from_secs(1) {
+            let skipped = self.counts.skipped - self.counts_at_second.skipped;
+            if skipped > 0 {
+                print_note(&format!(
+                    "skipped {} that came too fast (see --max-rate, --full)",
+                    count_noun(skipped, "message")
+                ));
+            }
+            (self.second_began, self.counts_at_second) = (Instant::now(), self.counts);
+        }
+        if self.write_result.is_ok() {
+            ControlFlow::Continue(())
+        } else {
+            ControlFlow::Break(())
+        }
+    }
+
+    /// Prints the note to standard error.
+    fn note(&mut self, text: &str) {
+        print_note(text);
+    }
+}

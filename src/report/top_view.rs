@@ -1,0 +1,465 @@
+//! What `sdtd top` shows, and how keys change that. It does no I/O.
+
+use std::ops::ControlFlow;
+
+use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+use owo_colors::OwoColorize;
+
+use sdtd_monitor::{ClusterSnapshot, ProcessState};
+
+use super::cluster_tables::{self, TextTable};
+use super::style::{StatusMark, faint, pad_right, remove_control_characters, strong};
+
+/// The keys and what they do.
+const KEYS: [[&str; 2]; 9] = [
+    ["1 2 3 4, Tab", "show hosts, instances, topics or groups"],
+    [":NAME", "the same by name, such as :topics or :g"],
+    ["j k, ↓ ↑", "select the next or the previous row"],
+    [
+        "g G, PgUp PgDn",
+        "go to the first or last row, or move by ten rows",
+    ],
+    ["Enter", "show the details of the selected row"],
+    ["/TEXT", "show only rows that contain the text"],
+    ["Esc", "clear the filter, or go back"],
+    ["?", "show this help"],
+    ["q, :q, Ctrl-C", "quit; no key changes the cluster"],
+];
+/// The most lines that name sources which do not answer.
+const MISSING_LINES: usize = 3;
+
+/// One of the four lists of `sdtd top`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum TopTab {
+    #[default]
+    Hosts,
+    Instances,
+    Topics,
+    Groups,
+}
+
+impl TopTab {
+    const ALL: [Self; 4] = [Self::Hosts, Self::Instances, Self::Topics, Self::Groups];
+
+    /// Returns the tab's name in lower case.
+    fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+
+    /// Returns the tab's list as a table, in which the first cell of a row is its name.
+    fn list_table(self, snapshot: &ClusterSnapshot) -> TextTable {
+        match self {
+            Self::Hosts => cluster_tables::hosts_table(&snapshot.hosts),
+            Self::Instances => cluster_tables::instances_table(snapshot.instances.iter()),
+            Self::Topics => cluster_tables::topics_table(snapshot),
+            Self::Groups if snapshot.groups.is_empty() && !snapshot.has_all_groups() => TextTable {
+                if_empty: "No groups are known.",
+                ..TextTable::default()
+            },
+            Self::Groups => cluster_tables::groups_table_with_rates(&snapshot.groups),
+        }
+    }
+
+    /// Returns the details of the row with this name: instances, metrics or partitions; `None` if it is gone.
+    fn details_table(self, snapshot: &ClusterSnapshot, name: &str) -> Option<TextTable> {
+        let mut instances = snapshot.instances.iter();
+        match self {
+            Self::Hosts => Some(cluster_tables::instances_table(
+                instances.filter(|instance| instance.id.host.as_str() == name),
+            )),
+            Self::Instances => instances
+                .find(|instance| instance.id.to_string() == name)
+                .map(cluster_tables::metrics_table),
+            Self::Topics => snapshot
+                .topics
+                .iter()
+                .find(|topic| topic.name == name)
+                .map(cluster_tables::partitions_table),
+            Self::Groups => snapshot
+                .groups
+                .iter()
+                .find(|group| group.name == name)
+                .map(cluster_tables::group_partitions_table),
+        }
+    }
+}
+
+/// What a page of `sdtd top` shows: the tab's list, the details of the row with a name, or the keys.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum PageContent {
+    #[default]
+    List,
+    Details(String),
+    Help,
+}
+
+/// A page of `sdtd top` with its filter and its selected row.
+#[derive(Debug, Default)]
+struct TopPage {
+    content: PageContent,
+    filter: String,
+    selected: usize,
+    /// The widest cell so far in each column, so that columns do not jump with every refresh.
+    column_widths: Vec<usize>,
+}
+
+/// Whether keys are shortcuts, or are typed into the filter or into a command after `:`.
+#[derive(Debug, Default)]
+enum KeyMode {
+    #[default]
+    Shortcuts,
+    Filter,
+    Command(String),
+}
+
+/// The tab and page that `sdtd top` shows, the pages that Esc goes back to, and what the user is typing.
+#[derive(Debug, Default)]
+pub(super) struct TopView {
+    tab: TopTab,
+    page: TopPage,
+    earlier_pages: Vec<TopPage>,
+    mode: KeyMode,
+}
+
+impl TopView {
+    /// Changes the view as a key asks, and returns `Break` if the user quits.
+    pub fn handle_key(&mut self, key: KeyEvent, snapshot: &ClusterSnapshot) -> ControlFlow<()> {
+        if key.modifiers.contains(KeyModifiers::CONTROL) {
+            return if key.code == KeyCode::Char('c') {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            };
+        }
+        match (&mut self.mode, key.code) {
+            (KeyMode::Shortcuts, KeyCode::Char('q')) => return ControlFlow::Break(()),
+            (KeyMode::Shortcuts, code) => self.handle_shortcut(code, snapshot),
+            (KeyMode::Filter, KeyCode::Char(character)) => self.page.filter.push(character),
+            (KeyMode::Filter, KeyCode::Backspace) => _ = self.page.filter.pop(),
+            (KeyMode::Filter, KeyCode::Esc) => {
+                (self.mode, self.page.filter) = (KeyMode::Shortcuts, String::new())
+            }
+            (KeyMode::Command(text), KeyCode::Char(character)) => text.push(character),
+            (KeyMode::Command(text), KeyCode::Backspace) => _ = text.pop(),
+            (KeyMode::Command(text), KeyCode::Enter) if text.starts_with('q') => {
+                return ControlFlow::Break(());
+            }
+            (KeyMode::Command(text), KeyCode::Enter) if !text.is_empty() => match TopTab::ALL
+                .iter()
+                .position(|tab| tab.name().starts_with(text.as_str()))
+            {
+                Some(index) => self.open_tab(index),
+                None => {
+                    self.mode = KeyMode::Shortcuts;
+                    self.open_page(PageContent::Help);
+                }
+            },
+            _ => self.mode = KeyMode::Shortcuts,
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Moves the selection, opens or leaves a page, or begins typing, as a key asks; ignores unknown keys.
+    fn handle_shortcut(&mut self, code: KeyCode, snapshot: &ClusterSnapshot) {
+        let selected = self.page.selected;
+        match code {
+            KeyCode::Char(digit @ '1'..='4') => self.open_tab(digit as usize - '1' as usize),
+            KeyCode::Tab => self.open_tab((self.tab as usize + 1) % TopTab::ALL.len()),
+            KeyCode::Char('j') | KeyCode::Down => self.page.selected = selected.saturating_add(1),
+            KeyCode::Char('k') | KeyCode::Up => self.page.selected = selected.saturating_sub(1),
+            KeyCode::PageDown => self.page.selected = selected.saturating_add(10),
+            KeyCode::PageUp => self.page.selected = selected.saturating_sub(10),
+            KeyCode::Char('g') | KeyCode::Home => self.page.selected = 0,
+            KeyCode::Char('G') | KeyCode::End => self.page.selected = usize::MAX,
+            KeyCode::Char('/') => self.mode = KeyMode::Filter,
+            KeyCode::Char(':') => self.mode = KeyMode::Command(String::new()),
+            KeyCode::Char('?') if self.page.content != PageContent::Help => {
+                self.open_page(PageContent::Help)
+            }
+            KeyCode::Enter if self.page.content == PageContent::List => {
+                if let Some(row) = self.filtered_table(snapshot).rows.get(selected) {
+                    self.open_page(PageContent::Details(row[0].clone()));
+                }
+            }
+            KeyCode::Esc if !self.page.filter.is_empty() => self.page.filter.clear(),
+            KeyCode::Esc | KeyCode::Char('?') => {
+                self.page = self.earlier_pages.pop().unwrap_or_default()
+            }
+            _ => {}
+        }
+    }
+
+    /// Shows the list of the tab with this index, and forgets filters and earlier pages.
+    fn open_tab(&mut self, index: usize) {
+        *self = Self {
+            tab: TopTab::ALL[index],
+            ..Self::default()
+        };
+    }
+
+    /// Shows a new page, and keeps the present one for Esc.
+    fn open_page(&mut self, content: PageContent) {
+        self.earlier_pages.push(std::mem::replace(
+            &mut self.page,
+            TopPage {
+                content,
+                ..TopPage::default()
+            },
+        ));
+    }
+
+    /// Returns the table of the present page, with only the rows that contain its filter in any case.
+    fn filtered_table(&self, snapshot: &ClusterSnapshot) -> TextTable {
+        let mut table = match &self.page.content {
+            PageContent::List => self.tab.list_table(snapshot),
+            PageContent::Details(name) => {
+                self.tab.details_table(snapshot, name).unwrap_or(TextTable {
+                    if_empty: "It is no longer listed. Esc goes back.",
+                    ..TextTable::default()
+                })
+            }
+            PageContent::Help => TextTable {
+                headers: vec!["Key", "Action"],
+                rows: KEYS.map(|row| row.map(str::to_owned).into()).into(),
+                if_empty: "",
+            },
+        };
+        if !self.page.filter.is_empty() {
+            let filter = self.page.filter.to_lowercase();
+            table
+                .rows
+                .retain(|row| row.iter().any(|cell| cell.to_lowercase().contains(&filter)));
+            table.if_empty = "No row matches the filter. Esc clears it.";
+        }
+        table
+    }
+
+    /// Returns the `height` lines of the screen, not yet cut to its width, and keeps the selection within the table.
+    pub fn render(
+        &mut self,
+        cluster: &str,
+        snapshot: &ClusterSnapshot,
+        height: usize,
+    ) -> Vec<String> {
+        let mut lines = health_lines(cluster, snapshot, MISSING_LINES);
+        lines.extend([String::new(), self.tab_line(), String::new()]);
+        let mut table = self.filtered_table(snapshot);
+        let row_count = table.rows.len();
+        self.page.selected = self.page.selected.min(row_count.saturating_sub(1));
+        let room = height.saturating_sub(lines.len() + 2).max(1);
+        let first = self.page.selected / room * room;
+        table.rows = table.rows.into_iter().skip(first).take(room).collect();
+        if row_count == 0 {
+            lines.push(format!("  {}", table.if_empty));
+        } else {
+            lines.extend(self.page.table_lines(table, first));
+        }
+        lines.resize(height.saturating_sub(1), String::new());
+        lines.push(match &self.mode {
+            KeyMode::Filter => format!("/{}█", self.page.filter),
+            KeyMode::Command(text) => format!(
+                ":{text}█  {}",
+                faint("hosts, instances, topics, groups or quit")
+            ),
+            KeyMode::Shortcuts => faint(&format!(
+                "{}/{row_count}   Enter details   Esc back   / filter   : jump   ? help   q quit",
+                row_count.min(self.page.selected + 1)
+            )),
+        });
+        lines
+    }
+
+    /// Returns the line with all tabs, the present one in brackets, and the opened row and the filter if any.
+    fn tab_line(&self) -> String {
+        let mut line = String::new();
+        for (number, tab) in (1..).zip(TopTab::ALL) {
+            line += &match tab == self.tab {
+                true => format!("[{number}:{}] ", tab.name())
+                    .cyan()
+                    .bold()
+                    .to_string(),
+                false => format!(" {number}:{}  ", tab.name()),
+            };
+        }
+        if let PageContent::Details(name) = &self.page.content {
+            line += &strong(&format!(" › {}", remove_control_characters(name)));
+        }
+        if !self.page.filter.is_empty() {
+            line += &format!("  /{}", self.page.filter);
+        }
+        line
+    }
+}
+
+impl TopPage {
+    /// Formats a table whose rows begin at index `first`, marks the selected row, and widens the page's columns.
+    fn table_lines(&mut self, mut table: TextTable, first: usize) -> Vec<String> {
+        table
+            .rows
+            .insert(0, table.headers.iter().map(ToString::to_string).collect());
+        self.column_widths.resize(table.headers.len(), 0);
+        for row in &mut table.rows {
+            for (cell, width) in row.iter_mut().zip(&mut self.column_widths) {
+                *cell = remove_control_characters(cell);
+                *width = cell.chars().count().max(*width);
+            }
+        }
+        let mut lines = Vec::new();
+        for (index, row) in table.rows.iter().enumerate() {
+            let text: String = row
+                .iter()
+                .zip(&self.column_widths)
+                .map(|(cell, width)| pad_right(cell, width + 2))
+                .collect();
+            let text = text.trim_end();
+            lines.push(match index {
+                0 => strong(&format!("  {text}")),
+                _ if first + index - 1 == self.selected => {
+                    format!("› {text}").cyan().bold().to_string()
+                }
+                _ => format!("  {text}"),
+            });
+        }
+        lines
+    }
+}
+
+/// Returns a line that says whether the cluster is healthy, and one for each of up to `max_missing` missing sources.
+fn health_lines(cluster: &str, snapshot: &ClusterSnapshot, max_missing: usize) -> Vec<String> {
+    let partitions = snapshot.topics.iter().flat_map(|topic| &topic.partitions);
+    let processes = snapshot
+        .instances
+        .iter()
+        .filter_map(|instance| instance.process);
+    let answering = snapshot
+        .hosts
+        .iter()
+        .filter(|host| host.usage.is_some())
+        .count();
+    if answering == 0 && snapshot.missing.is_empty() {
+        return vec![format!(
+            "{} {}: measuring",
+            StatusMark::Waiting.colored(),
+            strong(cluster)
+        )];
+    }
+    let counts = [
+        (answering, snapshot.hosts.len(), "hosts up"),
+        (
+            processes
+                .filter(|process| process.state == ProcessState::Running)
+                .count(),
+            snapshot.instances.len(),
+            "instances running",
+        ),
+        (
+            partitions
+                .clone()
+                .filter(|partition| partition.is_healthy)
+                .count(),
+            partitions.count(),
+            "partitions in sync",
+        ),
+    ];
+    let is_healthy = snapshot.missing.is_empty() && counts.iter().all(|(good, all, _)| good == all);
+    let mark = if is_healthy {
+        StatusMark::Done
+    } else {
+        StatusMark::Failed
+    };
+    let parts: Vec<String> = counts
+        .iter()
+        .filter(|(_, all, _)| *all > 0)
+        .map(|(good, all, noun)| format!("{good}/{all} {noun}"))
+        .collect();
+    let mut lines = vec![format!(
+        "{} {}: {}",
+        mark.colored(),
+        strong(cluster),
+        parts.join(", ")
+    )];
+    for missing in snapshot.missing.iter().take(max_missing) {
+        lines.push(format!(
+            "{} {}",
+            StatusMark::Warning.colored(),
+            remove_control_characters(&missing.to_string())
+        ));
+    }
+    if snapshot.missing.len() > max_missing {
+        lines.push(format!(
+            "  and {} more; `sdtd top --once` lists all",
+            snapshot.missing.len() - max_missing
+        ));
+    }
+    lines
+}
+
+/// Formats the cluster's health and the lists of all four tabs below each other, for `sdtd top --once`.
+#[must_use]
+pub fn format_all_views(cluster: &str, snapshot: &ClusterSnapshot) -> String {
+    let tables = TopTab::ALL.map(|tab| tab.list_table(snapshot).to_text());
+    format!(
+        "{}\n\n{}",
+        health_lines(cluster, snapshot, usize::MAX).join("\n"),
+        tables.join("\n\n")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use sdtd_monitor::TopicSnapshot;
+
+    use super::*;
+
+    /// Returns the screen after these keys, for a cluster with 100 topics; `None` if they quit.
+    fn screen_after(keys: &str, height: usize) -> Option<String> {
+        let topics = (0..100).map(|number| TopicSnapshot {
+            name: format!("t{number}\u{7}"),
+            is_internal: false,
+            messages: None,
+            messages_per_s: None,
+            disk_bytes: None,
+            partitions: Vec::new(),
+        });
+        let snapshot = ClusterSnapshot {
+            topics: topics.collect(),
+            ..ClusterSnapshot::default()
+        };
+        let (mut view, mut lines) = (TopView::default(), Vec::new());
+        for key in keys.chars() {
+            let code = match key {
+                '\n' => KeyCode::Enter,
+                '\u{1b}' => KeyCode::Esc,
+                other => KeyCode::Char(other),
+            };
+            view.handle_key(code.into(), &snapshot).continue_value()?;
+            lines = view.render("lab", &snapshot, height);
+            assert_eq!(lines.len(), height);
+        }
+        Some(lines.join("\n"))
+    }
+
+    #[test]
+    fn keys_select_filter_open_and_go_back() {
+        for (keys, expected) in [
+            ("3jj", "› t2 "),
+            (":top\nGk", "› t98 "),
+            ("3/T7\nj", "2/11"),
+            ("3j\n", "No partitions"),
+            ("3j\n\u{1b}", "› t1 "),
+            ("3/q", "No row matches"),
+            ("?", "Action"),
+        ] {
+            let screen = screen_after(keys, 24).unwrap();
+            assert!(
+                screen.contains(expected) && !screen.contains('\u{7}'),
+                "{keys:?}\n{screen}"
+            );
+            assert!(screen_after(keys, 1).is_some());
+        }
+        assert_eq!(
+            [screen_after("q", 24), screen_after(":q\n", 24)],
+            [None, None]
+        );
+    }
+}
