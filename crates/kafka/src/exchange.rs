@@ -112,6 +112,7 @@ impl MessageExchange for ThinClient<'_> {
 }
 
 /// Writes messages through one exchange and reads them through another.
+#[cfg_attr(not(feature = "rdkafka"), allow(dead_code))]
 pub struct MixedExchange<W, R> {
     /// The exchange that writes.
     pub write: W,
