@@ -1,4 +1,4 @@
-//! Samples one broker: everything every 5 seconds, and only the end offsets of its partitions in between.
+//! Samples one broker: everything every 5 to 20 seconds, and only the end offsets of its partitions in between.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, samplin
 /// A broker with its samples so far.
 pub(crate) struct BrokerSampler {
     pub broker: BrokerAddress,
-    /// The full samples of the last 10 seconds.
+    /// The last three full samples.
     pub history: SampleHistory<BrokerSample>,
     /// The end offsets of the last 3 seconds.
     pub end_offsets: SampleHistory<PartitionOffsets>,
@@ -35,8 +35,10 @@ impl BrokerSampler {
         let mut last_round = 0;
         loop {
             // All brokers take their full samples at the same moments, since a lag combines the answers of two.
-            let round = (timer.tick().await - started).as_secs() / SLOW_INTERVAL.as_secs();
-            let end_offsets = match self.history.window().filter(|_| round == last_round) {
+            let intervals = (timer.tick().await - started).as_secs() / SLOW_INTERVAL.as_secs();
+            // Rounding up puts the second sample after 5 seconds in any cluster, so that rates are known soon.
+            let round = intervals.next_multiple_of(self.intervals_per_full_sample());
+            let end_offsets = match self.history.window().filter(|_| round <= last_round) {
                 Some(window) => {
                     let led: Vec<_> = window.newest.offsets.keys().cloned().collect();
                     client
@@ -52,6 +54,21 @@ impl BrokerSampler {
             self.end_offsets
                 .record(end_offsets.map_err(|problem| problem.cause));
         }
+    }
+
+    /// Returns how many intervals of 5 seconds lie between full samples: one more for every 60 partitions, 4 at most.
+    /// A full sample costs a broker CPU time for each partition and committed offset.
+    fn intervals_per_full_sample(&self) -> u64 {
+        let Some(window) = self.history.window() else {
+            return 1;
+        };
+        let partitions: usize = window
+            .newest
+            .topics
+            .iter()
+            .map(|topic| topic.partitions.len())
+            .sum();
+        (1 + partitions as u64 / 60).min(4)
     }
 
     /// Takes and records a full sample, and returns the end offsets in it.

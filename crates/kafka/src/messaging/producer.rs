@@ -27,8 +27,11 @@ use crate::exchange::{ACKS_ALL, BY_NAME};
 
 /// The bytes in all queues above which no input is taken.
 const QUEUE_LIMIT: usize = 4 << 20;
+/// The same while batches are acknowledged within [`QUICK_ACKNOWLEDGEMENT`], so that all brokers get full ones.
+const QUICK_QUEUE_LIMIT: usize = 16 << 20;
+const QUICK_ACKNOWLEDGEMENT: Duration = Duration::from_millis(200);
 /// The largest batch of several messages. Brokers accept 1 MiB by default.
-const BATCH_LIMIT: usize = 512 << 10;
+const BATCH_LIMIT: usize = 1_000_000;
 /// The bytes of messages without a key that go to one partition before the next has its turn (KIP-794).
 const STICKY_BYTES: usize = 16 << 10;
 /// The last version of `InitProducerId` that all supported brokers consider stable.
@@ -73,6 +76,7 @@ pub(super) struct TopicProducer<'a> {
     identity: BatchIdentity,
     queues: BTreeMap<i32, PartitionQueue>,
     queued_bytes: usize,
+    queue_limit: usize,
     /// The size of new batches. It grows while acknowledgements are quick, so that a slow tunnel does not time out.
     batch_limit: usize,
     /// The size to which batches may grow; less after the topic has refused one.
@@ -100,6 +104,7 @@ impl<'a> TopicProducer<'a> {
             identity,
             queues: BTreeMap::new(),
             queued_bytes: 0,
+            queue_limit: QUEUE_LIMIT,
             batch_limit: STICKY_BYTES,
             max_batch_limit: BATCH_LIMIT,
             requests: JoinSet::new(),
@@ -118,7 +123,7 @@ impl<'a> TopicProducer<'a> {
             let result = tokio::select! {
                 biased;
                 Some(Ok((broker, response))) = self.requests.join_next() => self.handle_response(broker, &response, on_acknowledged),
-                messages = input.recv(), if is_input_open && self.queued_bytes < QUEUE_LIMIT => {
+                messages = input.recv(), if is_input_open && self.queued_bytes < self.queue_limit => {
                     is_input_open = messages.is_some();
                     messages.into_iter().flatten().for_each(|message| self.enqueue(message));
                     Ok(())
@@ -262,11 +267,19 @@ impl<'a> TopicProducer<'a> {
                 self.queued_bytes -= size;
                 queue.sequence = queue.sequence.wrapping_add(queue.batch.len() as i32) & i32::MAX;
                 queue.batch.clear();
-                self.batch_limit = match queue.formed_at.take() {
-                    Some(formed_at) if formed_at.elapsed() < request_timeout(self.options) / 5 => {
-                        self.batch_limit.max(size * 2)
-                    }
-                    _ => STICKY_BYTES.max(size / 2),
+                let took = queue
+                    .formed_at
+                    .take()
+                    .map_or(Duration::ZERO, |formed_at| formed_at.elapsed());
+                self.queue_limit = if took < QUICK_ACKNOWLEDGEMENT {
+                    QUICK_QUEUE_LIMIT.min(self.queue_limit + size)
+                } else {
+                    QUEUE_LIMIT.max(self.queue_limit / 2)
+                };
+                self.batch_limit = if took < request_timeout(self.options) / 5 {
+                    self.batch_limit.max(size * 2)
+                } else {
+                    STICKY_BYTES.max(size / 2)
                 };
                 continue;
             };

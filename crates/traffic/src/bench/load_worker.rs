@@ -31,8 +31,10 @@ const PARTITION_TIMEOUT: Duration = Duration::from_secs(60);
 const LEAD_TIME: Duration = Duration::from_secs(1);
 /// How long the consumer may go on after the last acknowledgement.
 const CATCH_UP_TIME: Duration = Duration::from_secs(10);
-/// The bytes that go to one partition before the next has its turn.
-const BYTES_PER_TURN: u64 = 16 << 10;
+/// The bytes that go to one partition before the next has its turn: large batches cost brokers less (KIP-794).
+const BYTES_PER_TURN: f64 = 500e3;
+/// The longest turn, so that a low rate reaches all partitions too.
+const SECONDS_PER_TURN: f64 = 0.1;
 
 /// Runs the steps that arrive on standard input until it is closed, and passes reports and errors to `print_line`.
 pub async fn run_load_worker(drivers: &DriverRegistry, print_line: &dyn Fn(&str)) {
@@ -282,7 +284,9 @@ fn generate_messages(
     start: Instant,
     sender: mpsc::Sender<Vec<QueuedMessage>>,
 ) {
-    let messages_per_turn = (BYTES_PER_TURN as f64 / payloads.mean_size()).ceil() as usize;
+    let bytes_per_turn =
+        BYTES_PER_TURN.min(step.bytes_per_s.unwrap_or(f64::MAX) * SECONDS_PER_TURN);
+    let messages_per_turn = (bytes_per_turn / payloads.mean_size()).ceil() as usize;
     let partitions = step
         .partitions
         .iter()
