@@ -72,7 +72,7 @@ pub struct BenchArgs {
 
 impl BenchArgs {
     /// Returns the workload for a cluster with this many brokers; fails if an argument is out of range.
-    fn workload(&self, broker_count: usize) -> Result<Workload, CommandFailure> {
+    fn build_workload(&self, broker_count: usize) -> Result<Workload, CommandFailure> {
         let replicas = self.replication.unwrap_or(broker_count.min(3));
         if !(1..=broker_count).contains(&replicas) {
             return Err(usage_error(
@@ -124,8 +124,7 @@ pub async fn run(global: &GlobalArgs, args: &BenchArgs) -> Result<(), CommandFai
     let results = BenchResult::read_all(
         &opened
             .dirs
-            .state
-            .join(opened.loaded.cluster.name.as_str())
+            .cluster_state_folder(opened.loaded.cluster.name.as_str())
             .join(RESULTS_FILE),
     );
     if global.json {
@@ -144,7 +143,7 @@ async fn confirm_and_measure(
     facts: &Facts,
 ) -> Result<BenchResult, CommandFailure> {
     let service = MessageService::find(run, facts)?;
-    let workload = args.workload(service.brokers.len())?;
+    let workload = args.build_workload(service.brokers.len())?;
     let placement = match parse_hosts(&run.session.cluster, &args.load_on)? {
         _ if args.load_here => LoadPlacement::ThisMachine,
         hosts if hosts.is_empty() => LoadPlacement::Automatic,
@@ -179,7 +178,7 @@ async fn confirm_and_measure(
         forecast: &forecast,
         on_event: &|event| match event {
             BenchEvent::Note(text) => status.print_above(&text),
-            BenchEvent::Progress(step) => status.show(bench_text::format_progress(step)),
+            BenchEvent::Progress(step) => status.show(bench_text::format_step_progress(step)),
         },
     };
     bench

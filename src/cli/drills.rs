@@ -310,7 +310,10 @@ async fn drill_context(
         )
     })?;
     let cluster = &run.session.cluster;
-    let folder = run.dirs.state.join(cluster.name.as_str()).join("drills");
+    let folder = run
+        .dirs
+        .cluster_state_folder(cluster.name.as_str())
+        .join("drills");
     std::fs::create_dir_all(&folder)
         .with_context(|| format!("can't create {}", folder.display()))?;
     let fault_folders = cluster.hosts.iter().map(|(name, host)| {

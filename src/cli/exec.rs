@@ -247,11 +247,7 @@ async fn run_jobs(
         });
     }
     drop(sender);
-    let stop = async {
-        while !run.session.stop.is_requested() {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
+    let stop = run.session.stop.wait_until_requested();
     let printed = tokio::select! {
         result = print_lines(global, lines, width) => result,
         () = stop => Ok(()),

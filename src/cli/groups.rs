@@ -132,7 +132,7 @@ impl GroupsContext<'_> {
         if self.global.json {
             print_document(&json!({ "v": SCHEMA, "groups": groups, "missing": missing }))?;
         } else if is_complete || !groups.is_empty() {
-            print_text(&cluster_tables::groups_table(groups).to_text())?;
+            print_text(&cluster_tables::build_groups_table(groups).to_text())?;
         }
         if is_complete {
             Ok(())
@@ -158,7 +158,7 @@ impl GroupsContext<'_> {
                 &json!({ "v": SCHEMA, "group": group, "missing": self.snapshot.missing }),
             )?;
         } else {
-            print_text(&cluster_tables::group_description(group))?;
+            print_text(&cluster_tables::format_group_details(group))?;
         }
         if group
             .partitions
@@ -192,7 +192,7 @@ impl GroupsContext<'_> {
                 &json!({ "v": SCHEMA, "group": name, "dry_run": args.dry_run, "changes": changes }),
             )?;
         } else {
-            print_text(&cluster_tables::reset_description(&changes))?;
+            print_text(&cluster_tables::format_offset_changes(&changes))?;
         }
         refuse_members(group)?;
         if args.dry_run {
@@ -249,7 +249,7 @@ impl GroupsContext<'_> {
         refuse_members(group)?;
         self.print_unless_json(&format!(
             "{}\n\nThis deletes the group with these offsets. The messages stay.",
-            cluster_tables::group_description(group)
+            cluster_tables::format_group_details(group)
         ))?;
         ask_to_continue(self.global, self.run).await?;
         self.service

@@ -503,7 +503,8 @@ impl CommandRun {
 
     /// Returns the folder for the logs of the cluster's runs.
     pub fn state_folder(&self) -> PathBuf {
-        self.dirs.state.join(self.session.cluster.name.as_str())
+        self.dirs
+            .cluster_state_folder(self.session.cluster.name.as_str())
     }
 
     /// Acquires the cluster's lock. Waits for it as long as `--lock-wait` says.

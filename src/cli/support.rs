@@ -37,7 +37,7 @@ pub async fn run(global: &GlobalArgs, args: &SupportArgs) -> Result<(), CommandF
     let env = std::env::vars().collect();
     let text = opened.loaded.text.clone();
     let cluster = opened.loaded.cluster.name.to_string();
-    let state = opened.dirs.state.join(&cluster);
+    let state = opened.dirs.cluster_state_folder(&cluster);
     let mut run = setup::begin_run(
         &global.without_screen(),
         opened,

@@ -19,6 +19,11 @@ pub struct UserFolders {
 }
 
 impl UserFolders {
+    /// Returns the folder with the run logs and results of one cluster.
+    pub fn cluster_state_folder(&self, cluster: &str) -> PathBuf {
+        self.state.join(cluster)
+    }
+
     /// Returns the folders: below `$SDTD_HOME` if that is set, else according to the XDG specification.
     ///
     /// # Errors

@@ -6,7 +6,9 @@ use sdtd_traffic::bench::{
 };
 use sdtd_traffic::quantities::{format_local_time, format_percent, format_size, format_throughput};
 
-use super::cluster_tables::{TextTable, USAGE_HEADERS, format_number, or_unknown, usage_cells};
+use super::cluster_tables::{
+    TextTable, USAGE_HEADERS, format_number, format_or_question_mark, format_usage_cells,
+};
 use super::style::{StatusMark, count_noun, strong};
 use super::table::format_table;
 
@@ -62,7 +64,7 @@ pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
         rows.push(vec![
             name.to_string(),
             load,
-            or_unknown(host.link_bytes_per_s, format_throughput),
+            format_or_question_mark(host.link_bytes_per_s, format_throughput),
             format_size(host.free_bytes),
         ]);
     }
@@ -106,7 +108,7 @@ fn format_warnings(warnings: &[String]) -> String {
 
 /// Formats a running step: a line with throughput and latency so far, and a table of the hosts' load, without colors.
 #[must_use]
-pub fn format_progress(step: &StepMeasurement) -> String {
+pub fn format_step_progress(step: &StepMeasurement) -> String {
     let LatencyPercentiles { p50, p99, .. } = step.acknowledged.latency_ms;
     let read = step
         .read_back
@@ -127,7 +129,7 @@ fn format_host_load(step: &StepMeasurement) -> String {
     let rows = step
         .hosts
         .iter()
-        .map(|(name, usage)| [&[name.to_string()][..], &usage_cells(usage)].concat());
+        .map(|(name, usage)| [&[name.to_string()][..], &format_usage_cells(usage)].concat());
     format_table(
         &[&["Host"][..], &USAGE_HEADERS].concat(),
         &rows.collect::<Vec<_>>(),
@@ -166,11 +168,14 @@ pub fn format_result(result: &BenchResult, previous: Option<&BenchResult>) -> St
             count_noun(previous.brokers, "broker")
         );
     }
-    let mut latencies = vec![latency_row("acknowledged", steady.acknowledged.latency_ms)];
+    let mut latencies = vec![format_latency_row(
+        "acknowledged",
+        steady.acknowledged.latency_ms,
+    )];
     latencies.extend(
         steady
             .read_back
-            .map(|read| latency_row("end to end", read.latency_ms)),
+            .map(|read| format_latency_row("end to end", read.latency_ms)),
     );
     text += &format!(
         "\n{}\n\n",
@@ -198,7 +203,7 @@ pub fn format_result(result: &BenchResult, previous: Option<&BenchResult>) -> St
 }
 
 /// Returns a table row with a label and the percentiles of a latency.
-fn latency_row(label: &str, latency: LatencyPercentiles) -> Vec<String> {
+fn format_latency_row(label: &str, latency: LatencyPercentiles) -> Vec<String> {
     let values = [
         latency.p50,
         latency.p95,
@@ -222,7 +227,7 @@ pub fn format_history(results: &[BenchResult]) -> String {
             result
                 .verdict
                 .bottleneck
-                .map_or("-", |bottleneck| bottleneck.noun())
+                .map_or("-", |bottleneck| bottleneck.display_name())
                 .to_owned(),
         ]
     });

@@ -10,7 +10,7 @@ use sdtd_traffic::quantities::{format_percent, format_size, format_throughput};
 use super::style::{count_noun, format_bytes, format_duration, remove_control_characters, strong};
 use super::table::format_table;
 
-/// The headers of the cells of [`usage_cells`].
+/// The headers of the cells of [`format_usage_cells`].
 pub(super) const USAGE_HEADERS: [&str; 6] = ["CPU", "Disk", "Written", "Link", "In", "Out"];
 /// The number of samples in a host's chart of CPU load.
 const CHART_WIDTH: usize = 15;
@@ -36,13 +36,13 @@ impl TextTable {
 }
 
 /// Formats a value with `format`, or returns `?` if it is unknown.
-pub(super) fn or_unknown<T>(value: Option<T>, format: impl Fn(T) -> String) -> String {
+pub(super) fn format_or_question_mark<T>(value: Option<T>, format: impl Fn(T) -> String) -> String {
     value.map_or_else(|| "?".to_owned(), format)
 }
 
 /// Formats an integer, or returns `?` if it is unknown.
 fn format_count(count: Option<i64>) -> String {
-    or_unknown(count, |count| count.to_string())
+    format_or_question_mark(count, |count| count.to_string())
 }
 
 /// Formats a number with one decimal if it is below 10 and has a fraction, else rounded.
@@ -56,19 +56,19 @@ pub(super) fn format_number(number: f64) -> String {
 }
 
 /// Returns the cells with a host's CPU, disk and network load.
-pub(super) fn usage_cells(usage: &HostUsage) -> [String; 6] {
+pub(super) fn format_usage_cells(usage: &HostUsage) -> [String; 6] {
     [
         format_percent(usage.cpu),
         format_percent(usage.disk_busy),
         format_throughput(usage.disk_write_bytes_per_s),
-        or_unknown(usage.link_busy(), format_percent),
+        format_or_question_mark(usage.link_busy(), format_percent),
         format_throughput(usage.received_bytes_per_s),
         format_throughput(usage.sent_bytes_per_s),
     ]
 }
 
 /// Returns the table of hosts with their load, memory, free space and a chart of CPU load.
-pub(super) fn hosts_table(hosts: &[HostSnapshot]) -> TextTable {
+pub(super) fn build_hosts_table(hosts: &[HostSnapshot]) -> TextTable {
     let headers = [
         &["Host"][..],
         &USAGE_HEADERS,
@@ -80,12 +80,12 @@ pub(super) fn hosts_table(hosts: &[HostSnapshot]) -> TextTable {
         let mut row = vec![host.name.to_string()];
         if let Some(usage) = &host.usage {
             let recent = &host.cpu_history[host.cpu_history.len().saturating_sub(CHART_WIDTH)..];
-            row.extend(usage_cells(usage));
+            row.extend(format_usage_cells(usage));
             row.extend([
                 format_percent(
                     usage.memory_used_bytes as f64 / usage.memory_total_bytes.max(1) as f64,
                 ),
-                or_unknown(usage.disk_free_bytes, |bytes| format_size(bytes as f64)),
+                format_or_question_mark(usage.disk_free_bytes, |bytes| format_size(bytes as f64)),
                 usage.temperature_c.map_or("-".to_owned(), format_number),
                 recent
                     .iter()
@@ -104,7 +104,7 @@ pub(super) fn hosts_table(hosts: &[HostSnapshot]) -> TextTable {
 }
 
 /// Returns the table of instances with their state, CPU, memory and metrics.
-pub(super) fn instances_table<'a>(
+pub(super) fn build_instances_table<'a>(
     instances: impl Iterator<Item = &'a InstanceSnapshot>,
 ) -> TextTable {
     let mut rows = Vec::new();
@@ -127,8 +127,8 @@ pub(super) fn instances_table<'a>(
         rows.push(vec![
             id.to_string(),
             state.to_owned(),
-            or_unknown(*process, |process| format_percent(process.cpu_cores)),
-            or_unknown(*process, |process| format_bytes(process.memory_bytes)),
+            format_or_question_mark(*process, |process| format_percent(process.cpu_cores)),
+            format_or_question_mark(*process, |process| format_bytes(process.memory_bytes)),
             metrics.join(", "),
         ]);
     }
@@ -141,7 +141,7 @@ pub(super) fn instances_table<'a>(
 }
 
 /// Returns the table of one instance's metrics.
-pub(super) fn metrics_table(instance: &InstanceSnapshot) -> TextTable {
+pub(super) fn build_metrics_table(instance: &InstanceSnapshot) -> TextTable {
     let rows = instance
         .metrics
         .iter()
@@ -154,7 +154,7 @@ pub(super) fn metrics_table(instance: &InstanceSnapshot) -> TextTable {
 }
 
 /// Returns the table of the users' topics with their health, size, rate, and the lag of the groups that read them.
-pub(super) fn topics_table(snapshot: &ClusterSnapshot) -> TextTable {
+pub(super) fn build_topics_table(snapshot: &ClusterSnapshot) -> TextTable {
     let mut rows = Vec::new();
     for topic in snapshot.topics.iter().filter(|topic| !topic.is_internal) {
         let in_sync = topic
@@ -183,8 +183,8 @@ pub(super) fn topics_table(snapshot: &ClusterSnapshot) -> TextTable {
             topic.name.clone(),
             format!("{in_sync}/{}", topic.partitions.len()),
             format_count(topic.messages),
-            or_unknown(topic.messages_per_s, format_number),
-            or_unknown(topic.disk_bytes, |bytes| format_size(bytes as f64)),
+            format_or_question_mark(topic.messages_per_s, format_number),
+            format_or_question_mark(topic.disk_bytes, |bytes| format_size(bytes as f64)),
             groups.join(", "),
         ]);
     }
@@ -208,7 +208,7 @@ pub(super) fn topics_table(snapshot: &ClusterSnapshot) -> TextTable {
 }
 
 /// Returns the table of a topic's partitions with their replicas, offsets and rates.
-pub(super) fn partitions_table(topic: &TopicSnapshot) -> TextTable {
+pub(super) fn build_partitions_table(topic: &TopicSnapshot) -> TextTable {
     let rows = topic.partitions.iter().map(|partition| {
         vec![
             partition.info.index.to_string(),
@@ -220,7 +220,7 @@ pub(super) fn partitions_table(topic: &TopicSnapshot) -> TextTable {
             format!("{:?}", partition.info.in_sync),
             format_count(partition.offsets.as_ref().map(|range| range.start)),
             format_count(partition.offsets.as_ref().map(|range| range.end)),
-            or_unknown(partition.messages_per_s, format_number),
+            format_or_question_mark(partition.messages_per_s, format_number),
         ]
     });
     TextTable {
@@ -240,7 +240,7 @@ pub(super) fn partitions_table(topic: &TopicSnapshot) -> TextTable {
 
 /// Returns the table of consumer groups with their state, number of members, lag and topics.
 #[must_use]
-pub fn groups_table(groups: &[GroupSnapshot]) -> TextTable {
+pub fn build_groups_table(groups: &[GroupSnapshot]) -> TextTable {
     let rows = groups.iter().map(|group| {
         vec![
             group.name.clone(),
@@ -258,15 +258,15 @@ pub fn groups_table(groups: &[GroupSnapshot]) -> TextTable {
 }
 
 /// Returns the table of consumer groups with two more columns: their rate, and when they will have caught up.
-pub(super) fn groups_table_with_rates(groups: &[GroupSnapshot]) -> TextTable {
-    let mut table = groups_table(groups);
+pub(super) fn build_groups_table_with_rates(groups: &[GroupSnapshot]) -> TextTable {
+    let mut table = build_groups_table(groups);
     let last = table.headers.len() - 1;
     table.headers.splice(last..last, ["Read/s", "Caught up"]);
     for (row, group) in table.rows.iter_mut().zip(groups) {
         row.splice(
             last..last,
             [
-                or_unknown(group.read_per_s, format_number),
+                format_or_question_mark(group.read_per_s, format_number),
                 format_catch_up(group),
             ],
         );
@@ -288,7 +288,7 @@ fn format_catch_up(group: &GroupSnapshot) -> String {
 }
 
 /// Returns the table of a group's partitions with offset and lag, and with rate and member if it has members.
-pub(super) fn group_partitions_table(group: &GroupSnapshot) -> TextTable {
+pub(super) fn build_group_partitions_table(group: &GroupSnapshot) -> TextTable {
     let mut table = TextTable {
         headers: vec!["Topic", "Partition", "Offset", "End", "Lag"],
         rows: Vec::new(),
@@ -307,7 +307,7 @@ pub(super) fn group_partitions_table(group: &GroupSnapshot) -> TextTable {
             format_offset(partition.committed),
             format_count(partition.end),
             format_count(partition.lag),
-            or_unknown(partition.read_per_s, format_number),
+            format_or_question_mark(partition.read_per_s, format_number),
             member.map_or("-".to_owned(), |(number, member)| {
                 format!("{number} ({})", member.client)
             }),
@@ -325,7 +325,7 @@ fn format_offset(offset: Option<i64>) -> String {
 
 /// Formats a group for `sdtd groups describe`: a summary, its rates and members if it has any, and its partitions.
 #[must_use]
-pub fn group_description(group: &GroupSnapshot) -> String {
+pub fn format_group_details(group: &GroupSnapshot) -> String {
     let name = strong(&remove_control_characters(&group.name));
     let mut text = format!(
         "Group {name}: {}, {}, lag {}\n",
@@ -334,8 +334,8 @@ pub fn group_description(group: &GroupSnapshot) -> String {
         format_count(group.lag)
     );
     if !group.members.is_empty() {
-        let [read, written] =
-            [group.read_per_s, group.written_per_s].map(|rate| or_unknown(rate, format_number));
+        let [read, written] = [group.read_per_s, group.written_per_s]
+            .map(|rate| format_or_question_mark(rate, format_number));
         let members = (1..).zip(&group.members).map(|(number, member)| {
             vec![
                 format!("{number}"),
@@ -353,12 +353,12 @@ pub fn group_description(group: &GroupSnapshot) -> String {
             format_catch_up(group)
         );
     }
-    format!("{text}\n{}", group_partitions_table(group).to_text())
+    format!("{text}\n{}", build_group_partitions_table(group).to_text())
 }
 
 /// Formats the old and new offsets of a reset as a table, with the sums of messages read again and skipped.
 #[must_use]
-pub fn reset_description(changes: &[OffsetChange]) -> String {
+pub fn format_offset_changes(changes: &[OffsetChange]) -> String {
     let rows = changes.iter().map(|change| {
         vec![
             change.id.topic.clone(),

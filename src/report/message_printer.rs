@@ -119,7 +119,7 @@ impl MessagePrinter {
 
 impl MessageSink for MessagePrinter {
     /// Prints a message unless it is filtered out or over the rate; returns `Break` at the count or on a write error.
-    fn accept(&mut self, message: &StoredMessage) -> ControlFlow<()> {
+    fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.counts.read += 1;
         if !self.options.filter.matches(&message.content) {
             return ControlFlow::Continue(());
@@ -160,7 +160,7 @@ impl MessageSink for MessagePrinter {
     }
 
     /// Prints the note to standard error.
-    fn note(&mut self, text: &str) {
+    fn show_note(&mut self, text: &str) {
         print_note(text);
     }
 }

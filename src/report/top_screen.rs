@@ -79,7 +79,7 @@ pub async fn show_until_quit(
         }
         let (width, height) = terminal::size()?;
         screen.draw(
-            &view.render(cluster, &snapshot, height.into()),
+            &view.render_screen(cluster, &snapshot, height.into()),
             width.into(),
         )?;
     }

@@ -47,39 +47,39 @@ impl TopTab {
     }
 
     /// Returns the tab's list as a table, in which the first cell of a row is its name.
-    fn list_table(self, snapshot: &ClusterSnapshot) -> TextTable {
+    fn build_list_table(self, snapshot: &ClusterSnapshot) -> TextTable {
         match self {
-            Self::Hosts => cluster_tables::hosts_table(&snapshot.hosts),
-            Self::Instances => cluster_tables::instances_table(snapshot.instances.iter()),
-            Self::Topics => cluster_tables::topics_table(snapshot),
+            Self::Hosts => cluster_tables::build_hosts_table(&snapshot.hosts),
+            Self::Instances => cluster_tables::build_instances_table(snapshot.instances.iter()),
+            Self::Topics => cluster_tables::build_topics_table(snapshot),
             Self::Groups if snapshot.groups.is_empty() && !snapshot.has_all_groups() => TextTable {
                 if_empty: "No groups are known.",
                 ..TextTable::default()
             },
-            Self::Groups => cluster_tables::groups_table_with_rates(&snapshot.groups),
+            Self::Groups => cluster_tables::build_groups_table_with_rates(&snapshot.groups),
         }
     }
 
     /// Returns the details of the row with this name: instances, metrics or partitions; `None` if it is gone.
-    fn details_table(self, snapshot: &ClusterSnapshot, name: &str) -> Option<TextTable> {
+    fn build_details_table(self, snapshot: &ClusterSnapshot, name: &str) -> Option<TextTable> {
         let mut instances = snapshot.instances.iter();
         match self {
-            Self::Hosts => Some(cluster_tables::instances_table(
+            Self::Hosts => Some(cluster_tables::build_instances_table(
                 instances.filter(|instance| instance.id.host.as_str() == name),
             )),
             Self::Instances => instances
                 .find(|instance| instance.id.to_string() == name)
-                .map(cluster_tables::metrics_table),
+                .map(cluster_tables::build_metrics_table),
             Self::Topics => snapshot
                 .topics
                 .iter()
                 .find(|topic| topic.name == name)
-                .map(cluster_tables::partitions_table),
+                .map(cluster_tables::build_partitions_table),
             Self::Groups => snapshot
                 .groups
                 .iter()
                 .find(|group| group.name == name)
-                .map(cluster_tables::group_partitions_table),
+                .map(cluster_tables::build_group_partitions_table),
         }
     }
 }
@@ -177,7 +177,7 @@ impl TopView {
                 self.open_page(PageContent::Help)
             }
             KeyCode::Enter if self.page.content == PageContent::List => {
-                if let Some(row) = self.filtered_table(snapshot).rows.get(selected) {
+                if let Some(row) = self.build_filtered_table(snapshot).rows.get(selected) {
                     self.open_page(PageContent::Details(row[0].clone()));
                 }
             }
@@ -209,14 +209,16 @@ impl TopView {
     }
 
     /// Returns the table of the present page, with only the rows that contain its filter in any case.
-    fn filtered_table(&self, snapshot: &ClusterSnapshot) -> TextTable {
+    fn build_filtered_table(&self, snapshot: &ClusterSnapshot) -> TextTable {
         let mut table = match &self.page.content {
-            PageContent::List => self.tab.list_table(snapshot),
+            PageContent::List => self.tab.build_list_table(snapshot),
             PageContent::Details(name) => {
-                self.tab.details_table(snapshot, name).unwrap_or(TextTable {
-                    if_empty: "It is no longer listed. Esc goes back.",
-                    ..TextTable::default()
-                })
+                self.tab
+                    .build_details_table(snapshot, name)
+                    .unwrap_or(TextTable {
+                        if_empty: "It is no longer listed. Esc goes back.",
+                        ..TextTable::default()
+                    })
             }
             PageContent::Help => TextTable {
                 headers: vec!["Key", "Action"],
@@ -235,15 +237,15 @@ impl TopView {
     }
 
     /// Returns the `height` lines of the screen, not yet cut to its width, and keeps the selection within the table.
-    pub fn render(
+    pub fn render_screen(
         &mut self,
         cluster: &str,
         snapshot: &ClusterSnapshot,
         height: usize,
     ) -> Vec<String> {
-        let mut lines = health_lines(cluster, snapshot, MISSING_LINES);
-        lines.extend([String::new(), self.tab_line(), String::new()]);
-        let mut table = self.filtered_table(snapshot);
+        let mut lines = format_health_lines(cluster, snapshot, MISSING_LINES);
+        lines.extend([String::new(), self.format_tab_line(), String::new()]);
+        let mut table = self.build_filtered_table(snapshot);
         let row_count = table.rows.len();
         self.page.selected = self.page.selected.min(row_count.saturating_sub(1));
         let room = height.saturating_sub(lines.len() + 2).max(1);
@@ -252,7 +254,7 @@ impl TopView {
         if row_count == 0 {
             lines.push(format!("  {}", table.if_empty));
         } else {
-            lines.extend(self.page.table_lines(table, first));
+            lines.extend(self.page.format_table_lines(table, first));
         }
         lines.resize(height.saturating_sub(1), String::new());
         lines.push(match &self.mode {
@@ -270,7 +272,7 @@ impl TopView {
     }
 
     /// Returns the line with all tabs, the present one in brackets, and the opened row and the filter if any.
-    fn tab_line(&self) -> String {
+    fn format_tab_line(&self) -> String {
         let mut line = String::new();
         for (number, tab) in (1..).zip(TopTab::ALL) {
             line += &match tab == self.tab {
@@ -293,7 +295,7 @@ impl TopView {
 
 impl TopPage {
     /// Formats a table whose rows begin at index `first`, marks the selected row, and widens the page's columns.
-    fn table_lines(&mut self, mut table: TextTable, first: usize) -> Vec<String> {
+    fn format_table_lines(&mut self, mut table: TextTable, first: usize) -> Vec<String> {
         table
             .rows
             .insert(0, table.headers.iter().map(ToString::to_string).collect());
@@ -325,7 +327,11 @@ impl TopPage {
 }
 
 /// Returns a line that says whether the cluster is healthy, and one for each of up to `max_missing` missing sources.
-fn health_lines(cluster: &str, snapshot: &ClusterSnapshot, max_missing: usize) -> Vec<String> {
+fn format_health_lines(
+    cluster: &str,
+    snapshot: &ClusterSnapshot,
+    max_missing: usize,
+) -> Vec<String> {
     let partitions = snapshot.topics.iter().flat_map(|topic| &topic.partitions);
     let processes = snapshot
         .instances
@@ -397,10 +403,10 @@ fn health_lines(cluster: &str, snapshot: &ClusterSnapshot, max_missing: usize) -
 /// Formats the cluster's health and the lists of all four tabs below each other, for `sdtd top --once`.
 #[must_use]
 pub fn format_all_views(cluster: &str, snapshot: &ClusterSnapshot) -> String {
-    let tables = TopTab::ALL.map(|tab| tab.list_table(snapshot).to_text());
+    let tables = TopTab::ALL.map(|tab| tab.build_list_table(snapshot).to_text());
     format!(
         "{}\n\n{}",
-        health_lines(cluster, snapshot, usize::MAX).join("\n"),
+        format_health_lines(cluster, snapshot, usize::MAX).join("\n"),
         tables.join("\n\n")
     )
 }
@@ -433,7 +439,7 @@ mod tests {
                 other => KeyCode::Char(other),
             };
             view.handle_key(code.into(), &snapshot).continue_value()?;
-            lines = view.render("lab", &snapshot, height);
+            lines = view.render_screen("lab", &snapshot, height);
             assert_eq!(lines.len(), height);
         }
         Some(lines.join("\n"))

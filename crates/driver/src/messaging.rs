@@ -85,13 +85,13 @@ pub type AcknowledgementHandler<'a> = dyn FnMut(&[QueuedMessage]) + Send + 'a;
 /// Receives the messages that a consumer reads.
 pub trait MessageSink: Send {
     /// Takes a message, and returns `Break` if it is the last one wanted.
-    fn accept(&mut self, message: &StoredMessage) -> ControlFlow<()>;
+    fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()>;
 
     /// Delivers the accepted messages; on `Break` the consumer ends without committing them. Also called while idle.
     fn flush(&mut self) -> ControlFlow<()>;
 
     /// Takes a note for the user, such as a new assignment or an unavailable partition.
-    fn note(&mut self, text: &str);
+    fn show_note(&mut self, text: &str);
 }
 
 /// A broker with the address at which clients inside the cluster's network reach it.

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
 use kafka_protocol::indexmap::IndexMap;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -22,6 +22,8 @@ use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
 pub(crate) const BY_NAME: i16 = 12;
 /// The value for acks=all: a message is acknowledged once all in-sync replicas have it.
 pub(crate) const ACKS_ALL: i16 = -1;
+/// The bytes of a record batch that hold the length of its rest.
+const BATCH_LENGTH_FIELD: std::ops::Range<usize> = 8..12;
 const FETCH_BYTES: i32 = 1 << 20;
 const FETCH_WAIT: Duration = Duration::from_millis(500);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -289,20 +291,27 @@ pub(crate) fn record_batch(payload: &[u8]) -> std::result::Result<Bytes, String>
     Ok(out.freeze())
 }
 
+/// Splits the first record batch off fetched records; `None` if they end within it, as a fetch may.
+pub(crate) fn take_complete_batch(
+    records: &mut Bytes,
+) -> std::result::Result<Option<Bytes>, String> {
+    if records.len() <= BATCH_LENGTH_FIELD.end {
+        return Ok(None);
+    }
+    let length = (&records[BATCH_LENGTH_FIELD]).get_i32();
+    let end = BATCH_LENGTH_FIELD.end
+        + usize::try_from(length).map_err(|_| format!("a batch of {length} bytes"))?;
+    Ok((end <= records.len()).then(|| records.split_to(end)))
+}
+
 /// Decodes fetched records and returns the one at `offset`; `None` if it is not among them.
 /// Checksums are verified, and counts are only believed as far as there are bytes for them.
 pub(crate) fn find_record(
     mut records: Bytes,
     offset: i64,
 ) -> std::result::Result<Option<Record>, String> {
-    // A fetch may end within a batch.
-    while records.len() > 12 {
-        let length = i32::from_be_bytes([records[8], records[9], records[10], records[11]]);
-        let length = usize::try_from(length).map_err(|_| format!("a batch of {length} bytes"))?;
-        if records.len() - 12 < length {
-            break;
-        }
-        let mut record = records.split_to(12 + length);
+    while let Some(mut record) = take_complete_batch(&mut records)? {
+        let length = record.len() - BATCH_LENGTH_FIELD.end;
         let info = RecordBatchDecoder::decode_batch_info(&mut record.clone())
             .map_err(|e| e.to_string())?;
         let fits = |i: &kafka_protocol::records::BatchDecodeInfo| {

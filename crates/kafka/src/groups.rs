@@ -3,6 +3,8 @@
 //! No member joins here. A coordinator keeps the offsets of consumers that choose their partitions themselves in the
 //! same way, and lets the first member of a new group wait three seconds for others.
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -11,6 +13,8 @@ use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{
     DeleteGroupsRequest, FindCoordinatorRequest, GroupId, OffsetCommitRequest, OffsetFetchRequest,
 };
+
+use sdtd_driver::messaging::{PartitionOffsets, TopicPartition};
 
 use super::client::{KafkaClient, to_str_bytes, topic_name};
 use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
@@ -36,16 +40,10 @@ impl KafkaClient {
         (topic, partition): (&str, i32),
         offset: i64,
     ) -> Result<()> {
-        let partition = OffsetCommitRequestPartition::default()
-            .with_partition_index(partition)
-            .with_committed_offset(offset);
-        let topic = OffsetCommitRequestTopic::default()
-            .with_name(topic_name(topic))
-            .with_partitions(vec![partition]);
-        let request = OffsetCommitRequest::default()
-            .with_group_id(group_id(group))
-            .with_generation_id_or_member_epoch(-1)
-            .with_topics(vec![topic]);
+        let request = build_commit_request(
+            group,
+            &[(TopicPartition::new(topic, partition), offset)].into(),
+        );
         let coordinator = self.group_coordinator(group).await?;
         let answer = self
             .send_to_broker_capped(coordinator, &request, COMMIT_BY_NAME)
@@ -114,13 +112,35 @@ impl KafkaClient {
         let request = FindCoordinatorRequest::default().with_key(to_str_bytes(group));
         let answer = self.send_to_any_capped(&request, FIND_ONE_GROUP).await?;
         // The broker's own message only repeats the error's name.
-        check_refusals([BrokerRefusal::from_code(
-            describe_group(group),
-            answer.error_code,
-            None,
-        )])?;
+        check_group_error(group, answer.error_code)?;
         Ok(answer.node_id.0)
     }
+}
+
+/// Builds the request by which a client that is not a member commits offsets of a group.
+pub(crate) fn build_commit_request(group: &str, offsets: &PartitionOffsets) -> OffsetCommitRequest {
+    let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for (id, offset) in offsets {
+        topics.entry(&id.topic).or_default().push(
+            OffsetCommitRequestPartition::default()
+                .with_partition_index(id.partition)
+                .with_committed_offset(*offset),
+        );
+    }
+    let topics = topics.into_iter().map(|(name, partitions)| {
+        OffsetCommitRequestTopic::default()
+            .with_name(topic_name(name))
+            .with_partitions(partitions)
+    });
+    OffsetCommitRequest::default()
+        .with_group_id(group_id(group))
+        .with_generation_id_or_member_epoch(-1)
+        .with_topics(topics.collect())
+}
+
+/// Fails with a refusal that names the group, unless the protocol's error code means success.
+pub(crate) fn check_group_error(group: &str, code: i16) -> Result<()> {
+    check_refusals([BrokerRefusal::from_code(describe_group(group), code, None)])
 }
 
 /// Converts the name of a group to the type that the protocol uses.
@@ -129,6 +149,6 @@ pub(crate) fn group_id(name: &str) -> GroupId {
 }
 
 /// Returns `consumer group NAME`, as error messages name a group.
-pub(crate) fn describe_group(group: &str) -> String {
+fn describe_group(group: &str) -> String {
     format!("consumer group {group}")
 }

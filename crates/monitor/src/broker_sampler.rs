@@ -38,7 +38,11 @@ impl BrokerSampler {
             let intervals = (timer.tick().await - started).as_secs() / SLOW_INTERVAL.as_secs();
             // Rounding up puts the second sample after 5 seconds in any cluster, so that rates are known soon.
             let round = intervals.next_multiple_of(self.intervals_per_full_sample());
-            let end_offsets = match self.history.window().filter(|_| round <= last_round) {
+            let end_offsets = match self
+                .history
+                .current_window()
+                .filter(|_| round <= last_round)
+            {
                 Some(window) => {
                     let led: Vec<_> = window.newest.offsets.keys().cloned().collect();
                     client
@@ -49,17 +53,17 @@ impl BrokerSampler {
             };
             last_round = round;
             if let Err(problem) = &end_offsets {
-                self.history.record(Err(problem.cause.clone()));
+                self.history.record_result(Err(problem.cause.clone()));
             }
             self.end_offsets
-                .record(end_offsets.map_err(|problem| problem.cause));
+                .record_result(end_offsets.map_err(|problem| problem.cause));
         }
     }
 
     /// Returns how many intervals of 5 seconds lie between full samples: one more for every 60 partitions, 4 at most.
     /// A full sample costs a broker CPU time for each partition and committed offset.
     fn intervals_per_full_sample(&self) -> u64 {
-        let Some(window) = self.history.window() else {
+        let Some(window) = self.history.current_window() else {
             return 1;
         };
         let partitions: usize = window
@@ -82,7 +86,7 @@ impl BrokerSampler {
             .iter()
             .map(|(partition, range)| (partition.clone(), range.end))
             .collect();
-        self.history.record(Ok(sample));
+        self.history.record_result(Ok(sample));
         Ok(end_offsets)
     }
 }

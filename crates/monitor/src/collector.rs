@@ -111,7 +111,7 @@ impl Collector {
             let live_hosts = self
                 .hosts
                 .iter()
-                .filter(|host| host.history.window().is_some());
+                .filter(|host| host.history.current_window().is_some());
             if self
                 .hosts
                 .iter()
@@ -135,8 +135,8 @@ impl Collector {
     pub fn snapshot(&self) -> ClusterSnapshot {
         let windows = BrokerWindows::collect(&self.brokers);
         let mut snapshot = ClusterSnapshot {
-            topics: windows.topics(),
-            groups: windows.groups(),
+            topics: windows.build_topic_snapshots(),
+            groups: windows.build_group_snapshots(),
             ..ClusterSnapshot::default()
         };
         for host in &self.hosts {
@@ -150,7 +150,8 @@ impl Collector {
                 .instances
                 .iter_mut()
                 .find(|instance| instance.id == sampler.broker.instance);
-            if let (Some(instance), Some(window)) = (instance, sampler.end_offsets.window()) {
+            if let (Some(instance), Some(window)) = (instance, sampler.end_offsets.current_window())
+            {
                 let rates = window
                     .newest
                     .keys()
@@ -173,7 +174,7 @@ impl Collector {
 fn add_host(snapshot: &mut ClusterSnapshot, sampler: &HostSampler) {
     let usage = sampler
         .history
-        .window()
+        .current_window()
         .map(|window| HostUsage::clone(&window.newest));
     snapshot
         .missing

@@ -67,17 +67,17 @@ impl<'a> LineFields<'a> {
     }
 
     /// Returns the field at an index; empty if there is none.
-    fn text(&self, index: usize) -> &'a str {
+    fn text_at(&self, index: usize) -> &'a str {
         self.0.get(index).copied().unwrap_or_default()
     }
 
     /// Returns the field at an index as a number; 0 if it is missing or none.
-    fn number(&self, index: usize) -> f64 {
-        self.text(index).parse().unwrap_or(0.0)
+    fn number_at(&self, index: usize) -> f64 {
+        self.text_at(index).parse().unwrap_or(0.0)
     }
 
     /// Returns the field after the first one that equals `label`; `None` if there is none.
-    fn after(&self, label: &str) -> Option<&'a str> {
+    fn field_after(&self, label: &str) -> Option<&'a str> {
         self.0
             .iter()
             .skip_while(|field| **field != label)
@@ -94,14 +94,15 @@ impl HostCounters {
         };
         let fields = LineFields::split(text);
         let path: Vec<&str> = source.trim_start_matches('/').split('/').collect();
-        match (path.as_slice(), fields.text(0)) {
-            (["page"], _) => self.page_size = fields.number(0),
+        match (path.as_slice(), fields.text_at(0)) {
+            (["page"], _) => self.page_size = fields.number_at(0),
             (["device"], number) => self
                 .data_devices
                 .extend(number.parse().map(split_device_number)),
             (["free"], _) => {
                 self.disk_free = Some(
-                    (fields.number(0) * fields.number(1)).min(self.disk_free.unwrap_or(f64::MAX)),
+                    (fields.number_at(0) * fields.number_at(1))
+                        .min(self.disk_free.unwrap_or(f64::MAX)),
                 )
             }
             (["unit"], unit) => {
@@ -110,58 +111,65 @@ impl HostCounters {
                     fields.0.iter().skip(1).map(ToString::to_string).collect(),
                 )
             }
-            (["proc", "uptime"], _) => self.uptime = fields.number(0),
+            (["proc", "uptime"], _) => self.uptime = fields.number_at(0),
             (["proc", "stat"], "cpu") => {
                 self.cpu_total =
-                    (1..=8).map(|index| fields.number(index)).sum::<f64>() / TICKS_PER_SECOND;
+                    (1..=8).map(|index| fields.number_at(index)).sum::<f64>() / TICKS_PER_SECOND;
                 self.cpu_busy =
-                    self.cpu_total - (fields.number(4) + fields.number(5)) / TICKS_PER_SECOND;
+                    self.cpu_total - (fields.number_at(4) + fields.number_at(5)) / TICKS_PER_SECOND;
             }
             (["proc", "stat"], name) if name.starts_with("cpu") => self.cpu_count += 1.0,
-            (["proc", "meminfo"], "MemTotal:") => self.memory_total = fields.number(1) * 1024.0,
+            (["proc", "meminfo"], "MemTotal:") => self.memory_total = fields.number_at(1) * 1024.0,
             (["proc", "meminfo"], "MemAvailable:") => {
-                self.memory_available = fields.number(1) * 1024.0
+                self.memory_available = fields.number_at(1) * 1024.0
             }
             (["proc", "diskstats"], _) => {
                 let disk = DiskCounters {
-                    name: fields.text(2).to_owned(),
-                    written: fields.number(9) * SECTOR_BYTES,
-                    busy: fields.number(12) / 1e3,
+                    name: fields.text_at(2).to_owned(),
+                    written: fields.number_at(9) * SECTOR_BYTES,
+                    busy: fields.number_at(12) / 1e3,
                 };
-                self.disks
-                    .insert((fields.number(0) as u64, fields.number(1) as u64), disk);
+                self.disks.insert(
+                    (fields.number_at(0) as u64, fields.number_at(1) as u64),
+                    disk,
+                );
             }
             (["proc", "net", "dev"], name) if name.ends_with(':') && name != "lo:" => {
                 let link = self
                     .links
                     .entry(name.trim_end_matches(':').to_owned())
                     .or_default();
-                (link.received, link.sent) = (fields.number(1), fields.number(9));
+                (link.received, link.sent) = (fields.number_at(1), fields.number_at(9));
             }
             (["proc", pid, "stat"], _) => {
                 // The program's name, in parentheses, may contain anything.
                 let fields = LineFields::split(text.rsplit(')').next().unwrap_or_default());
                 let process = self.processes.entry((*pid).to_owned()).or_default();
-                process.state = fields.text(0).to_owned();
-                process.cpu = (fields.number(11) + fields.number(12)) / TICKS_PER_SECOND;
+                process.state = fields.text_at(0).to_owned();
+                process.cpu = (fields.number_at(11) + fields.number_at(12)) / TICKS_PER_SECOND;
             }
             (["proc", pid, "statm"], _) => {
                 self.processes.entry((*pid).to_owned()).or_default().pages =
-                    fields.number(1) - fields.number(2)
+                    fields.number_at(1) - fields.number_at(2)
             }
-            ([.., link, "speed"], _) => self.limit_link_speed(link, fields.number(0) * 1e6),
-            ([.., "temp"], _) => self.temperature_c = Some(fields.number(0) / 1e3),
+            ([.., link, "speed"], _) => self.limit_link_speed(link, fields.number_at(0) * 1e6),
+            ([.., "temp"], _) => self.temperature_c = Some(fields.number_at(0) / 1e3),
             ([.., "cpu.max"], _) => {
                 (self.cgroup_quota, self.cgroup_period) =
-                    (fields.number(0) / 1e6, fields.number(1) / 1e6)
+                    (fields.number_at(0) / 1e6, fields.number_at(1) / 1e6)
             }
-            ([.., "cpu.stat"], "usage_usec") => self.cgroup_cpu = fields.number(1) / 1e6,
-            ([.., "cpu.cfs_quota_us"], _) => self.cgroup_quota = fields.number(0) / 1e6,
-            ([.., "cpu.cfs_period_us"], _) => self.cgroup_period = fields.number(0) / 1e6,
-            ([.., "cpuacct.usage"], _) => self.cgroup_cpu = fields.number(0) / 1e9,
+            ([.., "cpu.stat"], "usage_usec") => self.cgroup_cpu = fields.number_at(1) / 1e6,
+            ([.., "cpu.cfs_quota_us"], _) => self.cgroup_quota = fields.number_at(0) / 1e6,
+            ([.., "cpu.cfs_period_us"], _) => self.cgroup_period = fields.number_at(0) / 1e6,
+            ([.., "cpuacct.usage"], _) => self.cgroup_cpu = fields.number_at(0) / 1e9,
             (_, "dev") if source.starts_with("qdisc") => {
-                let rate = fields.after("rate").or(fields.after("bandwidth"));
-                self.limit_link_speed(fields.text(1), rate.and_then(parse_bit_rate).unwrap_or(0.0));
+                let rate = fields
+                    .field_after("rate")
+                    .or(fields.field_after("bandwidth"));
+                self.limit_link_speed(
+                    fields.text_at(1),
+                    rate.and_then(parse_bit_rate).unwrap_or(0.0),
+                );
             }
             _ => {}
         }

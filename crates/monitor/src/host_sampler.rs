@@ -60,7 +60,7 @@ impl HostSampler {
         }
         let history = SampleHistory::new(HISTORY_LENGTH);
         if let Some((_, error)) = session.missing.iter().find(|(name, _)| name == &host.name) {
-            history.record(Err(error.to_string()));
+            history.record_result(Err(error.to_string()));
         }
         Self {
             script: sampling_script(&instances, paths),
@@ -82,7 +82,7 @@ impl HostSampler {
         let usage = async {
             loop {
                 let Err(error) = self.sample_until_failure(remote).await;
-                self.history.record(Err(error.to_string()));
+                self.history.record_result(Err(error.to_string()));
                 tokio::time::sleep(FAST_INTERVAL).await;
                 if remote.run_script(":", DEADLINE, &mut |_| {}).await.is_err() {
                     let _ = remote.reconnect().await;
@@ -111,7 +111,7 @@ impl HostSampler {
             return result;
         }
         self.history
-            .record(Err("it is overloaded, off or cut off".to_owned()));
+            .record_result(Err("it is overloaded, off or cut off".to_owned()));
         work.await
     }
 
@@ -135,7 +135,7 @@ impl HostSampler {
                 .mark_missing_if_late(read_counters(&mut script), DEADLINE)
                 .await?;
             if let Some(usage) = HostUsage::between(&previous, &counters) {
-                self.history.record(Ok(usage));
+                self.history.record_result(Ok(usage));
             }
             previous = counters;
         }

@@ -87,7 +87,7 @@ impl<T> SampleHistory<T> {
     }
 
     /// Adds a sample in place of the oldest, or marks the source as failing until the next sample.
-    pub fn record(&self, result: Result<T, String>) {
+    pub fn record_result(&self, result: Result<T, String>) {
         let mut content = self.lock();
         content.error = result.as_ref().err().cloned();
         content
@@ -99,7 +99,7 @@ impl<T> SampleHistory<T> {
     }
 
     /// Returns the oldest and the newest sample; `None` if there is none or the source is failing.
-    pub fn window(&self) -> Option<SampleWindow<T>> {
+    pub fn current_window(&self) -> Option<SampleWindow<T>> {
         let content = self.lock();
         let (oldest_at, oldest) = content
             .samples
@@ -153,16 +153,16 @@ mod tests {
     #[test]
     fn the_buffer_keeps_its_size_and_hides_the_values_of_a_failing_source() {
         let history = SampleHistory::new(3);
-        (0..100).for_each(|number| history.record(Ok(number)));
+        (0..100).for_each(|number| history.record_result(Ok(number)));
         assert_eq!(history.samples(), [97, 98, 99].map(Arc::new));
-        history.record(Err("down".to_owned()));
-        assert!(history.window().is_none());
+        history.record_result(Err("down".to_owned()));
+        assert!(history.current_window().is_none());
         assert_eq!(history.as_missing(&"pi1").unwrap().cause, "down");
-        history.record(Ok(0));
+        history.record_result(Ok(0));
         assert!(history.as_missing(&"pi1").is_none());
         assert_eq!(
             history
-                .window()
+                .current_window()
                 .unwrap()
                 .rate_of(|number| Some(f64::from(*number))),
             None,

@@ -37,7 +37,7 @@ impl MetricsSampler {
         let mut timer = sampling_timer(SLOW_INTERVAL);
         loop {
             timer.tick().await;
-            self.history.record(
+            self.history.record_result(
                 match prober
                     .probe_instance(&self.spec.probe, &self.instance)
                     .await
@@ -53,7 +53,7 @@ impl MetricsSampler {
 
     /// Returns the newest gauges, and the rates of counters as `NAME/s`; nothing while the probe fails.
     pub fn current_values(&self) -> IndexMap<String, f64> {
-        let Some(window) = self.history.window() else {
+        let Some(window) = self.history.current_window() else {
             return IndexMap::new();
         };
         let gauges = self

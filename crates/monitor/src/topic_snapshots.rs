@@ -109,25 +109,25 @@ impl BrokerWindows {
     pub fn collect(samplers: &[Arc<BrokerSampler>]) -> Self {
         let mut full: Vec<_> = samplers
             .iter()
-            .filter_map(|sampler| sampler.history.window())
+            .filter_map(|sampler| sampler.history.current_window())
             .collect();
         full.sort_by_key(|window| std::cmp::Reverse(window.newest_at));
         Self {
             full,
             answering: samplers
                 .iter()
-                .filter(|sampler| sampler.history.window().is_some())
+                .filter(|sampler| sampler.history.current_window().is_some())
                 .map(|sampler| sampler.broker.id)
                 .collect(),
             end_offsets: samplers
                 .iter()
-                .filter_map(|sampler| sampler.end_offsets.window())
+                .filter_map(|sampler| sampler.end_offsets.current_window())
                 .collect(),
         }
     }
 
     /// Returns all topics of the newest sample, with the offsets and rates that their leaders report.
-    pub fn topics(&self) -> Vec<TopicSnapshot> {
+    pub fn build_topic_snapshots(&self) -> Vec<TopicSnapshot> {
         let topics = self
             .full
             .iter()
@@ -192,7 +192,7 @@ impl BrokerWindows {
     }
 
     /// Returns the groups of all coordinators that answer, sorted by name, with their lags and rates.
-    pub fn groups(&self) -> Vec<GroupSnapshot> {
+    pub fn build_group_snapshots(&self) -> Vec<GroupSnapshot> {
         let mut groups = BTreeMap::new();
         for window in &self.full {
             for group in &window.newest.groups {
@@ -317,7 +317,7 @@ mod tests {
             answering: BTreeSet::new(),
             end_offsets: Vec::new(),
         }
-        .groups()
+        .build_group_snapshots()
         .remove(0)
     }
 

@@ -57,7 +57,6 @@ pub mod roll_options;
 mod scaling_stages;
 pub mod secret_settings;
 pub mod service_change;
-mod shared_json_field;
 mod shared_values;
 mod shell_profile;
 mod stage_planner;

@@ -14,7 +14,6 @@ use crate::extra_files::ExtraFiles;
 use crate::heaps::{HeapInput, HeapSize, HeapSizes};
 use crate::host_paths::HostPaths;
 use crate::model::{InstanceView, RoleRef};
-use crate::parallel::parallel_map;
 use crate::placement::Placement;
 use crate::render_cache::RenderCache;
 
@@ -247,10 +246,10 @@ impl<'a> RenderContext<'a> {
     /// Returns the views of all placed instances, including those on hosts that the inventory no longer lists.
     pub(super) fn placed_instances(&self) -> &[InstanceView] {
         self.shared.instances.get_or_init(|| {
-            let views = parallel_map(&self.placement.instances, |instance| {
-                self.view_of_id(instance)
-            });
-            views.into_iter().flatten().collect()
+            let placed = self.placement.instances.iter();
+            placed
+                .filter_map(|instance| self.view_of_id(instance))
+                .collect()
         })
     }
 

@@ -118,7 +118,7 @@ impl MessageInput {
         self.feeder.wait_until_due();
         let message = self
             .format
-            .parse_line(line, self.key_separator.as_deref())?;
+            .parse_message_line(line, self.key_separator.as_deref())?;
         if let (PartitionChoice::FromLine { partition_count }, Some(partition)) =
             (self.partition, message.partition)
             && !usize::try_from(partition).is_ok_and(|index| index < partition_count)

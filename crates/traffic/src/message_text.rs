@@ -106,7 +106,7 @@ impl MessageFormat {
     ///
     /// # Errors
     /// A sentence that says why the line is malformed.
-    pub fn parse_line(
+    pub fn parse_message_line(
         self,
         line: &[u8],
         key_separator: Option<&str>,
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_lines_have_a_cause() {
+    fn the_error_of_a_malformed_json_line_names_its_cause() {
         for (line, cause) in [
             (r#"{"key":"a"}"#, "missing field `value`"),
             (r#"{"value":7}"#, "must be a string"),

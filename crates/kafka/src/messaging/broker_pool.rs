@@ -64,7 +64,7 @@ impl BrokerPool {
     }
 
     /// Sends a request to one broker, in no version above `max_version`.
-    pub async fn send<R: Request>(
+    pub async fn send_to_broker<R: Request>(
         &self,
         broker: i32,
         request: &R,
@@ -106,7 +106,7 @@ impl BrokerPool {
     }
 
     /// Repeats `attempt` while it fails for a temporary reason, but begins none after `timeout`.
-    pub async fn retry<T, F: Future<Output = Result<T>>>(
+    pub async fn retry_temporary_errors<T, F: Future<Output = Result<T>>>(
         timeout: Duration,
         attempt: impl Fn() -> F,
     ) -> Result<T> {
@@ -125,7 +125,7 @@ impl BrokerPool {
     pub async fn fetch_metadata(&self, topics: Option<&[&str]>) -> Result<ClusterMetadata> {
         let request = metadata_request(topics);
         Ok(self
-            .ask_any(|broker| self.send(broker, &request, i16::MAX))
+            .ask_any(|broker| self.send_to_broker(broker, &request, i16::MAX))
             .await?
             .into())
     }
@@ -134,9 +134,11 @@ impl BrokerPool {
     pub async fn admin_client(&self) -> Result<KafkaClient> {
         let request = &metadata_request(Some(&[]));
         let live = self
-            .ask_any(
-                |broker| async move { self.send(broker, request, i16::MAX).await.map(|_| broker) },
-            )
+            .ask_any(|broker| async move {
+                self.send_to_broker(broker, request, i16::MAX)
+                    .await
+                    .map(|_| broker)
+            })
             .await?;
         Ok(KafkaClient::new(
             Arc::clone(&self.dialer),
@@ -147,7 +149,7 @@ impl BrokerPool {
     /// Fetches the bytes that each topic takes on a broker's disks.
     pub async fn fetch_topic_sizes(&self, broker: i32) -> Result<BTreeMap<String, u64>> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
-        let response = self.send(broker, &request, i16::MAX).await?;
+        let response = self.send_to_broker(broker, &request, i16::MAX).await?;
         let mut sizes = BTreeMap::new();
         for topic in response.results.iter().flat_map(|folder| &folder.topics) {
             let bytes: i64 = topic

@@ -63,7 +63,7 @@ pub(super) async fn consume_topic(
             consumer.read_assigned(None).await.map(drop)
         }
         PartitionSelection::Given(partitions) => {
-            consumer.assign(
+            consumer.replace_assignment(
                 partitions
                     .iter()
                     .map(|partition| (*partition, None))
@@ -102,14 +102,19 @@ struct PartitionCursor {
     next: NextRead,
     /// The offset at which reading ends; unknown before the first response, and while following.
     end: Option<i64>,
-    /// The broker whose response is awaited.
-    asked: Option<i32>,
+    /// Whether a response of `last_leader` is awaited.
+    is_in_flight: bool,
     /// The broker that was asked last.
     last_leader: Option<i32>,
     failure: Option<ReadFailure>,
 }
 
 impl PartitionCursor {
+    /// Returns the broker whose response is awaited; `None` if no request is in flight.
+    fn awaited_broker(&self) -> Option<i32> {
+        self.last_leader.filter(|_| self.is_in_flight)
+    }
+
     /// Whether the partition was read to its end, or has been unavailable for the time limit.
     fn is_finished(&self) -> bool {
         matches!((self.next, self.end), (NextRead::Fetch(next), Some(end)) if next >= end)
@@ -178,7 +183,7 @@ impl TopicConsumer<'_> {
             is_following,
             ..
         } = self.options;
-        self.sink.note("joining the group");
+        self.sink.show_note("joining the group");
         loop {
             let joined = tokio::select! {
                 joined = membership.join(topic, *timeout) => joined,
@@ -187,7 +192,7 @@ impl TopicConsumer<'_> {
             let assigned = match joined {
                 Err(error) if *is_following && is_temporary(&error) => {
                     self.sink
-                        .note(&format!("still trying to join the group: {error}"));
+                        .show_note(&format!("still trying to join the group: {error}"));
                     continue;
                 }
                 joined => joined.map_err(|error| {
@@ -195,14 +200,14 @@ impl TopicConsumer<'_> {
                         .with_help("`sdtd status` shows which brokers are down")
                 })?,
             };
-            self.sink.note(&match assigned.len() {
+            self.sink.show_note(&match assigned.len() {
                 0 => "assigned no partition: other members of the group read them all".to_owned(),
                 _ => format!(
                     "assigned partitions: {}",
                     join_first(assigned.keys().map(i32::to_string), 20, ", ")
                 ),
             });
-            self.assign(assigned);
+            self.replace_assignment(assigned);
             let end = self.read_assigned(Some(membership)).await;
             let committed = membership.release_assignment(*timeout).await.map_err(|error| {
                 Problem::new(error.code(), format!("the last offsets were not committed, so the group may read messages again: {error}"))
@@ -211,13 +216,13 @@ impl TopicConsumer<'_> {
                 return committed;
             }
             if let Err(problem) = committed {
-                self.sink.note(&problem.cause);
+                self.sink.show_note(&problem.cause);
             }
         }
     }
 
     /// Replaces the partitions to read, and abandons the requests in flight.
-    fn assign(&mut self, assigned: AssignedOffsets) {
+    fn replace_assignment(&mut self, assigned: AssignedOffsets) {
         self.requests = JoinSet::new();
         self.cursors.clear();
         for (partition, committed) in assigned {
@@ -245,7 +250,7 @@ impl TopicConsumer<'_> {
             PartitionCursor {
                 next,
                 end: None,
-                asked: None,
+                is_in_flight: false,
                 last_leader: None,
                 failure: None,
             },
@@ -325,19 +330,19 @@ impl TopicConsumer<'_> {
         let busy: BTreeSet<i32> = self
             .cursors
             .values()
-            .filter_map(|cursor| cursor.asked)
+            .filter_map(PartitionCursor::awaited_broker)
             .collect();
         let mut reads: BTreeMap<i32, BTreeMap<i32, NextRead>> = BTreeMap::new();
         let mut failing = BTreeSet::new();
         for (partition, cursor) in &mut self.cursors {
-            if cursor.asked.is_some() || !self.options.is_following && cursor.is_finished() {
+            if cursor.is_in_flight || !self.options.is_following && cursor.is_finished() {
                 continue;
             }
             match self.leaders.leader_of(*partition) {
                 None => cursor.record_failure(Duration::ZERO, "it has no leader".to_owned()),
                 Some(leader) if busy.contains(&leader) => {}
                 Some(leader) => {
-                    (cursor.asked, cursor.last_leader) = (Some(leader), Some(leader));
+                    (cursor.is_in_flight, cursor.last_leader) = (true, Some(leader));
                     reads
                         .entry(leader)
                         .or_default()
@@ -378,9 +383,9 @@ impl TopicConsumer<'_> {
         for (partition, cursor) in self
             .cursors
             .iter_mut()
-            .filter(|(_, cursor)| cursor.asked == Some(broker))
+            .filter(|(_, cursor)| cursor.awaited_broker() == Some(broker))
         {
-            cursor.asked = None;
+            cursor.is_in_flight = false;
             let id = TopicPartition::new(&self.options.topic, *partition);
             let data = match answers.as_mut().map(|answers| answers.remove(partition)) {
                 Err(error) if error.code() == ErrorCode::ServiceProtocolMismatch => {
@@ -398,7 +403,8 @@ impl TopicConsumer<'_> {
                     if let NextRead::Lookup(LogPosition::Offset(wanted)) = cursor.next
                         && wanted != offset
                     {
-                        self.sink.note(&describe_offset_jump(&id, wanted, offset));
+                        self.sink
+                            .show_note(&describe_offset_jump(&id, wanted, offset));
                     }
                     cursor.next = NextRead::Fetch(offset);
                     continue;
@@ -423,7 +429,7 @@ impl TopicConsumer<'_> {
                         .is_some_and(|failure| failure.is_overdue)
                         && self.options.is_following
                     {
-                        self.sink.note(&format!("{id} is available again"));
+                        self.sink.show_note(&format!("{id} is available again"));
                     }
                     if !self.options.is_following {
                         cursor.end.get_or_insert(data.last_stable_offset);
@@ -455,7 +461,7 @@ impl TopicConsumer<'_> {
             };
             self.leaders.request_refresh();
             if failure.is_overdue
-                || cursor.asked.is_some()
+                || cursor.is_in_flight
                 || failure.since.elapsed() < self.options.timeout
             {
                 continue;
@@ -469,7 +475,7 @@ impl TopicConsumer<'_> {
             }
             failure.is_overdue = true;
             if self.options.is_following {
-                self.sink.note(&format!(
+                self.sink.show_note(&format!(
                     "{}-{partition} is unavailable, still trying: {}",
                     self.options.topic, failure.cause
                 ));
@@ -507,7 +513,7 @@ fn deliver_records(
             if message.offset < *offset {
                 continue;
             }
-            let flow = sink.accept(message);
+            let flow = sink.accept_message(message);
             *offset = message.offset + 1;
             if flow.is_break() || Instant::now() > until {
                 return Ok(flow);
@@ -561,7 +567,7 @@ async fn ask_leader(
                 .with_topic(topic_name(topic))
                 .with_partitions(fetches),
         ]);
-    let response = pool.send(broker, &request, BY_NAME).await?;
+    let response = pool.send_to_broker(broker, &request, BY_NAME).await?;
     check_refusals([BrokerRefusal::from_code(topic, response.error_code, None)])?;
     for data in response
         .responses

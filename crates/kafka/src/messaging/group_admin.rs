@@ -1,23 +1,21 @@
 //! Describes consumer groups of both protocols, classic and KIP-848, and reads and commits their offsets.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use kafka_protocol::messages::offset_commit_request::{
-    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest,
-    FindCoordinatorRequest, GroupId, ListGroupsRequest, OffsetCommitRequest, OffsetFetchRequest,
+    FindCoordinatorRequest, GroupId, ListGroupsRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
 use sdtd_driver::messaging::{ConsumerGroup, GroupMember, PartitionOffsets, TopicPartition};
 
 use super::broker_pool::BrokerPool;
-use crate::client::{to_str_bytes, topic_name};
+use crate::client::to_str_bytes;
 use crate::error::{BrokerRefusal, Result, check_refusals};
-use crate::groups::{COMMIT_BY_NAME, FETCH_ONE_GROUP, FIND_ONE_GROUP, describe_group, group_id};
+use crate::groups::{
+    COMMIT_BY_NAME, FETCH_ONE_GROUP, FIND_ONE_GROUP, build_commit_request, check_group_error,
+    group_id,
+};
 
 /// The protocol type of consumers, and also the type of groups that use KIP-848.
 pub(super) const CONSUMER: &str = "consumer";
@@ -48,7 +46,7 @@ impl BrokerPool {
     pub async fn find_coordinator(&self, group: &str) -> Result<i32> {
         let request = FindCoordinatorRequest::default().with_key(to_str_bytes(group));
         let response = self
-            .ask_any(|broker| self.send(broker, &request, FIND_ONE_GROUP))
+            .ask_any(|broker| self.send_to_broker(broker, &request, FIND_ONE_GROUP))
             .await?;
         check_group_error(group, response.error_code)?;
         Ok(response.node_id.0)
@@ -57,7 +55,7 @@ impl BrokerPool {
     /// Fetches all consumer groups that a broker coordinates, with their members and committed offsets.
     pub async fn describe_groups(&self, broker: i32) -> Result<Vec<ConsumerGroup>> {
         let listed = self
-            .send(broker, &ListGroupsRequest::default(), i16::MAX)
+            .send_to_broker(broker, &ListGroupsRequest::default(), i16::MAX)
             .await?;
         check_refusals([BrokerRefusal::from_code(
             "its consumer groups",
@@ -99,7 +97,7 @@ impl BrokerPool {
         ids: Vec<GroupId>,
     ) -> Result<Vec<ConsumerGroup>> {
         let response = self
-            .send(
+            .send_to_broker(
                 broker,
                 &DescribeGroupsRequest::default().with_groups(ids),
                 i16::MAX,
@@ -128,7 +126,7 @@ impl BrokerPool {
         ids: Vec<GroupId>,
     ) -> Result<Vec<ConsumerGroup>> {
         let response = self
-            .send(
+            .send_to_broker(
                 broker,
                 &ConsumerGroupDescribeRequest::default().with_group_ids(ids),
                 i16::MAX,
@@ -162,7 +160,9 @@ impl BrokerPool {
         let request = OffsetFetchRequest::default()
             .with_group_id(group_id(group))
             .with_topics(None);
-        let response = self.send(coordinator, &request, FETCH_ONE_GROUP).await?;
+        let response = self
+            .send_to_broker(coordinator, &request, FETCH_ONE_GROUP)
+            .await?;
         check_group_error(group, response.error_code)?;
         let mut offsets = PartitionOffsets::new();
         for topic in &response.topics {
@@ -185,36 +185,16 @@ impl BrokerPool {
         identity: &MemberIdentity,
         offsets: &PartitionOffsets,
     ) -> Result<()> {
-        let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
-        for (id, offset) in offsets {
-            topics.entry(&id.topic).or_default().push(
-                OffsetCommitRequestPartition::default()
-                    .with_partition_index(id.partition)
-                    .with_committed_offset(*offset),
-            );
-        }
-        let topics = topics.into_iter().map(|(name, partitions)| {
-            OffsetCommitRequestTopic::default()
-                .with_name(topic_name(name))
-                .with_partitions(partitions)
-        });
-        let request = OffsetCommitRequest::default()
-            .with_group_id(identity.group.clone())
+        let request = build_commit_request(&identity.group, offsets)
             .with_member_id(identity.member_id.clone())
-            .with_generation_id_or_member_epoch(identity.generation)
-            .with_topics(topics.collect());
+            .with_generation_id_or_member_epoch(identity.generation);
         let response = self
-            .send(identity.coordinator, &request, COMMIT_BY_NAME)
+            .send_to_broker(identity.coordinator, &request, COMMIT_BY_NAME)
             .await?;
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         partitions
             .try_for_each(|partition| check_group_error(&identity.group, partition.error_code))
     }
-}
-
-/// Fails with a refusal that names the group, unless the protocol's error code means success.
-pub(super) fn check_group_error(group: &str, code: i16) -> Result<()> {
-    check_refusals([BrokerRefusal::from_code(describe_group(group), code, None)])
 }
 
 /// Creates a group with a name and a state, but without members or offsets.

@@ -20,11 +20,10 @@ use sdtd_driver::messaging::PartitionOffsets;
 use sdtd_model::StopSignal;
 
 use super::broker_pool::{BrokerPool, RETRY_PAUSE};
-use super::group_admin::{
-    CONSUMER, MemberIdentity, check_group_error, decode_assignment, decode_member_data,
-};
+use super::group_admin::{CONSUMER, MemberIdentity, decode_assignment, decode_member_data};
 use crate::client::{to_str_bytes, topic_name};
 use crate::error::{BrokerError, Result};
+use crate::groups::check_group_error;
 
 /// How long the coordinator keeps a member that sends no heartbeat.
 const SESSION_TIMEOUT_MS: i32 = 10_000;
@@ -127,7 +126,7 @@ impl GroupMembership {
             .with_protocol_type(to_str_bytes(CONSUMER))
             .with_protocols(vec![assignor]);
         let joined = rebalance_pool
-            .send(coordinator, &request, JOIN_VERSION)
+            .send_to_broker(coordinator, &request, JOIN_VERSION)
             .await?;
         match ResponseError::try_from_code(joined.error_code) {
             None | Some(ResponseError::MemberIdRequired) => {
@@ -145,7 +144,7 @@ impl GroupMembership {
             .with_generation_id(joined.generation_id)
             .with_assignments(self.assign_partitions(joined.members).await?);
         let synced = rebalance_pool
-            .send(coordinator, &request, SYNC_VERSION)
+            .send_to_broker(coordinator, &request, SYNC_VERSION)
             .await?;
         check_group_error(&group, synced.error_code)?;
         let committed = self
@@ -217,7 +216,7 @@ impl GroupMembership {
         if offsets.is_empty() {
             return Ok(());
         }
-        BrokerPool::retry(timeout, || async {
+        BrokerPool::retry_temporary_errors(timeout, || async {
             let coordinator = self.pool.find_coordinator(&self.identity.group).await?;
             self.pool
                 .commit_offsets(
@@ -239,7 +238,7 @@ impl GroupMembership {
             .with_member_id(self.identity.member_id);
         let _ = self
             .pool
-            .send(self.identity.coordinator, &request, LEAVE_VERSION)
+            .send_to_broker(self.identity.coordinator, &request, LEAVE_VERSION)
             .await;
     }
 }
@@ -258,7 +257,9 @@ async fn send_heartbeats(
     let mut committed = PartitionOffsets::new();
     loop {
         tokio::time::sleep(HEARTBEAT_INTERVAL).await;
-        let response = pool.send(identity.coordinator, &request, i16::MAX).await?;
+        let response = pool
+            .send_to_broker(identity.coordinator, &request, i16::MAX)
+            .await?;
         if response.error_code == ResponseError::RebalanceInProgress.code() {
             // Heartbeats go on, since a slow sink may need longer than a session to deliver its messages.
             rebalance.request();

@@ -33,7 +33,7 @@ use crate::client::metadata_request;
 use crate::driver::KafkaDriver;
 use crate::members::CLIENT;
 use crate::metadata::{ClusterMetadata, TopicMetadata};
-use crate::topics::topic_list::topic_info;
+use crate::topics::topic_list::build_topic_info;
 use broker_pool::BrokerPool;
 use group_admin::MemberIdentity;
 
@@ -80,8 +80,10 @@ impl MessageClient for BrokerPool {
 
     /// Asks one broker for all topics, the partitions that it leads, and the groups that it coordinates.
     async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem> {
-        let metadata =
-            ClusterMetadata::from(self.send(broker, &metadata_request(None), i16::MAX).await?);
+        let metadata = ClusterMetadata::from(
+            self.send_to_broker(broker, &metadata_request(None), i16::MAX)
+                .await?,
+        );
         let led: Vec<TopicPartition> = metadata
             .partitions()
             .filter(|(_, partition)| partition.leader == Some(broker))
@@ -89,7 +91,8 @@ impl MessageClient for BrokerPool {
             .collect();
         Ok(BrokerSample {
             topics: metadata.topics.iter().map(topic_without_settings).collect(),
-            groups: Self::retry(COORDINATOR_LOAD, || self.describe_groups(broker)).await?,
+            groups: Self::retry_temporary_errors(COORDINATOR_LOAD, || self.describe_groups(broker))
+                .await?,
             offsets: self.fetch_offset_ranges(broker, &led).await?,
             topic_bytes: self.fetch_topic_sizes(broker).await?,
         })
@@ -173,5 +176,5 @@ impl MessageClient for BrokerPool {
 
 /// Converts a topic's metadata to the form that users see, with an empty list of settings.
 fn topic_without_settings(topic: &TopicMetadata) -> TopicInfo {
-    topic_info(topic, &Default::default())
+    build_topic_info(topic, &Default::default())
 }

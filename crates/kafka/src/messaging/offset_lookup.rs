@@ -90,7 +90,7 @@ impl BrokerPool {
         }
         let mut offsets = PartitionOffsets::new();
         for topic in self
-            .send(broker, &request, LIST_OFFSETS_VERSION)
+            .send_to_broker(broker, &request, LIST_OFFSETS_VERSION)
             .await?
             .topics
         {

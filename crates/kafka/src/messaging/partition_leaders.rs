@@ -23,7 +23,9 @@ pub(super) struct PartitionLeaders {
 impl PartitionLeaders {
     /// Fetches the leaders of a topic and starts the task that refreshes them; fails if the topic stays unknown.
     pub async fn watch(pool: &BrokerPool, topic: &str) -> Result<Self> {
-        let first = BrokerPool::retry(REFRESH_INTERVAL, || fetch_leaders(pool, topic)).await?;
+        let first =
+            BrokerPool::retry_temporary_errors(REFRESH_INTERVAL, || fetch_leaders(pool, topic))
+                .await?;
         let (sender, leaders) = watch::channel(first);
         let refresh = Arc::new(Notify::new());
         let (pool, topic, requested) = (pool.clone(), topic.to_owned(), Arc::clone(&refresh));

@@ -91,7 +91,7 @@ impl<'a> TopicProducer<'a> {
     /// Fetches the topic's leaders and a producer ID, and returns a producer with empty queues.
     pub async fn connect(pool: &BrokerPool, options: &'a ProducerOptions) -> Result<Self> {
         let leaders = PartitionLeaders::watch(pool, &options.topic).await?;
-        let identity = BrokerPool::retry(options.timeout, || {
+        let identity = BrokerPool::retry_temporary_errors(options.timeout, || {
             pool.ask_any(|broker| request_producer_id(pool, broker))
         })
         .await?;
@@ -125,7 +125,7 @@ impl<'a> TopicProducer<'a> {
                 Some(Ok((broker, response))) = self.requests.join_next() => self.handle_response(broker, &response, on_acknowledged),
                 messages = input.recv(), if is_input_open && self.queued_bytes < self.queue_limit => {
                     is_input_open = messages.is_some();
-                    messages.into_iter().flatten().for_each(|message| self.enqueue(message));
+                    messages.into_iter().flatten().for_each(|message| self.enqueue_message(message));
                     Ok(())
                 }
                 () = tokio::time::sleep(RETRY_PAUSE) => Ok(()),
@@ -143,7 +143,7 @@ impl<'a> TopicProducer<'a> {
     }
 
     /// Adds a message to the queue of its partition: the given one, that of its key, or the sticky one.
-    fn enqueue(&mut self, message: QueuedMessage) {
+    fn enqueue_message(&mut self, message: QueuedMessage) {
         let size = estimate_encoded_size(&message);
         let partition = match (message.partition, &message.content.key) {
             (Some(partition), _) => partition,
@@ -219,7 +219,7 @@ impl<'a> TopicProducer<'a> {
                 .with_topic_data(vec![topic]);
             let pool = self.pool.clone();
             self.requests.spawn(async move {
-                let response = pool.send(broker, &request, BY_NAME).await;
+                let response = pool.send_to_broker(broker, &request, BY_NAME).await;
                 if !response.as_ref().is_ok_and(is_fully_accepted) {
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
@@ -347,7 +347,7 @@ fn is_fully_accepted(response: &ProduceResponse) -> bool {
 /// Asks a broker for a new producer ID, and returns the identity of a first batch.
 async fn request_producer_id(pool: &BrokerPool, broker: i32) -> Result<BatchIdentity> {
     let request = InitProducerIdRequest::default().with_transactional_id(None);
-    let response = pool.send(broker, &request, INIT_VERSION).await?;
+    let response = pool.send_to_broker(broker, &request, INIT_VERSION).await?;
     check_refusals([BrokerRefusal::from_code(
         format!("a producer ID from broker {broker}"),
         response.error_code,

@@ -16,10 +16,9 @@ use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use sdtd_driver::messaging::{BatchCompression, MessageContent, QueuedMessage, StoredMessage};
 
 use crate::client::to_str_bytes;
+use crate::exchange::take_complete_batch;
 
 // Places of fields in a batch's header that the library does not expose.
-const LENGTH_AT: usize = 8;
-const LENGTH_END: usize = 12;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const MAX_TIMESTAMP_AT: usize = 35;
 /// The most bytes to which a batch may expand.
@@ -147,14 +146,10 @@ impl BatchReader {
 
     /// Decodes the next batch; `None` if no complete batch is left.
     pub fn read_batch(&mut self) -> Result<Option<DecodedBatch>> {
-        let Some(mut length) = self.records.get(LENGTH_AT..LENGTH_END) else {
+        let Some(batch) = take_complete_batch(&mut self.records).map_err(anyhow::Error::msg)?
+        else {
             return Ok(None);
         };
-        let length = LENGTH_END + usize::try_from(length.get_i32())?;
-        if length > self.records.len() {
-            return Ok(None);
-        }
-        let batch = self.records.split_to(length);
         let decoded = RecordBatchDecoder::decode_with_custom_compression(
             &mut batch.clone(),
             Some(decompress),

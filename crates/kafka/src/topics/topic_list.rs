@@ -25,12 +25,12 @@ pub async fn list_topics(client: &KafkaClient) -> Result<Vec<TopicInfo>> {
     Ok(metadata
         .topics
         .iter()
-        .map(|topic| topic_info(topic, &configs))
+        .map(|topic| build_topic_info(topic, &configs))
         .collect())
 }
 
 /// Combines a topic's metadata and settings to what is shown to users.
-pub(crate) fn topic_info(topic: &TopicMetadata, configs: &ConfigsByResource) -> TopicInfo {
+pub(crate) fn build_topic_info(topic: &TopicMetadata, configs: &ConfigsByResource) -> TopicInfo {
     let own_settings = configs
         .get(&ConfigResource::Topic(topic.name.clone()))
         .into_iter()

@@ -17,7 +17,6 @@ use crate::role_moves;
 use crate::secret_settings::{
     restore_secret_values, secret_settings, secrets_file_text, secrets_of_hosts,
 };
-use crate::shared_json_field::SharedJsonField;
 
 use super::stage_context::StageContext;
 use super::{FoundOperations, Operation, OperationKind};
@@ -147,35 +146,12 @@ fn services_on(stage: &StageContext<'_>, host: &HostName) -> BTreeSet<ServiceNam
 /// Returns each host's record as JSON text.
 #[must_use]
 pub fn record_texts(records: &BTreeMap<HostName, HostRecord>) -> RecordTexts {
-    let Some(first) = records.values().next() else {
-        return RecordTexts::new();
-    };
-    let shared_placement = SharedJsonField::new("placement", &first.placement);
-    let shared_hosts = SharedJsonField::new("hosts", &first.hosts);
     let all: Vec<_> = records.iter().collect();
     let texts = parallel::parallel_map(&all, |(name, record)| {
-        let (Some(placement), Some(hosts)) = (
-            shared_placement.placeholder_for(&record.placement),
-            shared_hosts.placeholder_for(&record.hosts),
-        ) else {
-            return ((*name).clone(), record_json(record));
-        };
-        let mut json = record_json(&HostRecord {
-            placement,
-            hosts,
-            ..HostRecord::clone(record)
-        });
-        shared_hosts.expand(&mut json);
-        shared_placement.expand(&mut json);
-        debug_assert_eq!(json, record_json(record));
-        ((*name).clone(), json)
+        let json = serde_json::to_string_pretty(record).unwrap_or_default();
+        ((*name).clone(), json + "\n")
     });
     texts.into_iter().collect()
-}
-
-/// Returns a record as indented JSON with a final line break.
-fn record_json(record: &HostRecord) -> String {
-    serde_json::to_string_pretty(record).unwrap_or_default() + "\n"
 }
 
 /// Describes a folder that only sdtd itself uses on a host.

@@ -173,7 +173,7 @@ impl Session {
         };
         let before = fetch_boot_state(remote)
             .await
-            .map_err(|e| report_unreachable_hosts(host, &e))?;
+            .map_err(|e| unreachable_failure(host, &e))?;
         // The `echo` ends a last line that the command left open.
         let script = format!(
             "(\n{}\n) </dev/null 2>&1\ncode=$?\necho\n{BOOT}\n(exit $code)",
@@ -310,7 +310,7 @@ async fn fetch_boot_state(remote: &RemoteHost) -> Result<BootState, HostError> {
 }
 
 /// Returns the failure for a host that does not answer before its command runs.
-fn report_unreachable_hosts(host: &HostName, error: &HostError) -> CommandFailure {
+fn unreachable_failure(host: &HostName, error: &HostError) -> CommandFailure {
     let problem = Problem::new(error.code(), format!("{host}: {error}"));
     CommandFailure::new(
         FailureKind::Unreachable,

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{TryFutureExt, join_all, try_join_all};
 use tokio::time::Instant;
 
 use sdtd_driver::messaging::{BrokerAddress, MessageClient, TemporaryTopic};
@@ -93,10 +93,14 @@ impl BenchRun<'_> {
             session: self.session,
             facts: self.facts,
             setup: &setup,
-            note: &|text| self.note(text),
+            note: &|text| self.show_note(text),
         };
         let mut workers = self
-            .unless_interrupted(launcher.start_workers(placement))
+            .unless_interrupted(
+                launcher
+                    .start_workers(placement)
+                    .map_err(start_failure_problem),
+            )
             .await?;
         for topic in self
             .client
@@ -137,7 +141,7 @@ impl BenchRun<'_> {
 
     /// Deletes a benchmark's topic, and tells the user that it is gone or how to delete it.
     async fn delete_topic(&self, topic: &str) {
-        self.note(match self.client.delete_topic(topic).await {
+        self.show_note(match self.client.delete_topic(topic).await {
             Ok(()) => format!("Deleted topic {topic}; the brokers free its space within a minute."),
             Err(problem) => format!(
                 "Could not delete the topic ({}). Run `sdtd topics delete {topic}`.",
@@ -147,7 +151,7 @@ impl BenchRun<'_> {
     }
 
     /// Shows a sentence to the user.
-    fn note(&self, text: String) {
+    fn show_note(&self, text: String) {
         (self.on_event)(BenchEvent::Note(text));
     }
 
@@ -186,7 +190,7 @@ impl BenchRun<'_> {
             duration: self.duration,
             max_bytes: self.forecast.max_bytes / f64::from(shares),
         };
-        self.note(format!("Warming up for {} s.", WARM_UP.as_secs()));
+        self.show_note(format!("Warming up for {} s.", WARM_UP.as_secs()));
         self.run_step(
             workers,
             topic,
@@ -218,7 +222,7 @@ impl BenchRun<'_> {
             time_ms: now_ms(),
             workload: self.workload,
             brokers: self.brokers.len(),
-            load_on: workers.iter().map(WorkerProcess::place).collect(),
+            load_on: workers.iter().map(WorkerProcess::location_name).collect(),
             verdict: BenchVerdict::new(
                 peak.as_ref().unwrap_or(&steady),
                 &self.workload,
@@ -239,13 +243,13 @@ impl BenchRun<'_> {
         let rate = limits
             .bytes_per_s
             .map_or("as fast as possible".to_owned(), format_throughput);
-        self.note(format!(
+        self.show_note(format!(
             "Writing {rate} for {} s.",
             limits.duration.as_secs()
         ));
         let step = self.run_step(workers, topic, limits).await?;
         if step.acknowledged.bytes_per_s * step.acknowledged.seconds > limits.max_bytes * 0.99 {
-            self.note(format!(
+            self.show_note(format!(
                 "The step ended after {:.0} s, to keep half of the disks' free space.",
                 step.acknowledged.seconds
             ));
@@ -283,7 +287,7 @@ impl BenchRun<'_> {
         let mut timer = tokio::time::interval_at(started + SAMPLING_DELAY, Duration::from_secs(1));
         loop {
             let now = tokio::select! {
-                result = &mut running => return result.map(|_| recorder.borrow().measure()),
+                result = &mut running => return result.map(|_| recorder.borrow().to_measurement()),
                 now = timer.tick() => now,
             };
             let snapshot = self.collector.snapshot();
@@ -292,9 +296,15 @@ impl BenchRun<'_> {
             if now <= started + limits.duration + SAMPLING_DELAY / 2 {
                 recorder.borrow_mut().add_snapshot(&snapshot, topic);
             }
-            (self.on_event)(BenchEvent::Progress(&recorder.borrow().measure()));
+            (self.on_event)(BenchEvent::Progress(&recorder.borrow().to_measurement()));
         }
     }
+}
+
+/// Converts the error of workers that can't be started into a problem with a remedy.
+fn start_failure_problem(error: anyhow::Error) -> Problem {
+    Problem::new(ErrorCode::BenchLoadFailed, format!("{error:#}"))
+        .with_help("the load never goes through SSH tunnels: run sdtd inside the cluster's network, or choose other hosts with `--load-on`")
 }
 
 /// Orders a step from a worker, and adds its reports to the recorder until it is done.
@@ -303,9 +313,9 @@ async fn run_worker_step(
     step: WorkerStep,
     recorder: &RefCell<StepRecorder>,
 ) -> Result<(), Problem> {
-    let place = worker.place();
+    let place = worker.location_name();
     let reports = async {
-        worker.send(&step).await?;
+        worker.send_order(&step).await?;
         while let WorkerReport::Progress {
             acknowledged,
             read_back,
@@ -313,8 +323,8 @@ async fn run_worker_step(
         } = worker.read_report().await?
         {
             let mut recorder = recorder.borrow_mut();
-            recorder.acknowledged.add(&acknowledged);
-            recorder.read_back.add(&read_back);
+            recorder.acknowledged.add_report(&acknowledged);
+            recorder.read_back.add_report(&read_back);
             recorder
                 .measurement
                 .worker_cores

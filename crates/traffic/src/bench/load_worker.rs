@@ -123,7 +123,7 @@ struct TrafficCounter {
 
 impl TrafficCounter {
     /// Counts a message that was due at `due` and has arrived at `now`.
-    fn record(&mut self, content: &MessageContent, due: Instant, now: Instant) {
+    fn record_message(&mut self, content: &MessageContent, due: Instant, now: Instant) {
         self.total_bytes += content.value_len() as u64;
         self.latencies
             .saturating_record((now - due).as_micros() as u64);
@@ -131,7 +131,7 @@ impl TrafficCounter {
     }
 
     /// Returns the bytes and latencies that were counted since the last call.
-    fn take_report(&mut self) -> TrafficReport {
+    fn take_traffic_report(&mut self) -> TrafficReport {
         let latencies = self
             .latencies
             .iter_recorded()
@@ -173,13 +173,13 @@ impl SharedCounter {
         let (mut counter, now) = (self.lock(), Instant::now());
         messages
             .iter()
-            .for_each(|message| counter.record(&message.content, message.due, now));
+            .for_each(|message| counter.record_message(&message.content, message.due, now));
     }
 }
 
 impl MessageSink for &SharedCounter {
     /// Counts a message as read back, with the due time that its key carries. Always continues.
-    fn accept(&mut self, message: &StoredMessage) -> ControlFlow<()> {
+    fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         if let Some(key) = message
             .content
             .key
@@ -188,7 +188,7 @@ impl MessageSink for &SharedCounter {
         {
             let mut counter = self.lock();
             let due = counter.start + Duration::from_micros(u64::from_be_bytes(*key));
-            counter.record(&message.content, due, Instant::now());
+            counter.record_message(&message.content, due, Instant::now());
         }
         ControlFlow::Continue(())
     }
@@ -199,7 +199,7 @@ impl MessageSink for &SharedCounter {
     }
 
     /// Ignores the note: an unavailable partition shows in the latencies.
-    fn note(&mut self, _: &str) {}
+    fn show_note(&mut self, _: &str) {}
 }
 
 /// A worker's direct client, its setup, and the values that it sends.
@@ -265,8 +265,8 @@ impl LoadWorker {
                 () = tokio::time::sleep(Duration::from_millis(500)) => None,
             };
             output.send(&WorkerReport::Progress {
-                acknowledged: acknowledged.lock().take_report(),
-                read_back: read_back.lock().take_report(),
+                acknowledged: acknowledged.lock().take_traffic_report(),
+                read_back: read_back.lock().take_traffic_report(),
                 cpu_cores: (own_cpu_seconds() - cpu_at_start)
                     / start.elapsed().as_secs_f64().max(1.0),
             });

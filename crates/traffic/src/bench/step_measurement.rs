@@ -112,7 +112,7 @@ impl Default for TrafficSum {
 
 impl TrafficSum {
     /// Adds a worker's report.
-    pub fn add(&mut self, report: &TrafficReport) {
+    pub fn add_report(&mut self, report: &TrafficReport) {
         self.bytes += report.bytes;
         self.seconds = self.seconds.max(report.last_at_s);
         for (microseconds, count) in &report.latencies {
@@ -121,7 +121,7 @@ impl TrafficSum {
     }
 
     /// Returns throughput and percentiles so far. The throughput is at most `wanted`, which few messages can exceed.
-    pub fn measure(&self, wanted: Option<f64>) -> TrafficMeasurement {
+    pub fn to_measurement(&self, wanted: Option<f64>) -> TrafficMeasurement {
         let [p50, p95, p99, p999, max] = [0.5, 0.95, 0.99, 0.999, 1.0]
             .map(|quantile| self.latencies.value_at_quantile(quantile) as f64 / 1e3);
         TrafficMeasurement {
@@ -187,14 +187,14 @@ impl StepRecorder {
     }
 
     /// Returns a copy of the measurement with the traffic that was reported so far.
-    pub fn measure(&self) -> StepMeasurement {
+    pub fn to_measurement(&self) -> StepMeasurement {
         let wanted = self.measurement.wanted_bytes_per_s;
         StepMeasurement {
-            acknowledged: self.acknowledged.measure(wanted),
+            acknowledged: self.acknowledged.to_measurement(wanted),
             read_back: self
                 .measurement
                 .read_back
-                .map(|_| self.read_back.measure(wanted)),
+                .map(|_| self.read_back.to_measurement(wanted)),
             ..self.measurement.clone()
         }
     }

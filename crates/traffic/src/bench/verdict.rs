@@ -34,7 +34,7 @@ pub enum Bottleneck {
 impl Bottleneck {
     /// Returns the resource's name in a sentence.
     #[must_use]
-    pub fn noun(self) -> &'static str {
+    pub fn display_name(self) -> &'static str {
         match self {
             Self::Generator => "load generator",
             Self::Disk => "disk",
@@ -44,7 +44,7 @@ impl Bottleneck {
     }
 
     /// Returns what would raise this limit.
-    fn remedy(self) -> &'static str {
+    fn describe_remedy(self) -> &'static str {
         match self {
             Self::Generator => {
                 "The cluster can take more: use more or faster hosts with `--load-on`, and a build of `cargo build --release`."
@@ -101,7 +101,10 @@ impl BenchVerdict {
             verdict.summary = "unknown: the run was too short to sample the hosts.".to_owned();
             return verdict;
         };
-        let (noun, percent) = (busiest.resource.noun(), format_percent(busiest.utilization));
+        let (noun, percent) = (
+            busiest.resource.display_name(),
+            format_percent(busiest.utilization),
+        );
         let closest = format!(
             "The busiest resource was the {noun} of {} ({percent}).",
             busiest.place
@@ -179,7 +182,7 @@ fn list_resource_uses<'a>(
 
 /// Lists what would help against a bottleneck; compression only if it shrinks the workload's messages.
 fn list_advice(bottleneck: Bottleneck, workload: &Workload) -> Vec<String> {
-    let mut advice = vec![bottleneck.remedy().to_owned()];
+    let mut advice = vec![bottleneck.describe_remedy().to_owned()];
     let ratio = PayloadPool::generate(workload.payload).compression_ratio();
     if matches!(bottleneck, Bottleneck::Disk | Bottleneck::Network)
         && workload.compression == BatchCompression::None

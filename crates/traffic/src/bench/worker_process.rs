@@ -12,8 +12,6 @@ use sdtd_host::{
     CommandChannel, InteractiveScript, LocalMachine, PackageUpload, PrivilegeMethod, RemoteHost,
     ShellHost,
 };
-use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::{CpuArchitecture, HostName};
 use sdtd_run::session::{Facts, Session};
@@ -59,13 +57,13 @@ impl WorkerProcess {
                 .await?,
         };
         // If this fails, the script has ended, and its last line says why.
-        let _ = worker.send(setup).await;
+        let _ = worker.send_order(setup).await;
         worker.read_report().await?;
         Ok(worker)
     }
 
     /// Sends an order as a line of JSON.
-    pub async fn send(&mut self, order: &impl Serialize) -> Result<()> {
+    pub async fn send_order(&mut self, order: &impl Serialize) -> Result<()> {
         Ok(self
             .script
             .send_lines(&(serde_json::to_string(order)? + "\n"))
@@ -89,7 +87,7 @@ impl WorkerProcess {
     }
 
     /// Returns the name of the worker's host, or `this machine`.
-    pub fn place(&self) -> String {
+    pub fn location_name(&self) -> String {
         self.host
             .as_ref()
             .map_or("this machine", HostName::as_str)
@@ -107,21 +105,10 @@ pub(super) struct WorkerLauncher<'a> {
 
 impl WorkerLauncher<'_> {
     /// Starts at least one worker as the placement says; only an automatic one falls back to this machine.
-    pub async fn start_workers(
-        &self,
-        placement: &LoadPlacement,
-    ) -> Result<Vec<WorkerProcess>, Problem> {
-        self.try_start_workers(placement).await.map_err(|error| {
-            Problem::new(ErrorCode::BenchLoadFailed, format!("{error:#}"))
-                .with_help("the load never goes through SSH tunnels: run sdtd inside the cluster's network, or choose other hosts with `--load-on`")
-        })
-    }
-
-    /// Does the work of [`Self::start_workers`], with plain errors.
-    async fn try_start_workers(&self, placement: &LoadPlacement) -> Result<Vec<WorkerProcess>> {
+    pub async fn start_workers(&self, placement: &LoadPlacement) -> Result<Vec<WorkerProcess>> {
         let program = std::env::current_exe()?;
         let hosts = match placement {
-            LoadPlacement::Automatic => self.choose_hosts(),
+            LoadPlacement::Automatic => self.choose_worker_hosts(),
             LoadPlacement::ThisMachine => Vec::new(),
             LoadPlacement::Hosts(hosts) => hosts.iter().collect(),
         };
@@ -163,12 +150,12 @@ impl WorkerLauncher<'_> {
         Ok(workers)
     }
 
-    /// Chooses up to three hosts that can run this program: those without a broker, or else those with most cores.
-    fn choose_hosts(&self) -> Vec<&HostName> {
+    /// Chooses up to three hosts that can run a worker, most cores first; hosts with brokers only if no other can.
+    fn choose_worker_hosts(&self) -> Vec<&HostName> {
         let suitable = self
             .facts
             .keys()
-            .filter(|host| self.suitable_shell(host).is_ok());
+            .filter(|host| self.require_worker_host(host).is_ok());
         let (with_broker, without): (Vec<_>, Vec<_>) = suitable.partition(|host| {
             self.setup
                 .brokers
@@ -186,7 +173,7 @@ impl WorkerLauncher<'_> {
     }
 
     /// Returns the connection to a host; fails unless it is a deployed SSH host with this program's architecture.
-    fn suitable_shell(&self, host: &HostName) -> Result<&ShellHost> {
+    fn require_worker_host(&self, host: &HostName) -> Result<&ShellHost> {
         let (Some(RemoteHost::Shell(shell)), Some(facts)) =
             (self.session.connected_hosts.get(host), self.facts.get(host))
         else {
@@ -208,7 +195,7 @@ impl WorkerLauncher<'_> {
         host: &HostName,
         upload: PackageUpload<'_>,
     ) -> Result<WorkerProcess> {
-        let shell = self.suitable_shell(host)?;
+        let shell = self.require_worker_host(host)?;
         ensure!(
             self.facts[host]
                 .disks

@@ -24,7 +24,7 @@ pub enum PayloadKind {
 pub(super) struct PayloadPool(pub Vec<Bytes>);
 
 impl PayloadPool {
-    /// Generates values of this kind until they add up to 1 MiB; the same ones each time.
+    /// Generates about 1 MiB of message values of this kind, from a fixed random seed.
     pub fn generate(kind: PayloadKind) -> Self {
         let (mut random, mut values, mut bytes) = (fastrand::Rng::with_seed(1), Vec::new(), 0);
         while bytes < POOL_BYTES {
