@@ -200,7 +200,7 @@ hushed() { # mask|unmask|disable unit...
 apt() {
   how=$1; shift
   [ "$how" = update ] || set -- -y --no-install-recommends "$@"
-  DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=120 -o Acquire::Retries=0 -o Acquire::http::Timeout=10 \
+  DEBIAN_FRONTEND=noninteractive apt-get -q -o DPkg::Lock::Timeout=600 -o Acquire::Retries=0 -o Acquire::http::Timeout=10 \
     -o Acquire::https::Timeout=10 "$how" "$@" >&2 || return 1 # its own code for a failure is 100
 }
 
