@@ -81,6 +81,8 @@ fn allowed_names<'a>(
         | "Probe.http.port"
         | "Probe.send.port"
         | "LoadBalancedEndpoint.port"
+        | "RoleTlsSpec.ports"
+        | "RoleTlsSpec.replaced_ports"
         | "RoleSpec.stored_addresses" => {
             let ports = roles_of_entry(check, entry)
                 .into_iter()
@@ -97,6 +99,7 @@ fn allowed_names<'a>(
         | "InitStepSpec.hook"
         | "JobEngineSpec.agent"
         | "MigrationUndoHook.hook"
+        | "ServiceSecuritySpec.after_phase"
         | "DrainHooks.before_stop"
         | "DrainHooks.after_start"
         | "DrainHooks.before_removal" => {

@@ -172,6 +172,7 @@ async fn confirm_and_measure(
         driver: &service.handle.action.driver,
         client: &*service.client,
         brokers: &service.brokers,
+        identity: service.handle.prober.credentials.identity()?,
         collector: &collector,
         workload,
         duration: args.duration,

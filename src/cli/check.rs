@@ -70,10 +70,12 @@ async fn check_hosts(
     let input = run.session.plan_input(&facts);
     let checks = planner::host_checks(input).map_err(plan_failure);
     let connections = run.session.check_connections(input, |_| true).await;
+    let certificates = run.session.check_certificates(&facts);
     let cluster = run.session.cluster.name.to_string();
     run.close().await;
     let mut checks = checks?;
     checks.extend(connections?);
+    checks.extend(certificates);
     let verdict = checks.iter().map(|check| check.verdict).max();
     let document = CheckDocument {
         v: SCHEMA,

@@ -8,6 +8,7 @@ use clap::builder::NonEmptyStringValueParser;
 use sdtd_driver::messaging::{ConsumerOptions, LogPosition, PartitionSelection};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::id::LoginName;
 use sdtd_traffic::message_filter::MessageFilter;
 use sdtd_traffic::message_text::MessageFormat;
 use sdtd_traffic::quantities::{parse_duration, parse_position};
@@ -29,6 +30,9 @@ pub struct ConsumeArgs {
     topic: String,
     #[command(flatten)]
     inventory: InventoryArg,
+    /// Log in as this user, with only its permissions, to try what its program may do.
+    #[arg(long, value_name = "LOGIN")]
+    user: Option<LoginName>,
     /// Wait for new messages until Ctrl-C, instead of stopping at the end.
     #[arg(short, long)]
     follow: bool,
@@ -95,8 +99,11 @@ pub async fn run(global: &GlobalArgs, args: &ConsumeArgs) -> Result<(), CommandF
     let (mut name, mut inventory) = (args.topic.clone(), args.inventory.clone());
     inventory.separate_from_subject("topic", &mut name)?;
     with_reachable_hosts(global, &inventory, "consume", async |run, facts| {
-        let service = MessageService::find(run, facts)?;
+        let mut service = MessageService::find(run, facts)?;
         let topic = service.find_topic(&name, &args.partition).await?;
+        if let Some(login) = &args.user {
+service.use_login(login, &name).await?;
+}
         let options = ConsumerOptions {
             partitions: match &args.group {
                 Some(group) => PartitionSelection::Group(group.clone()),

@@ -113,15 +113,17 @@ async fn apply_saved_plan(
     request: &Request,
     saved: SavedPlan,
 ) -> Result<(), CommandFailure> {
-    let planned = run
-        .session
-        .prepare_plan(request, PackagePolicy::OnlyName)
-        .await;
+    let package_policy = if saved.is_masked {
+        PackagePolicy::Fetch
+    } else {
+        PackagePolicy::OnlyName
+    };
+    let planned = run.session.prepare_plan(request, package_policy).await;
     let planned = match planned {
         Ok(planned) => planned,
         Err(failure) => return Err(run.end_with_failure(Some(failure), NO_PLAN).await),
     };
-    if saved.plan.basis != planned.plan.basis {
+    if !saved.is_still_valid(&planned.plan) {
         let problem = Problem::new(
             ErrorCode::PlanOutdated,
             "the cluster or the inventory has changed since the plan was saved",
@@ -134,7 +136,11 @@ async fn apply_saved_plan(
         return Err(run.end_with_failure(Some(failure), headline).await);
     }
     let planned = PreparedPlan {
-        plan: saved.plan,
+        plan: if saved.is_masked {
+            planned.plan
+        } else {
+            saved.plan
+        },
         files: saved.files,
         on_drift: DriftPolicy::Refuse,
         ..planned
@@ -251,7 +257,7 @@ pub async fn confirm_and_apply(
 }
 
 /// Has the user confirm a plan, locks, writes `edit`; returns the final plan and the lock (`None` if nothing to do).
-/// Checks the plan for outages first. If the hosts have changed meanwhile, it plans and asks again.
+/// Checks the plan for outages first, and saves new secrets last. If the hosts have changed, it plans and asks again.
 /// An error comes with the headline for the run's summary.
 async fn confirm_plan_and_lock(
     global: &GlobalArgs,
@@ -287,7 +293,10 @@ async fn confirm_plan_and_lock(
                 }
                 continue;
             }
-            Ok(RecheckedPlan::Valid(planned)) => match edit.map_or(Ok(()), InventoryEdit::write) {
+            Ok(RecheckedPlan::Valid(planned)) => match run
+                .save_secrets()
+                .and_then(|()| edit.map_or(Ok(()), InventoryEdit::write))
+            {
                 Ok(()) => return Ok((planned, Some(lock))),
                 Err(failure) => failure,
             },

@@ -7,6 +7,7 @@ use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::id::LoginName;
 use sdtd_monitor::Collector;
 use sdtd_run::session::Facts;
 
@@ -67,6 +68,25 @@ impl MessageService {
             brokers,
             client,
         })
+    }
+
+    /// Replaces the client by one that logs in as a program would; fails if the login may not use this topic at all.
+    pub async fn use_login(
+        &mut self,
+        login: &LoginName,
+        topic: &str,
+    ) -> Result<(), CommandFailure> {
+        let users = self.handle.require_users()?;
+        self.client = users.log_in(self.handle.driver_request(), login).await?;
+        let visible = self.client.list_topics().await?;
+        if visible.iter().any(|visible| visible.name == topic) {
+            return Ok(());
+        }
+        let cause = format!("`{login}` may neither read nor write the topic `{topic}`");
+        let help = "add the topic to its `read` or `write` under `users:`, and run `sdtd deploy`";
+        Err(Problem::new(ErrorCode::ClientRefused, cause)
+            .with_help(help)
+            .into())
     }
 
     /// Starts a collector that samples the brokers.

@@ -34,6 +34,7 @@ mod roll_args;
 mod rollback;
 mod scale;
 mod secret;
+mod security;
 mod service;
 mod service_handle;
 mod setup;
@@ -47,6 +48,7 @@ mod topics;
 mod unlock;
 mod upgrade;
 mod user_folders;
+mod users;
 mod verification_state;
 pub mod verify;
 
@@ -230,6 +232,12 @@ enum Command {
     Unlock(unlock::UnlockArgs),
     /// Close the SSH connections that earlier runs kept open (`ssh: { persist: … }`).
     Disconnect(disconnect::DisconnectArgs),
+    /// Show what is closed, switch TLS and logins on or off while the cluster runs, or replace the authority.
+    #[command(subcommand)]
+    Security(security::SecurityCommand),
+    /// List the logins of programs, print the settings of a client, or delete a login.
+    #[command(subcommand)]
+    Users(users::UsersCommand),
     /// Print a password or another secret of a service, or list their names.
     Secret(secret::SecretArgs),
     /// Create, check and render the folder of a service of your own; contacts no host.
@@ -258,6 +266,7 @@ enum Command {
 pub fn main() -> ExitCode {
     // Processes that outlive sdtd, such as local services, must not inherit a file or a lock of its caller.
     close_fds::set_fds_cloexec(3, &[]);
+    sdtd_security::forbid_core_files();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         Err(error) => {
@@ -354,6 +363,8 @@ async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
         Command::Drill(args) => drill::run(global, args).await,
         Command::Unlock(args) => unlock::run(global, args).await,
         Command::Disconnect(args) => disconnect::run(global, args).await,
+        Command::Security(command) => security::run(global, command).await,
+        Command::Users(command) => users::run(global, command).await,
         Command::Secret(args) => secret::run(global, args).await,
         Command::Service(command) => service::run(global, command),
         Command::Explain(args) => explain::run(global, args),

@@ -17,14 +17,13 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, memory_text, plan_text};
 use sdtd_plan::planner::assumed_facts;
-use sdtd_plan::secret_settings::secrets_in_plan;
-use sdtd_plan::{Plan, plan_of_facts};
+use sdtd_plan::{Plan, Step, plan_of_facts};
 use sdtd_run::session::{
     DeployOptions, OutagePolicy, PackagePolicy, PreparedPlan, Request, RequestedAction,
     plan_failure,
 };
 
-use crate::report::{hide_secrets, standard_output};
+use crate::report::{SecretMask, standard_output};
 
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
@@ -75,6 +74,49 @@ pub struct SavedPlan {
     pub plan: Plan,
     /// The paths of the packages that the plan sends, by SHA-256.
     pub files: BTreeMap<String, PathBuf>,
+    /// Whether secrets in the plan are masked. Such a plan is made again from the same basis when it is applied.
+    #[serde(default)]
+    pub is_masked: bool,
+}
+
+impl SavedPlan {
+    /// Creates the saved form of a plan, in which all secrets are masked.
+    fn without_secrets(plan: &Plan, files: BTreeMap<String, PathBuf>) -> Self {
+        let masked = mask_all_secrets(plan);
+        Self {
+            is_masked: masked != *plan,
+            plan: masked,
+            files,
+        }
+    }
+
+    /// Whether a plan that was made now has the same basis and, if this one is masked, shows the same changes.
+    pub fn is_still_valid(&self, present: &Plan) -> bool {
+        let shown = Plan {
+            waves: mask_all_secrets(present).waves,
+            ..self.plan.clone()
+        };
+        self.plan.basis == present.basis
+            && (!self.is_masked
+                || plan_text(&shown, PlanDetail::Usual) == plan_text(&self.plan, PlanDetail::Usual))
+    }
+}
+
+/// Returns a plan without known secrets, and without the values of keys such as `password`.
+fn mask_all_secrets(plan: &Plan) -> Plan {
+    let mut plan = mask_plan(plan);
+    let mask = SecretMask::default();
+    for batch in plan.waves.iter_mut().flat_map(|wave| &mut wave.batches) {
+        for step in &mut batch.steps {
+            if let Step::File { before, after, .. } = step {
+                before
+                    .iter_mut()
+                    .chain([after])
+                    .for_each(|text| *text = mask.mask_text(text));
+            }
+        }
+    }
+    plan
 }
 
 /// Runs `sdtd plan`: prints what a deploy would change, and saves the plan with `--out`.
@@ -113,7 +155,14 @@ pub async fn run(global: &GlobalArgs, args: &PlanArgs) -> Result<(), CommandFail
         .check_outage(&planned.plan, &planned.facts, OutagePolicy::Warn)
         .await;
     let notes = notes.unwrap_or_else(|failure| failure.problems);
+    // A saved plan names the authority, which must therefore stay the same.
+    let saved_secrets = if args.out.is_some() {
+        run.save_secrets()
+    } else {
+        Ok(())
+    };
     run.close().await;
+    saved_secrets?;
     let PreparedPlan {
         mut plan,
         files,
@@ -121,13 +170,7 @@ pub async fn run(global: &GlobalArgs, args: &PlanArgs) -> Result<(), CommandFail
         ..
     } = planned;
     if let Some(path) = &args.out {
-        save_plan(
-            path,
-            &SavedPlan {
-                plan: plan.clone(),
-                files,
-            },
-        )?;
+        save_plan(path, &SavedPlan::without_secrets(&plan, files))?;
     }
     plan.warnings.extend(notes);
     if missing.is_empty() {
@@ -169,7 +212,7 @@ fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> Result<(), C
     Ok(())
 }
 
-/// Writes a plan as JSON, with its secrets unmasked. A new file is readable by its owner only.
+/// Writes a plan as JSON, into a file that only its owner can read.
 fn save_plan(path: &std::path::Path, saved: &SavedPlan) -> anyhow::Result<()> {
     let text = serde_json::to_string_pretty(saved).unwrap_or_default();
     let written = std::fs::OpenOptions::new()
@@ -198,7 +241,7 @@ pub fn plan_offline(opened: &OpenedInventory) -> Result<Plan, CommandFailure> {
     plan_of_facts(cluster, &opened.catalog, &facts).map_err(plan_failure)
 }
 
-/// Reads a saved plan, and masks its secrets in all later output. Fails if it has another format version.
+/// Reads a saved plan. Fails if it has another format version.
 ///
 /// # Errors
 /// When it can't be read or is of another format.
@@ -226,7 +269,5 @@ pub fn load_saved_plan(path: &std::path::Path) -> Result<SavedPlan, CommandFailu
             problem.with_help("make a new plan with `sdtd plan --out`"),
         ));
     }
-    let saved: SavedPlan = serde_json::from_str(&text).map_err(|e| wrong(e.to_string()))?;
-    hide_secrets(secrets_in_plan(&saved.plan));
-    Ok(saved)
+    serde_json::from_str(&text).map_err(|e| wrong(e.to_string()))
 }

@@ -15,6 +15,7 @@ use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::id::LoginName;
 use sdtd_traffic::message_feeder::MessageFeeder;
 use sdtd_traffic::message_input::{LineSource, MessageInput, PartitionChoice};
 use sdtd_traffic::message_text::MessageFormat;
@@ -38,6 +39,9 @@ pub struct ProduceArgs {
     topic: String,
     #[command(flatten)]
     inventory: InventoryOption,
+    /// Log in as this user, with only its permissions, to try what its program may do.
+    #[arg(long, value_name = "LOGIN")]
+    user: Option<LoginName>,
     /// Send these texts as messages, instead of the lines of standard input.
     #[arg(value_name = "MESSAGE", conflicts_with_all = ["file", "sample"])]
     messages: Vec<String>,
@@ -152,8 +156,11 @@ pub async fn run(global: &GlobalArgs, args: &ProduceArgs) -> Result<(), CommandF
     }
     let sources = args.open_sources()?;
     with_reachable_hosts(global, &inventory, "produce", async |run, facts| {
-        let service = MessageService::find(run, facts)?;
+        let mut service = MessageService::find(run, facts)?;
         let topic = service.find_topic(name, args.partition.as_slice()).await?;
+        if let Some(login) = &args.user {
+            service.use_login(login, name).await?;
+        }
         if topic.internal {
             return Err(usage_error(format!("`{name}` is an internal topic"), "`sdtd topics list` shows those that you can write to"));
         }

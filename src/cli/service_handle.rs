@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use sdtd_catalog::ServiceDescriptor;
 use sdtd_catalog::descriptor::DriverAction;
-use sdtd_driver::{DriverRequest, ServiceDriver};
+use sdtd_driver::{DriverRequest, ServiceDriver, Users};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
 use sdtd_run::session::Facts;
 use sdtd_run::verify::Prober;
@@ -50,6 +51,7 @@ impl ServiceHandle {
         does: &str,
     ) -> Result<Self, CommandFailure> {
         let prober = run.session.create_prober(run.session.cluster_view(facts));
+        prober.credentials.identity()?;
         for service in run.session.cluster.services.keys() {
             let folder = run.session.catalog.service_folder(service);
             let action = folder.and_then(|f| select_action(&f.descriptor)).cloned();
@@ -72,6 +74,18 @@ impl ServiceHandle {
             ErrorCode::NoServiceForCommand,
             cause,
         ))
+    }
+
+    /// Returns the driver's capability to manage logins; fails if the cluster has no certificate authority yet.
+    pub fn require_users(&self) -> Result<&dyn Users, Problem> {
+        if self.prober.view.security.authorities.is_empty() {
+            return Err(Problem::new(
+                ErrorCode::UnknownLogin,
+                "the cluster has no logins, since it has no security",
+            )
+            .with_help("`sdtd security on` switches it on"));
+        }
+        self.driver.require_users()
     }
 
     /// Creates a request to the service's driver.

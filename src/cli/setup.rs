@@ -1,7 +1,7 @@
 //! What every command needs first: the catalog, the inventory, connections.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
 use tempfile::TempDir;
@@ -15,7 +15,8 @@ use sdtd_driver::DriverRegistry;
 use sdtd_host::HostError;
 use sdtd_host::host_problems;
 use sdtd_inventory::{
-    Cluster, FindingSeverity, FindingStyle, Host, InventoryError, LoadedInventory,
+    Cluster, FindingSeverity, FindingStyle, Host, InventoryError, InventoryVariables,
+    LoadedInventory, ReadContext, find_secrets_source,
 };
 use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -30,6 +31,7 @@ use sdtd_run::session::{
     ConnectOptions, ConnectResult, HostConnector, Session, accept_host_keys, assign_local_roots,
     connect_hosts,
 };
+use sdtd_security::{ClusterSecrets, SecretStore};
 
 use crate::report;
 use crate::report::{Output, OutputFormat, OutputOptions, Reporters, SecretMask};
@@ -58,6 +60,8 @@ pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
 pub struct OpenedInventory {
     /// The inventory.
     pub loaded: LoadedInventory,
+    /// The operator's secrets.
+    pub secret_store: SecretStore,
     /// The service descriptors.
     pub catalog: Catalog,
     /// The folders for sdtd's own files on this machine.
@@ -87,12 +91,31 @@ pub fn open_edited_inventory(
     let dirs = UserFolders::find()?;
     let catalog = load_catalog(global)?;
     let path = find_inventory(inventory, &dirs)?;
-    let env: BTreeMap<String, String> = std::env::vars().collect();
+    let mut env: InventoryVariables = std::env::vars().collect();
+    // A pipe can be read only once. The loader reports a file that can't be read.
+    let first_text = std::fs::read_to_string(&path).ok();
+    let secret_store = open_secret_store(
+        &path,
+        first_text.as_deref().unwrap_or_default(),
+        &catalog,
+        &env,
+    )?;
+    env.extend(
+        secret_store
+            .iter()
+            .flat_map(|store| store.secrets().variables.clone()),
+    );
     let read = |text: Option<&str>| {
         let loaded = sdtd_inventory::load_inventory(&path, text, &catalog, &env);
         loaded.map_err(|error| inventory_failure(global, &error))
     };
-    let mut loaded = read(None)?;
+    let mut loaded = read(first_text.as_deref())?;
+    let secret_store = secret_store.ok_or_else(|| {
+        Problem::new(
+            ErrorCode::InternalError,
+            "a valid inventory names no place for secrets",
+        )
+    })?;
     let text = edit(&catalog, &loaded.text)?;
     if text != loaded.text {
         let kind = FailureKind::Refused;
@@ -105,10 +128,33 @@ pub fn open_edited_inventory(
         &BTreeMap::new(),
     )));
     Ok(OpenedInventory {
+        secret_store,
         loaded,
         catalog,
         dirs,
     })
+}
+
+/// Reads the secrets that an inventory's text names, and masks them in all output; `None` if the text has errors there.
+fn open_secret_store(
+    path: &Path,
+    text: &str,
+    catalog: &Catalog,
+    variables: &InventoryVariables,
+) -> Result<Option<SecretStore>, CommandFailure> {
+    let path = std::path::absolute(path).unwrap_or_default();
+    let context = ReadContext {
+        catalog,
+        variables,
+        folder: path.parent().unwrap_or(&path),
+    };
+    let Some(source) = find_secrets_source(text, &context) else {
+        return Ok(None);
+    };
+    let store = SecretStore::open(source)
+        .map_err(|problem| CommandFailure::new(FailureKind::Usage, problem))?;
+    report::hide_secrets(store.secrets().values_to_mask());
+    Ok(Some(store))
 }
 
 /// Converts the errors of an inventory into the command's error.
@@ -145,6 +191,8 @@ pub struct CommandRun {
     pub interrupts: AbortHandle,
     /// The live output, which is hidden while the user is asked.
     pub screen: report::TerminalScreen,
+    /// Where the operator's secrets are kept.
+    pub secret_store: SecretStore,
     /// The inventory's file.
     pub path: PathBuf,
     /// The folders for sdtd's own files on this machine.
@@ -261,6 +309,7 @@ pub async fn begin_run(
         password.as_deref(),
     );
     let OpenedInventory {
+        secret_store,
         loaded,
         catalog,
         dirs,
@@ -280,11 +329,15 @@ pub async fn begin_run(
     let hosts = loaded.cluster.hosts.values().cloned().collect();
     let connected = joiner.connect(hosts).await;
     let knows = (loaded.cluster, catalog, package_cache(global, &dirs));
-    let session = create_session(global, knows, (joiner, connected), events.clone());
+    let session = Session {
+        secrets: secret_store.secrets().clone(),
+        ..create_session(global, knows, (joiner, connected), events.clone())
+    };
     let questions = (unreachable_policy != UnreachablePolicy::Ignore).then(|| events.clone());
     let interrupts = handle_interrupts(&session.stop, questions);
     let path = loaded.path;
     let run = CommandRun {
+        secret_store,
         session,
         events,
         reporters,
@@ -331,6 +384,7 @@ fn create_session(
         patience: global.patience,
         relay_policy: global.relay_policy(),
         stop: StopSignal::default(),
+        secrets: ClusterSecrets::default(),
         hide_secrets: report::hide_secrets,
         seed: uuid::Uuid::new_v4().to_string(),
     }
@@ -466,6 +520,27 @@ fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandl
 }
 
 impl CommandRun {
+    /// Saves the session's secrets if they have changed, and asks for a backup if they have a new authority.
+    ///
+    /// # Errors
+    /// When they can't be saved.
+    pub fn save_secrets(&mut self) -> Result<(), CommandFailure> {
+        let (store, secrets) = (&mut self.secret_store, &self.session.secrets);
+        let has_new_authority = store.secrets().newest_authority() != secrets.newest_authority();
+        self.screen.suspend(|| store.save(secrets))?;
+        if has_new_authority {
+            let cause = format!(
+                "the key of the new certificate authority is only in {}",
+                store.source()
+            );
+            self.events.emit_warning(
+                Problem::new(ErrorCode::SecretsNeedBackup, cause)
+                    .with_help("back it up now: without it, sdtd can't operate the cluster"),
+            );
+        }
+        Ok(())
+    }
+
     /// Ends a failed run: reports the error, closes all connections, and returns the error without its problems.
     pub async fn end_with_failure(
         self,

@@ -11,14 +11,13 @@ use sdtd_catalog::descriptor::StatusProbes;
 use sdtd_driver::ProbeAnswer;
 use sdtd_facts::UnitFact;
 use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_model::error_code::code_suffix;
-use sdtd_model::event::InstanceSummary;
+use sdtd_model::event::{InstanceSummary, Problem};
 use sdtd_plan::{InstanceView, migrations, versions};
 use sdtd_run::session::Facts;
 use sdtd_run::verify::Prober;
 
 use crate::report::job_table::{JobRow, job_rows, write_job_table};
-use crate::report::{StatusMark, count_noun, format_duration, standard_output};
+use crate::report::{count_noun, format_duration, standard_output};
 
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error};
@@ -71,6 +70,9 @@ struct StatusDocument<'a> {
     /// Services with an upgrade or migration that is not finalized.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unfinished: Vec<String>,
+    /// Notes on security: waiting steps, certificates, logins, and plaintext or refused clients.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    security: Vec<Problem>,
 }
 
 /// Runs `sdtd status`: prints the state of all instances, repeatedly with `--watch`.
@@ -101,7 +103,8 @@ async fn print_status(
         .session
         .create_prober(run.session.cluster_view(&facts))
         .with_shared_answers();
-    let (rows, engines) = tokio::join!(
+    let (security, rows, engines) = tokio::join!(
+        run.session.security_notes(&prober, &facts),
         instance_rows(&prober, &facts),
         run.session.observe_jobs(&facts)
     );
@@ -123,6 +126,7 @@ async fn print_status(
             healthy: healthy && failed.is_empty(),
             instances: &rows,
             jobs,
+            security,
             unreachable: failed.iter().map(|(host, _)| host.to_string()).collect(),
             leaving: leaving.into_iter().map(|note| note.cause).collect(),
             unfinished: unfinished.into_iter().map(|note| note.cause).collect(),
@@ -141,14 +145,8 @@ async fn print_status(
             out.write_line("").map_err(output_error)?;
             write_job_table(&mut out, &jobs).map_err(output_error)?;
         }
-        for note in leaving.into_iter().chain(unfinished) {
-            let text = format!("{}{}", note.cause, code_suffix(note.code));
-            out.write_check(StatusMark::Warning, &text, 0, "")
-                .map_err(output_error)?;
-            if let Some(help) = note.help {
-                out.write_line(&format!("    help: {help}"))
-                    .map_err(output_error)?;
-            }
+        for note in leaving.into_iter().chain(unfinished).chain(security) {
+            out.write_note(&note).map_err(output_error)?;
         }
     }
     setup::fail_if_unreachable(global, &failed)?;

@@ -10,8 +10,11 @@ use anstream::ColorChoice;
 use owo_colors::OwoColorize;
 use serde::Serialize;
 
+use sdtd_model::error_code::code_suffix;
+use sdtd_model::event::Problem;
+
 use super::secret_mask::SecretMask;
-use super::style;
+use super::style::{self, StatusMark};
 use super::table::format_table;
 
 /// A text output, such as standard output. It masks secrets, and removes colors if they are not supported.
@@ -150,7 +153,7 @@ impl Output {
     /// As [`Output::write_line`].
     pub fn write_check(
         &mut self,
-        mark: style::StatusMark,
+        mark: StatusMark,
         what: &str,
         width: usize,
         found: &str,
@@ -178,6 +181,21 @@ impl Output {
     pub fn write_diff(&mut self, diff: &str) -> io::Result<()> {
         let lines: Vec<_> = diff.lines().map(color_diff_line).collect();
         self.write_lines(&lines)
+    }
+
+    /// Writes a problem as a warning, with its log lines and its help.
+    ///
+    /// # Errors
+    /// When the output can't be written.
+    pub fn write_note(&mut self, note: &Problem) -> io::Result<()> {
+        let text = format!("{}{}", note.cause, code_suffix(note.code));
+        self.write_check(StatusMark::Warning, &text, 0, "")?;
+        let help = note.help.iter().map(|help| format!("help: {help}"));
+        note.log
+            .iter()
+            .cloned()
+            .chain(help)
+            .try_for_each(|line| self.write_line(&format!("    {line}")))
     }
 
     /// Writes a text as it is, without masking. Does nothing once the reader has closed the pipe.

@@ -42,7 +42,7 @@ config:
     role_manager: *login
     network_authorizer: *login
     cidr_authorizer: *login
-    client_encryption_options.*: sdtd's checks can't encrypt yet
+    client_encryption_options.*: "`security: on` sets them"
 refuses:
   - keys: [default_keyspace_rf]
     above: count.servers
@@ -74,6 +74,7 @@ ignored_env:
   JVM_OPTS: *options
   JVM_EXTRA_OPTS: *options
   CASSANDRA_*: *options
+security: { reserved_keys: [server_encryption_options*] }
 roles:
   server:
     count: { key: { name: servers, default: 3 } }
@@ -81,6 +82,7 @@ roles:
     # Drivers learn the addresses of all servers from any of them, so there is no endpoint on a load balancer.
     ports: { cql: 9042, peer: 7000, jmx: 7199 }
     stored_addresses: [peer]
+    tls: { stays_open: { cql: "anyone can read and change all data: clients can use TLS, but need neither it nor a login" } }
     # With a heap of 256 MiB a server takes 620 MiB.
     memory: { heap: { percent: 25, min: 256, max: 4096 }, overhead: 370 }
     data: { marker: data/system, may_reinitialize: [{ others: &in-ring { exec: { hook: hooks/state.sh } } }] }

@@ -33,6 +33,10 @@ roles:
     count: everywhere
     ports: { stats: 8404 }
     load_balancer: true
+    tls:
+      reloads: true
+      names: "{{ services.keepalived.settings.address | split('/') | first if 'keepalived' in services else '' }}"
+      stays_open: { stats: "{{ 'anyone can read the statistics' if service.open_stats else '' }}" }
     memory: { overhead: 40 }
     files:
       - { template: fronts.cfg.j2, path: "{{ paths.config }}/fronts.cfg", on_change: reload }

@@ -250,14 +250,23 @@ ignored_env:
 topics: kafka/topics
 outage: kafka/outage
 drills: kafka/drill
+security:
+  unsupported_versions: ["2.7.0"]
+  reserved_keys:
+    [authorizer.class.name, super.users, allow.everyone.if.no.acl.found, principal.builder.class, ssl.principal.mapping.rules,
+     ssl.client.auth, ssl.key*, ssl.truststore.*, sasl.*, listener.name.*, zookeeper.ssl.*, zookeeper.set.acl]
+  users: kafka/users
+  after_phase: hooks/znode-acls.sh
 roles:
   controller:
     when: { mode: *controllers, combined: false }
     count: { key: { name: controllers, default: 3, odd: true } }
     # Apart from the brokers' and from what brokers without a number of their own take (up to 1000).
     id: { first: 3001, last: 3999 }
-    ports: { controller: 9093 }
-    stored_addresses: [controller]
+    ports: { controller: 9093, controller-peers: 9394 }
+    # No reload: the client that follows the metadata keeps the certificate of its start (KAFKA-20025).
+    tls: { ports: [controller-peers], replaced_ports: { controller: controller-peers } }
+    stored_addresses: [controller, controller-peers]
     memory: { heap: { percent: 10, min: 128, max: 1024, fixed_rule: true }, overhead: 100 }
     data: { suffix: -controller, marker: meta.properties, may_reinitialize: [{ driver: kafka/replaceable }] }
     files:
@@ -322,14 +331,22 @@ roles:
     when: { combined: false }
     count: { key: { name: brokers, default: 3, per_host: true } }
     id: { first: 1, last: 999, first_setting: first_id }
-    ports: { client: 9092, outside: 19092 }
+    # Programs log in at `secure`. Brokers and sdtd show a certificate at `peers`. Further brokers of a host count up.
+    ports: { client: 9092, secure: 9094, peers: 9294, outside: 19092 }
+    tls: &tls
+      ports: [secure, peers]
+      replaced_ports: { client: peers }
+      names: "{{ services.keepalived.settings.address | split('/') | first if 'keepalived' in services else '' }}"
+      refused_clients: { exec: { hook: hooks/refused-clients.sh, within: 10 } }
     # Brokers tell clients where the others are, so those on another network need addresses of their own.
     outside: &outside
       port: outside
-      risk: anyone who reaches these addresses can read and delete everything, since there is no login yet
+      risk: anyone who reaches these addresses can read and delete everything, unless security is on and finalized
       verify: [{ driver: kafka/advertised }]
     # For the first question only: what it is answered names the brokers themselves.
-    endpoints: { bootstrap: { port: client, balancer_port: 9192, mode: tcp, idle_timeout: 3600 } }
+    endpoints:
+      bootstrap: { port: client, balancer_port: 9192, mode: tcp, idle_timeout: 3600 }
+      secure-bootstrap: { port: secure, balancer_port: 9194, mode: tcp, idle_timeout: 3600 }
     memory: { heap: { percent: 25, min: 256, max: 2048 }, overhead: 160 }
     data:
       several_folders: true
@@ -372,8 +389,12 @@ roles:
     <<: *broker
     when: { mode: kraft, combined: true }
     count: { key: { name: brokers, default: 3, odd: true } }
-    ports: { client: 9092, outside: 19092, controller: 9093 }
-    stored_addresses: [controller]
+    ports: { client: 9092, secure: 9094, peers: 9294, outside: 19092, controller: 9093, controller-peers: 9394 }
+    tls:
+      <<: *tls
+      ports: [secure, peers, controller-peers]
+      replaced_ports: { client: peers, controller: controller-peers }
+    stored_addresses: [controller, controller-peers]
     # A run that is killed once all have joined would not know any more that they hold nothing yet.
     scale: null
     memory: { heap: { percent: 25, min: 256, max: 2048 }, overhead: 180 }

@@ -128,6 +128,9 @@ def check_replication(server):
             dbname="postgres",
             user=login["username"],
             password=login["password"],
+            sslmode=login.get("sslmode"),
+            sslrootcert=login.get("sslrootcert"),
+            sslcert=os.path.join(SETTINGS, "no-certificate"),  # else it looks in $HOME, which it may not enter
             target_session_attrs=role,
             connect_timeout=5,
         )
@@ -173,6 +176,8 @@ def become_postgres(server):
     user = pwd.getpwnam("postgres")
     postgresql = server["postgresql"]
     files = [os.path.join(SETTINGS, name) for name in os.listdir(SETTINGS)]
+    if "ssl_key_file" in postgresql["parameters"]:
+        files.append(postgresql["parameters"]["ssl_key_file"])
     for path in [os.path.dirname(postgresql["data_dir"]), os.path.dirname(postgresql["pgpass"]), *files]:
         os.chown(path, user.pw_uid, user.pw_gid)
     os.initgroups(user.pw_name, user.pw_gid)

@@ -63,11 +63,21 @@ ignored_env:
   JVMFLAGS: *options
   JMX*: *options
   ZOO_*: *options
+security:
+  # `enforce.auth` exists from 3.7 on.
+  unsupported_versions: ["3.6.2"]
+  reserved_keys: [ssl*, portUnification, client.portUnification, secureClientPort, serverCnxnFactory, authProvider.*, enforce.auth.*, skipACL, admin.*]
 roles:
   server:
     count: { key: { name: servers, default: 3, odd: true } }
     id: { first: 1, last: 255 }
     ports: { client: 2181, peer: 2888, election: 3888 }
+    # No reload: the client port keeps the certificate of its start.
+    tls:
+      stays_open:
+        client: >-
+          {{ 'for ' ~ security.plaintext_dependents.zookeeper | join(', ') ~ ': anyone can read and change all data that have no ACL, as only those of Kafka have'
+          if 'zookeeper' in security.plaintext_dependents else 'but only for health counters such as `mntr`; data need a certificate' }}
     memory: { heap: { percent: 8, min: 64, max: 512 }, overhead: 64 }
     data: { marker: version-2, may_reinitialize: [quorum_of_others] }
     files:

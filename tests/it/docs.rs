@@ -72,11 +72,15 @@ fn shell_lines(text: &str) -> Vec<String> {
 fn command_words(line: &str) -> Vec<&str> {
     let line = line.split(" #").next().unwrap_or(line);
     let words = line.split_whitespace().skip(1);
-    let is_word = |word: &&str| word.chars().all(|c| c.is_ascii_lowercase());
+    let is_word = |word: &&str| {
+        !word.starts_with('-') && word.chars().all(|c| c.is_ascii_lowercase() || c == '-')
+    };
     let groups = [
         "topics",
         "groups",
         "jobs",
+        "security",
+        "users",
         "service",
         "completions",
         "schema",
@@ -105,6 +109,7 @@ fn commands_of_the_documents_exist() {
         "examples/tp3/README.md",
         "examples/streams/README.md",
         "docs/jobs.md",
+        "docs/security.md",
     ];
     for document in documents {
         let text = read(document);
@@ -185,6 +190,7 @@ fn links_of_the_documents_lead_somewhere() {
         "CONTRIBUTING.md",
         "CHANGELOG.md",
         "lab/README.md",
+        "docs/security.md",
         "docs/extend/add-a-service.md",
         "docs/extend/core-keys.md",
         "docs/extend/patterns.md",

@@ -24,6 +24,7 @@ pub use super::role_spec::{
     StatusProbes, UnhealthyRestartSpec,
 };
 pub use super::scaling_spec::{MinimumMembersSpec, ScalingSpec};
+pub use super::security_spec::{RoleTlsSpec, ServiceSecuritySpec};
 pub use super::setting_condition::{ServiceDependency, SettingCondition};
 pub use super::setting_conflict::{KeyScope, SettingConflict};
 pub use super::setting_migration::{IntermediateValue, MigrationUndoHook, SettingMigration};
@@ -102,6 +103,9 @@ pub struct ServiceDescriptor {
     /// How the inventory's `jobs:` are run, for services that run programs of users.
     #[serde(default)]
     pub jobs: Option<JobEngineSpec>,
+    /// What `security: on` needs of the service as a whole.
+    #[serde(default)]
+    pub security: ServiceSecuritySpec,
     /// Probes of the service as a whole that must hold in `sdtd verify`, after those of its roles.
     #[serde(default)]
     pub verify: Vec<Probe>,
@@ -226,6 +230,18 @@ impl ServiceDescriptor {
             migrations.flat_map(SettingMigration::hooks)
         }));
         idle.filter(|hook| !used.contains(hook)).collect()
+    }
+
+    /// Returns the hook scripts that only a cluster with security needs.
+    #[must_use]
+    pub fn security_hooks(&self) -> Vec<&str> {
+        let mut hooks = Vec::from_iter(self.security.after_phase.as_deref());
+        for tls in self.roles.values().filter_map(|role| role.tls.as_ref()) {
+            if let Some(Probe::Exec { hook, .. }) = &tls.refused_clients {
+                hooks.push(hook);
+            }
+        }
+        hooks
     }
 
     /// Returns the services that this one depends on directly with these settings.

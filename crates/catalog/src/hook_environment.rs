@@ -55,6 +55,10 @@ hook_variables! {
     HOME = "SDTD_HOME", set: "if the service has a package";
     /// The port with this name, in upper case and with `_` for `-`: `SDTD_PORT_CLIENT` is the port `client`.
     PORT = "SDTD_PORT_<NAME>", set: "for each port of the instance";
+    /// The security phase: `plain`, `open`, `moved` or `closed`.
+    SECURITY = "SDTD_SECURITY", set: "only for `after_phase`";
+    /// The security phase before.
+    SECURITY_BEFORE = "SDTD_SECURITY_BEFORE", set: "only for `after_phase`";
     /// `1` if other members have data already.
     JOINS = "SDTD_JOINS", set: "only then, and only for `init` steps before the first start";
     /// `1` if an earlier run of the same hook was interrupted.

@@ -17,6 +17,7 @@ mod reference;
 pub mod render;
 mod role_spec;
 mod scaling_spec;
+mod security_spec;
 mod setting_condition;
 mod setting_conflict;
 mod setting_migration;

@@ -13,6 +13,7 @@ pub struct OutsideListener {
     /// The name of the role's port for these clients.
     pub port: String,
     /// A warning that says what anyone who reaches the port can do; leave it out if a login protects the port.
+    /// A role with `tls` has no such warning in the security phase `closed`.
     #[serde(default)]
     pub risk: Option<String>,
     /// Probes that must hold for each instance with such an address in `sdtd verify`.

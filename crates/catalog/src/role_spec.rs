@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::RoleName;
+use sdtd_model::security::SecurityPhase;
 
 use super::data_folder::DataFolderSpec;
 use super::lifecycle::{DynamicQuorumSpec, Lifecycle, StaticQuorumSpec};
@@ -14,6 +15,7 @@ use super::load_balancing::LoadBalancedEndpoint;
 use super::outside_listener::OutsideListener;
 use super::probe::{DriverAction, Probe};
 use super::scaling_spec::ScalingSpec;
+use super::security_spec::RoleTlsSpec;
 use super::setting_condition::SettingCondition;
 
 /// A kind of process of a service, such as a server or a worker. Each of its processes is an instance.
@@ -42,6 +44,9 @@ pub struct RoleSpec {
     /// For services whose members tell clients where the others are.
     #[serde(default)]
     pub outside: Option<OutsideListener>,
+    /// How the role uses TLS with `security: on`. Without this key, plans say that all its ports stay open.
+    #[serde(default)]
+    pub tls: Option<RoleTlsSpec>,
     /// Whether the role is a load balancer: each of its instances opens the balancer's ports of all `endpoints`. Its
     /// templates read them as the list `endpoints`.
     /// For services that forward the clients of others.
@@ -135,6 +140,14 @@ fn one() -> u16 {
 }
 
 impl RoleSpec {
+    /// Whether a port of the role exists in a security phase.
+    #[must_use]
+    pub fn has_port_in(&self, port: &str, phase: SecurityPhase) -> bool {
+        self.tls
+            .as_ref()
+            .is_none_or(|tls| tls.has_port_in(port, phase))
+    }
+
     /// Returns the static quorum, whose members join one at a time; `None` if the role has none or can't be scaled.
     #[must_use]
     pub fn join_rules(&self) -> Option<&StaticQuorumSpec> {

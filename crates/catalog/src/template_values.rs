@@ -30,6 +30,8 @@ pub struct TemplateValues {
     pub instance: InstanceValues,
     /// Files and folders on the host.
     pub paths: PathValues,
+    /// The security phase, and the files of the instance's certificate.
+    pub security: SecurityValues,
     /// All members of the instance's role, including the instance itself, by number or else by host.
     pub members: MemberList,
     /// The members that are being removed, by role. It only has the roles with `announced_to` in `scale`.
@@ -38,6 +40,25 @@ pub struct TemplateValues {
     pub endpoints: SharedValue<Vec<EndpointValues>>,
     /// All services of the cluster, by name.
     pub services: BTreeMap<String, OtherServiceValues>,
+}
+
+/// The template values for TLS. An instance must work with others that are one phase ahead or behind.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub struct SecurityValues {
+    /// Whether the instance must accept TLS: from the phase `open` on.
+    pub accepts_tls: bool,
+    /// Whether its own connections must use TLS: from the phase `moved` on.
+    pub uses_tls: bool,
+    /// Whether it must refuse plaintext: in the phase `closed`.
+    pub is_closed: bool,
+    /// The PEM file with its key and its certificate, whose subject is `CN=SERVICE`. Only roles with `tls` get it.
+    pub key_file: String,
+    /// The PEM file with the certificates of the trusted authorities. Only roles with `tls` get it.
+    pub trust_file: String,
+    /// The text of that file.
+    pub trust_pem: String,
+    /// By service, those that need it and have a role without `tls`. Empty without security; no list is empty.
+    pub plaintext_dependents: BTreeMap<String, Vec<String>>,
 }
 
 /// The template values of the cluster.

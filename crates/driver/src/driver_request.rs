@@ -5,6 +5,7 @@ use std::sync::Arc;
 use sdtd_host::Dialer;
 use sdtd_model::id::ServiceName;
 use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_security::Credentials;
 
 use crate::answer_cache::AnswerCache;
 
@@ -21,8 +22,10 @@ pub struct DriverRequest<'a> {
     pub member: Option<&'a InstanceView>,
     /// Other instances that are stopped together with that one.
     pub companions: &'a [&'a InstanceView],
-    /// Opens connections to the cluster's ports.
+    /// Opens connections to the cluster's ports, with TLS where they need it.
     pub dialer: &'a Arc<dyn Dialer>,
+    /// The passwords of logins, and sdtd's certificate for clients that connect by themselves.
+    pub credentials: &'a Credentials,
     /// Answers cached during the same check; `None` if every answer must be fresh, as for gates.
     pub shared: Option<&'a AnswerCache>,
 }

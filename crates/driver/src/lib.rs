@@ -8,8 +8,8 @@
 //! registry.get("NAME")?.topics()?.list_topics(request)
 //! ```
 //! Every driver answers probes ([`HealthProbe`]) and makes changes ([`ChangeExecutor`]). The other traits read, and
-//! return changes where something has to be done: these become part of a plan. Only [`Topics`] also deletes, and
-//! [`messaging`] uses the service as its clients do.
+//! return changes where something has to be done: these become part of a plan. Only [`Topics`] and [`Users`] also
+//! delete, and [`messaging`] uses the service as its clients do.
 
 mod answer_cache;
 mod change_executor;
@@ -24,6 +24,7 @@ mod restart_impact;
 mod service_driver;
 mod topics;
 mod unclean_elections;
+mod users;
 mod value_discovery;
 mod voters;
 
@@ -38,5 +39,6 @@ pub use restart_impact::{OutageImpact, PlannedStops, RestartImpact};
 pub use service_driver::{DriverRegistry, ServiceDriver};
 pub use topics::{PartitionInfo, TopicInfo, Topics};
 pub use unclean_elections::{LeaderlessPartition, UncleanElections};
+pub use users::{ClientAccess, LoginComparison, Users};
 pub use value_discovery::ValueDiscovery;
 pub use voters::{VoterStatus, Voters};

@@ -16,6 +16,7 @@ use crate::replica_placement::ReplicaPlacement;
 use crate::restart_impact::RestartImpact;
 use crate::topics::Topics;
 use crate::unclean_elections::UncleanElections;
+use crate::users::Users;
 use crate::value_discovery::ValueDiscovery;
 use crate::voters::Voters;
 
@@ -30,6 +31,11 @@ pub trait ServiceDriver: HealthProbe + ChangeExecutor {
 
     /// Returns the capability to write and read messages and to manage groups; `None` if the driver lacks it.
     fn messaging(&self) -> Option<&dyn Messaging> {
+        None
+    }
+
+    /// Returns the capability to manage logins and their permissions; `None` if the driver lacks it.
+    fn users(&self) -> Option<&dyn Users> {
         None
     }
 
@@ -75,6 +81,14 @@ pub trait ServiceDriver: HealthProbe + ChangeExecutor {
 }
 
 impl dyn ServiceDriver {
+    /// Returns the capability to manage logins and their permissions, or an error if the driver lacks it.
+    ///
+    /// # Errors
+    /// When the driver lacks it.
+    pub fn require_users(&self) -> Result<&dyn Users, Problem> {
+        self.users().ok_or_else(|| unsupported_problem("users"))
+    }
+
     /// Returns the capability to list, compare and delete topics, or an error if the driver lacks it.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ mod request;
 pub use ledger::{Ledger, NeighborCluster, PathClaim};
 pub use model::{
     DirFact, DiskSpace, FINALIZED_FORMAT, Facts, FileFact, HostAccess, HostFacts, HostRecord,
-    ListeningPort, RECORD_FORMAT, UnitFact,
+    ListeningPort, PLAINTEXT_FORMAT, RECORD_FORMAT, UnitFact,
 };
 pub use parse::{FactsError, parse_facts};
 pub use parse::{parse_record, split_off_ledgers};

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::OutsideAddress;
 use sdtd_model::id::CpuArchitecture;
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_model::security::SecurityRecord;
 
 use super::ledger::{Ledger, NeighborCluster};
 
@@ -220,7 +221,9 @@ pub struct ListeningPort {
 }
 
 /// The newest record format that this version can read: a record with a newer one is refused.
-pub const RECORD_FORMAT: u32 = 2;
+pub const RECORD_FORMAT: u32 = 3;
+/// The record format of a cluster without security: versions of sdtd that know no security can read it.
+pub const PLAINTEXT_FORMAT: u32 = 2;
 /// The record format while every service is finalized: versions of sdtd that know no finalization can read it.
 pub const FINALIZED_FORMAT: u32 = 1;
 
@@ -246,6 +249,9 @@ pub struct HostRecord {
     /// Values that can't change after the first deploy, by `<service>.<setting>` or `<instance> <name>`.
     #[serde(default)]
     pub fixed: Arc<BTreeMap<String, String>>,
+    /// The security phase and the certificate authorities.
+    #[serde(default, skip_serializing_if = "SecurityRecord::is_plain")]
+    pub security: SecurityRecord,
     /// Whether the host has a ledger of all that sdtd created there. Earlier versions kept none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_ledger: bool,

@@ -154,3 +154,32 @@ fn a_kernel_setting_is_only_changed_if_it_is_what_the_plan_was_made_for() {
         }
     }
 }
+
+#[test]
+fn a_key_replaces_any_other_and_is_private() {
+    for test in ShellTest::in_each_shell() {
+        for there in [None, Some("an older key\n")] {
+            if let Some(text) = there {
+                test.write("etc/a b/key.pem", text);
+            }
+            let step = Step::Certificate {
+                path: test.path_text("etc/a b/key.pem"),
+                owner: None,
+                spec: serde_json::from_str(
+                    r#"{"subject":"","names":[],"issuer":"","issued_at":0,"life":0}"#,
+                )
+                .unwrap(),
+                pem: "new\n".to_owned(),
+            };
+            assert_eq!(
+                run_steps(&test, &[step]).0,
+                [CHANGED],
+                "{}",
+                test.shell_name()
+            );
+            assert_eq!(test.read("etc/a b/key.pem"), "new\n");
+            let found = fs::metadata(test.path("etc/a b/key.pem")).unwrap();
+            assert_eq!(found.permissions().mode() & 0o7777, 0o600);
+        }
+    }
+}

@@ -73,6 +73,14 @@ fn write_step_call(
             format!("make_dir {path} {owner} {mode} {}", claim_argument(*claim))
         }
         Step::File { .. } => write_file_call(n, step, functions),
+        Step::Certificate {
+            path, owner, pem, ..
+        } => format!(
+            "put_key {} {} {}",
+            quote(path),
+            quote_owner(owner),
+            write_text_function(functions, n, pem)
+        ),
         Step::Block {
             path, name, after, ..
         } => {

@@ -45,6 +45,11 @@ put_file() {
   (umask 077; "$6" >"$1.sdtd-new") && own "$2" "$1.sdtd-new" && chmod "$3" "$1.sdtd-new" && mv -f "$1.sdtd-new" "$1"
 }
 
+put_key() { # path owner text-function; it replaces any key, since no plan knows the one before
+  old_key=$(sum "$1")
+  put_file "$1" "$2" 0600 "${old_key:--}" - "$3"
+}
+
 # put_block path begin end text-function, which prints nothing where the block shall go. All other lines stay byte for
 # byte. The file may be a link, a mount point, or have lines that end in a carriage return.
 put_block() {

@@ -57,6 +57,14 @@ pub fn set_scalar(text: &str, path: &[&str], new: &str) -> Result<String, EditEr
     set_value(text, path, (&write_scalar(new), Json::from(new)))
 }
 
+/// Like [`set_scalar`], but writes a word such as `on` without the quotes that older YAML readers need.
+///
+/// # Errors
+/// As [`set_scalar`].
+pub fn set_keyword(text: &str, path: &[&str], word: &str) -> Result<String, EditError> {
+    set_value(text, path, (word, Json::from(word)))
+}
+
 /// Sets the list at a path of keys in a YAML text, and returns the new text. An existing list can only be extended.
 /// A single value becomes a list, and a missing last key is added.
 ///

@@ -43,6 +43,8 @@ pub(super) enum InventoryKeyType {
     Topics,
     /// A map by job.
     Jobs,
+    /// A map by user.
+    Users,
     /// A list of texts.
     Texts,
     /// Anything.
@@ -73,6 +75,54 @@ pub(super) const CONNECTIONS: &[&str] = &["ssh", "local"];
 
 /// The values of `drills:`.
 pub(super) const DRILLS: &[&str] = &["allowed", "refused"];
+
+/// The keys of a user.
+pub(super) const USER: &[InventoryKey] = &[
+    inventory_key(
+        "read",
+        InventoryKeyType::Texts,
+        "The topics that it may read. Here and below, `shop-*` means all with this prefix, and `\"*\"` all.",
+    ),
+    inventory_key(
+        "write",
+        InventoryKeyType::Texts,
+        "The topics that it may write.",
+    ),
+    inventory_key(
+        "groups",
+        InventoryKeyType::Texts,
+        "The consumer groups that it may join.",
+    ),
+    inventory_key(
+        "transactions",
+        InventoryKeyType::Texts,
+        "The transactional IDs that it may use.",
+    ),
+    inventory_key(
+        "logins",
+        InventoryKeyType::Texts,
+        "The names with which it logs in, each with its own password; the user's name if not given. A second one changes the password without a gap.",
+    ),
+];
+
+/// The keys of `secrets:`.
+pub(super) const SECRETS: &[InventoryKey] = &[
+    inventory_key(
+        "file",
+        InventoryKeyType::Path,
+        "A file that only you can read and that git does not track.",
+    ),
+    inventory_key(
+        "command",
+        InventoryKeyType::Text,
+        "Instead of `file`: a shell command that prints the secrets. It runs in the inventory's folder.",
+    ),
+    inventory_key(
+        "save",
+        InventoryKeyType::Text,
+        "With `command`: a shell command that stores its standard input, for the secrets that sdtd generates.",
+    ),
+];
 
 /// The keys at the top level of the file.
 pub(super) const TOP: &[InventoryKey] = &[
@@ -105,6 +155,26 @@ pub(super) const TOP: &[InventoryKey] = &[
         "topics",
         InventoryKeyType::Topics,
         "The topics to create and keep as written here; an empty value means all defaults.",
+    ),
+    inventory_key(
+        "security",
+        InventoryKeyType::OneOf(&["on", "off"]),
+        "Whether services use TLS, and programs log in; see [Security](security.md). A running cluster changes in phases.",
+    ),
+    inventory_key(
+        "users",
+        InventoryKeyType::Users,
+        "The programs that may use topics with `security: on`, by name.",
+    ),
+    inventory_key(
+        "certificate_life",
+        InventoryKeyType::Time,
+        "How long the certificates of instances are valid; 1825d if not given. A deploy renews them after a third of that.",
+    ),
+    inventory_key(
+        "secrets",
+        InventoryKeyType::Mapping(SECRETS),
+        "Where passwords and the key of the certificate authority are kept; `CLUSTER.secrets.yaml` beside the inventory if not given.",
     ),
     inventory_key(
         "jobs",

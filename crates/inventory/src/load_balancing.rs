@@ -55,7 +55,7 @@ impl PlacedEndpoint<'_> {
 }
 
 impl Cluster {
-    /// Returns the load-balanced endpoints of all services, even if the cluster has no load balancer.
+    /// Returns the load-balanced endpoints that exist in the security phase, even if the cluster has no load balancer.
     #[must_use]
     pub fn balanced_endpoints<'a>(&'a self, catalog: &'a Catalog) -> Vec<PlacedEndpoint<'a>> {
         let mut all = Vec::new();
@@ -64,7 +64,9 @@ impl Cluster {
                 continue;
             };
             for (role, role_spec) in folder.descriptor.roles_with(&service.settings) {
-                let endpoints = role_spec.endpoints.iter();
+                let endpoints = role_spec.endpoints.iter().filter(|(_, spec)| {
+                    role_spec.has_port_in(&spec.port, self.security.state.phase)
+                });
                 all.extend(endpoints.map(|(name, spec)| PlacedEndpoint {
                     service,
                     role,

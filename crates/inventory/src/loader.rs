@@ -6,13 +6,15 @@ use std::path::{Path, PathBuf};
 use sdtd_catalog::Catalog;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ClusterName;
+use sdtd_model::security::SecurityPhase;
 
 use super::finding::{Finding, FindingSeverity, Findings};
 use super::model::Cluster;
 use super::reader::{InventoryReader, ReadContext, describe_value};
+use super::security_model::SecuritySwitch;
 use super::variables::{self, InventoryVariables, ReferencePolicy};
 use super::yaml_tree::{self, SourceSpan, YamlNode, YamlValue};
-use super::{hosts, inventory_keys, jobs, rules, services, topics};
+use super::{hosts, inventory_keys, jobs, rules, security, services, topics};
 
 /// A checked inventory: the cluster that it describes, its warnings and its text.
 #[derive(Debug, Clone)]
@@ -161,10 +163,19 @@ pub fn check_inventory(
         context: *context,
         findings,
     };
-    let cluster = read_cluster(&mut reader, &root);
+    let mut cluster = read_cluster(&mut reader, &root);
     let mut findings = reader.findings;
-    if let Some(cluster) = &cluster {
+    if let Some(cluster) = &mut cluster {
+        // Ports are checked in a phase that has them all. A new cluster starts closed.
+        let (widest, first) = match cluster.security.switch {
+            SecuritySwitch::On => (SecurityPhase::Moved, SecurityPhase::Closed),
+            SecuritySwitch::Off | SecuritySwitch::Unset => {
+                (SecurityPhase::Plain, SecurityPhase::Plain)
+            }
+        };
+        cluster.security.state.phase = widest;
         findings.extend(rules::check_rules(cluster, &root, context.catalog));
+        cluster.security.state.phase = first;
     }
     let mut place = 0..;
     findings.retain(|finding| {
@@ -196,6 +207,7 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
     let services = services::read_services(reader, root, &hosts);
     let topics = topics::read_topics(reader, root, &services);
     let jobs = jobs::read_jobs(reader, root, &services);
+    let security = security::read_security(reader, root, &services);
     let drills = read_drills_allowed(reader, root);
     Some(Cluster {
         name,
@@ -204,6 +216,7 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
         services,
         topics,
         jobs,
+        security,
         drills,
         replaced: BTreeMap::new(),
         renamed: BTreeMap::new(),

@@ -10,6 +10,7 @@ use sdtd_model::OutsideAddress;
 use sdtd_model::id::{ClusterName, HostName, JobName, RoleName, ServiceName};
 
 use super::process_options::ProcessOptions;
+use super::security_model::ClusterSecurity;
 
 /// The cluster that a checked inventory describes. Hosts that have left the inventory are added to it later.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -28,6 +29,9 @@ pub struct Cluster {
     /// Its jobs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: BTreeMap<JobName, DesiredJob>,
+    /// Its security and its users.
+    #[serde(default, skip_serializing_if = "ClusterSecurity::is_unset")]
+    pub security: ClusterSecurity,
     /// Whether drills are allowed on it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub drills: bool,

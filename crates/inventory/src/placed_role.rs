@@ -3,6 +3,7 @@
 use sdtd_catalog::descriptor::CountRule;
 use sdtd_catalog::{Catalog, RoleSpec};
 use sdtd_model::id::{HostName, RoleName};
+use sdtd_model::security::SecurityPhase;
 
 use super::model::{Cluster, HostMap, RolePlacement, Service};
 
@@ -17,6 +18,7 @@ pub(super) struct PlacedRole<'a> {
     pub(super) possible_hosts: Vec<&'a HostName>,
     /// Whether any possible host has an address for outside clients.
     has_outside: bool,
+    phase: SecurityPhase,
 }
 
 impl PlacedRole<'_> {
@@ -27,10 +29,11 @@ impl PlacedRole<'_> {
         given.or_else(|| self.role.ports.get(name)).copied()
     }
 
-    /// Whether a port of the role is opened: false only for its outside port if no possible host has `outside:`.
+    /// Whether a port of the role is opened in the security phase; its outside port only if a host has `outside:`.
     pub(super) fn opens_port(&self, port: &str) -> bool {
         let outside = self.role.outside.as_ref();
-        self.has_outside || outside.is_none_or(|access| access.port != port)
+        self.role.has_port_in(port, self.phase)
+            && (self.has_outside || outside.is_none_or(|access| access.port != port))
     }
 }
 
@@ -50,6 +53,7 @@ pub(super) fn placed_roles<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Ve
                 certain_hosts,
                 possible_hosts,
                 has_outside,
+                phase: cluster.security.state.phase,
             });
         }
     }

@@ -3,7 +3,7 @@
 use sdtd_catalog::Catalog;
 
 use super::inventory_keys::{
-    HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE, SSH, TOP, TOPIC,
+    HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE, SECRETS, SSH, TOP, TOPIC, USER,
 };
 use super::service_options::{ServiceOption, ServiceOptionType, service_options};
 
@@ -15,7 +15,7 @@ const HEAD: &str = "\
 One YAML file lists the hosts and the services to run on them. `sdtd plan --offline` checks it and shows all mistakes at
 once, without contacting a host.
 
-- A value may contain `${NAME}` or `${NAME:-default}`, taken from the environment; `$$` is a dollar sign. Within
+- A value may contain `${NAME}` or `${NAME:-default}`, taken from the secrets or the environment; `$$` is a dollar sign. Within
   `{ … }` and `[ … ]`, quote it: `\"${NAME}\"`. Messages show the name, never the value.
 - Sizes need a unit: `256M`, `1G`, `1.5G` (M is 1024 × 1024 bytes).
 - Paths on your machine (`key`, `config` under `ssh`, `package`, `root`, `files`) may begin with `~`; relative paths begin at
@@ -39,6 +39,8 @@ pub fn inventory_reference(catalog: &Catalog) -> String {
     write_key_table(&mut out, "`ssh` of a host", HOST_SSH);
     write_key_table(&mut out, "A topic, under `topics`", TOPIC);
     write_key_table(&mut out, "A job, under `jobs`", JOB);
+    write_key_table(&mut out, "A user, under `users`", USER);
+    write_key_table(&mut out, "`secrets`", SECRETS);
     out.push_str("\n## Services\n\nA service that runs no processes itself is added automatically if others need it.\n");
     for (name, folder) in catalog.iter() {
         let descriptor = &folder.descriptor;
@@ -136,6 +138,7 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
         InventoryKeyType::Hosts => "hosts by name".to_owned(),
         InventoryKeyType::Services => "services by name".to_owned(),
         InventoryKeyType::Jobs => "jobs by name".to_owned(),
+        InventoryKeyType::Users => "users by name".to_owned(),
         InventoryKeyType::Texts => "a list of texts".to_owned(),
         InventoryKeyType::Topics => "topics by name".to_owned(),
         InventoryKeyType::Anything => "anything".to_owned(),

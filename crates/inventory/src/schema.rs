@@ -124,6 +124,10 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
             let job = object_schema(inventory_keys::JOB, &["file"], catalog);
             json!({ "type": ["object", "null"], "propertyNames": definition_reference("name"), "additionalProperties": job })
         }
+        InventoryKeyType::Users => {
+            let user = object_schema(inventory_keys::USER, &[], catalog);
+            json!({ "type": ["object", "null"], "propertyNames": definition_reference("name"), "additionalProperties": user })
+        }
         InventoryKeyType::Texts => {
             json!({ "type": "array", "items": definition_reference("text") })
         }

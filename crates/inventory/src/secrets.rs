@@ -68,9 +68,12 @@ enum ValueSensitivity {
 }
 
 impl SecretSearch<'_> {
-    /// Collects the secrets of a top-level entry. Names of hosts, services, topics and jobs are no secret keys.
+    /// Collects the secrets of a top-level entry. Names of hosts, services, topics, jobs and users are no secret keys.
     fn search_top_level(&mut self, entry: &MapEntry) {
-        let named = matches!(entry.key.as_str(), "hosts" | "services" | "topics" | "jobs");
+        let named = matches!(
+            entry.key.as_str(),
+            "hosts" | "services" | "topics" | "jobs" | "users"
+        );
         for inner in entry.node.entries() {
             if named {
                 self.search_node(&inner.node, ValueSensitivity::Plain);

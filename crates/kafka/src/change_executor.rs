@@ -11,7 +11,7 @@ use super::driver::KafkaDriver;
 use super::members::{REGISTERED, brokers_of, client_of_service, node_ids};
 use super::{
     BrokerError, ClusterMetadata, Result, dynamic_config, features, reassignment, topics,
-    unclean_election, voters,
+    unclean_election, users, voters,
 };
 
 /// The advice after the failure of a change that can be continued.
@@ -50,13 +50,17 @@ impl ChangeExecutor for KafkaDriver {
 }
 
 /// Applies any change except that of a replication factor, which it refuses: `apply_change` handles that.
-/// For topics and cluster settings, waits first until all brokers are registered.
+/// For topics, logins and cluster settings, waits first until all brokers are registered.
 async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Result<()> {
     let client = client_of_service(request);
     match change {
         ServiceChange::Topic(change) => {
             wait_for_all_brokers(request).await?;
             topics::apply_planned_change(&client, change).await
+        }
+        ServiceChange::Login(login, permissions) => {
+            wait_for_all_brokers(request).await?;
+            users::apply_login(request, login, permissions).await
         }
         ServiceChange::Replicas(change) => reassignment::apply_change(&client, change).await,
         ServiceChange::LeaderElection(LeaderElection::Preferred) => {
@@ -94,6 +98,7 @@ fn help_after_failure(change: &ServiceChange) -> Option<&'static str> {
         }
         ServiceChange::FeatureLevels(_) => Some(features::BLOCKED),
         ServiceChange::Topic(_)
+        | ServiceChange::Login(..)
         | ServiceChange::LeaderElection(_)
         | ServiceChange::ClusterSetting(_) => None,
     }

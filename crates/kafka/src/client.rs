@@ -11,6 +11,7 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use tokio::time::{Instant, sleep};
 
 use sdtd_host::Dialer;
+use sdtd_security::ClientIdentity;
 
 use super::connection::BrokerConnection;
 use super::endpoint::BrokerEndpoint;
@@ -37,6 +38,7 @@ struct ClientState {
 pub struct KafkaClient {
     dialer: Arc<dyn Dialer>,
     bootstrap: Vec<BrokerEndpoint>,
+    identity: Option<ClientIdentity>,
     limit: Duration,
     state: Mutex<ClientState>,
 }
@@ -47,6 +49,7 @@ impl KafkaClient {
         Self {
             dialer,
             bootstrap,
+            identity: None,
             limit: REQUEST,
             state: Mutex::default(),
         }
@@ -57,6 +60,30 @@ impl KafkaClient {
     pub fn with_timeout(mut self, limit: Duration) -> Self {
         self.limit = limit;
         self
+    }
+
+    /// Sets the certificate for [`Self::librdkafka_settings`]. The client's own connections get TLS from its dialer.
+    #[must_use]
+    pub fn with_identity(self, identity: Option<ClientIdentity>) -> Self {
+        Self { identity, ..self }
+    }
+
+    /// Returns the settings with which librdkafka connects to the same brokers; they may contain a private key.
+    pub fn librdkafka_settings(&self) -> Vec<(String, String)> {
+        let bootstrap = self.bootstrap_servers();
+        let mut settings = vec![("bootstrap.servers", bootstrap.as_str())];
+        if let Some(ClientIdentity { own, trust }) = &self.identity {
+            settings.extend([
+                ("security.protocol", "ssl"),
+                ("ssl.ca.pem", trust),
+                ("ssl.certificate.pem", &own.certificate),
+                ("ssl.key.pem", &own.key),
+            ]);
+        }
+        settings
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect()
     }
 
     /// Returns the time limit of a single request.

@@ -103,6 +103,11 @@ impl BrokerConnection {
         &self.addr
     }
 
+    /// Returns the stream, on which another connection can go on after a login.
+    pub(crate) fn into_stream(self) -> BoxedStream {
+        self.stream
+    }
+
     /// Whether the connection can no longer be used, because a request failed or was abandoned.
     pub fn is_broken(&self) -> bool {
         self.broken

@@ -16,7 +16,7 @@ const DIRECT: Duration = Duration::from_millis(700);
 pub async fn unreachable_endpoints<'a>(
     brokers: impl Iterator<Item = &'a InstanceView>,
 ) -> Vec<BrokerEndpoint> {
-    let endpoint = |m: &InstanceView| Some(BrokerEndpoint::new(&m.address, *m.ports.get(CLIENT)?));
+    let endpoint = |m: &InstanceView| Some(BrokerEndpoint::new(&m.address, m.probe_port(CLIENT)?));
     let all: Vec<BrokerEndpoint> = brokers.filter_map(endpoint).collect();
     let tried = all.clone();
     let closed = move || {
@@ -46,7 +46,7 @@ pub async fn direct_exchange<'a>(
     if !unreachable_endpoints(brokers).await.is_empty() {
         return Ok(None);
     }
-    let write = super::rdkafka_exchange::RdkafkaExchange::new(&client.bootstrap_servers());
+    let write = super::rdkafka_exchange::RdkafkaExchange::new(client);
     let had_consumers = client
         .fetch_metadata()
         .await?

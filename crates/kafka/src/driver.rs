@@ -4,7 +4,7 @@ use sdtd_driver::drill::LoadTest;
 use sdtd_driver::messaging::Messaging;
 use sdtd_driver::{
     DynamicConfiguration, FeatureUpgrade, ReplicaPlacement, RestartImpact, ServiceDriver, Topics,
-    UncleanElections, ValueDiscovery, Voters,
+    UncleanElections, Users, ValueDiscovery, Voters,
 };
 
 /// The driver for Kafka. It answers probes in `health_probe.rs` and makes changes in `change_executor.rs`.
@@ -19,6 +19,11 @@ impl ServiceDriver for KafkaDriver {
 
     /// Returns the capability to write and read messages and to manage groups: see `messaging/mod.rs`.
     fn messaging(&self) -> Option<&dyn Messaging> {
+        Some(self)
+    }
+
+    /// Returns the capability to manage logins and their permissions: see `users/mod.rs`.
+    fn users(&self) -> Option<&dyn Users> {
         Some(self)
     }
 

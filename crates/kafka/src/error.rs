@@ -112,6 +112,13 @@ pub enum BrokerError {
     Shared(std::sync::Arc<BrokerError>),
 }
 
+/// The error codes for a request that the login's permissions do not allow.
+const NOT_AUTHORIZED: &[ResponseError] = &[
+    ResponseError::TopicAuthorizationFailed,
+    ResponseError::GroupAuthorizationFailed,
+    ResponseError::ClusterAuthorizationFailed,
+];
+
 impl BrokerError {
     /// Returns the error code that users and scripts see.
     pub fn code(&self) -> ErrorCode {
@@ -124,6 +131,9 @@ impl BrokerError {
             Self::NotYet { .. } => ErrorCode::ServiceTooSlow,
             Self::Malformed { .. } | Self::Encode { .. } | Self::Unsupported { .. } => {
                 ErrorCode::ServiceProtocolMismatch
+            }
+            Self::Refused(_) if self.is_refused_only_with(NOT_AUTHORIZED) => {
+                ErrorCode::ClientRefused
             }
             Self::Refused(_) | Self::Unsafe(_) => ErrorCode::ServiceRefused,
             Self::NoController(_) | Self::NoLeader => ErrorCode::ServiceWithoutLeader,
@@ -240,7 +250,15 @@ pub fn explain_code(code: ResponseError) -> Option<&'static str> {
         E::NotEnoughReplicas | E::NotEnoughReplicasAfterAppend => {
             "fewer replicas are in sync than min.insync.replicas requires"
         }
-        E::TopicAuthorizationFailed | E::ClusterAuthorizationFailed => "this user may not do that",
+        E::TopicAuthorizationFailed => {
+            "this user may not do that: add the topic to its `read` or `write` under `users:`, and deploy"
+        }
+        E::GroupAuthorizationFailed => {
+            "this user may not do that: add the group to its `groups` under `users:`, and deploy"
+        }
+        E::ClusterAuthorizationFailed => {
+            "this user may not do that: check its `write` under `users:`"
+        }
         E::UnsupportedVersion => "the broker is too old or too new for this request",
         E::TopicAlreadyExists => "a topic of this name exists already",
         E::InvalidPartitions => "the number of partitions can only grow",

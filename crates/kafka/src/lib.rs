@@ -49,6 +49,7 @@ mod resource_change;
 mod round_trip;
 pub mod topics;
 mod unclean_election;
+mod users;
 mod voters;
 
 pub use admin::NewTopic;

@@ -7,11 +7,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use tokio::net::TcpStream;
-
 use sdtd_driver::{DriverRequest, ProbeAnswer};
-use sdtd_host::{BoxedStream, Dialer};
+use sdtd_host::{Dialer, LocalMachine};
+use sdtd_model::security::SecurityPhase;
+use sdtd_security::ClientIdentity;
 
 use super::config::ConfigResource;
 use super::members::{member_id, missing_number};
@@ -21,17 +20,6 @@ use super::{BrokerEndpoint, BrokerError, ClusterMetadata, KafkaClient, Result};
 const OUTSIDE: &str = "outside";
 /// How long one request may take before the address counts as unreachable.
 const REQUEST: Duration = Duration::from_secs(5);
-
-/// Connects directly from this machine, as outside clients do, rather than through SSH.
-struct DirectDialer;
-
-#[async_trait]
-impl Dialer for DirectDialer {
-    /// Connects directly to a host and port.
-    async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
-        Ok(Box::pin(TcpStream::connect((host, port)).await?))
-    }
-}
 
 /// Probes whether a broker advertises its outside address and, if this machine can reach that, answers there.
 /// If it can't, the advertised address is checked through the broker's host.
@@ -46,7 +34,13 @@ pub(super) async fn probe_outside_address(
     let (Some(endpoint), Some(port)) = (endpoint, port) else {
         return Ok(ProbeAnswer::Broken("it has no outside address".to_owned()));
     };
-    let client = client_at(Arc::new(DirectDialer), &endpoint);
+    if let (SecurityPhase::Closed, Ok(Some(identity))) = (
+        driver_request.view.security.phase,
+        driver_request.credentials.identity(),
+    ) {
+        return Ok(probe_certificate_at(&endpoint, identity, &member.address).await);
+    }
+    let client = client_at(Arc::new(LocalMachine), &endpoint);
     match client.fetch_metadata_of(&[]).await {
         Ok(metadata) => {
             if let Some(wrong) = wrong_address(&metadata, id, &endpoint) {
@@ -76,6 +70,31 @@ pub(super) async fn probe_outside_address(
             })
         }
         Err(error) => Err(error),
+    }
+}
+
+/// Probes whether an outside address leads to the host `address`, by its certificate. Metadata would need a login.
+async fn probe_certificate_at(
+    endpoint: &BrokerEndpoint,
+    identity: &ClientIdentity,
+    address: &str,
+) -> ProbeAnswer {
+    let handshake = async {
+        identity
+            .start_tls(
+                LocalMachine.dial(&endpoint.host, endpoint.port).await?,
+                address,
+            )
+            .await
+    };
+    match tokio::time::timeout(REQUEST, handshake).await {
+        Ok(Ok(_)) => ProbeAnswer::Yes(Some(format!("its certificate at {endpoint}"))),
+        Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+            ProbeAnswer::NotYet(format!("{endpoint}: {error}"))
+        }
+        _ => ProbeAnswer::Yes(Some(format!(
+            "{endpoint} is unreachable from this machine, maybe because of the router: try it from outside"
+        ))),
     }
 }
 

@@ -12,8 +12,6 @@ use super::endpoint::BrokerEndpoint;
 use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
 
 const METADATA_LOG: &str = "__cluster_metadata";
-/// The name of the controllers' listener in the configuration files.
-pub(super) const CONTROLLERS: &str = "CONTROLLER";
 
 /// The state of a KRaft cluster's controller quorum: its leader, voters and observers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,9 +26,9 @@ pub struct ControllerQuorum {
     pub voters: Vec<QuorumMember>,
     /// Brokers and controllers without a vote, which replicate the metadata log.
     pub observers: Vec<QuorumMember>,
-    /// The controllers' addresses by ID, as `HOST:PORT`, from Kafka 3.9 on.
+    /// The addresses of each controller's listeners by its ID, as `HOST:PORT`, from Kafka 3.9 on.
     #[serde(default)]
-    pub endpoints: BTreeMap<i32, String>,
+    pub endpoints: BTreeMap<i32, Vec<String>>,
 }
 
 /// A voter or observer of the controller quorum, and how far it has replicated the metadata log.
@@ -143,22 +141,19 @@ fn read_quorum(answer: DescribeQuorumResponse) -> Result<ControllerQuorum> {
         high_watermark: p.high_watermark,
         voters: members(&p.current_voters),
         observers: members(&p.observers),
-        endpoints: answer
-            .nodes
-            .iter()
-            .filter_map(controller_endpoint)
-            .collect(),
+        endpoints: answer.nodes.iter().map(controller_endpoints).collect(),
     })
 }
 
-/// Returns the ID and address of a controller; `None` if it has no controller listener.
-fn controller_endpoint(node: &Node) -> Option<(i32, String)> {
-    let mut listeners = node.listeners.iter();
-    let controller_listener = listeners.find(|listener| &*listener.name == CONTROLLERS)?;
-    Some((
+/// Returns the ID of a controller, and the addresses of its listeners.
+fn controller_endpoints(node: &Node) -> (i32, Vec<String>) {
+    (
         node.node_id.0,
-        format!("{}:{}", controller_listener.host, controller_listener.port),
-    ))
+        node.listeners
+            .iter()
+            .map(|listener| format!("{}:{}", listener.host, listener.port))
+            .collect(),
+    )
 }
 
 /// Converts one voter or observer of a response.

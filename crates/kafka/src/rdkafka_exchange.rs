@@ -28,10 +28,9 @@ pub struct RdkafkaExchange {
 }
 
 impl RdkafkaExchange {
-    /// Creates an exchange with these bootstrap brokers, written `HOST:PORT,HOST:PORT`.
-    pub fn new(bootstrap: &str) -> Self {
-        let mut config = ClientConfig::new();
-        config.set("bootstrap.servers", bootstrap);
+    /// Creates an exchange with the brokers and the certificate of a client.
+    pub fn new(client: &crate::KafkaClient) -> Self {
+        let mut config = ClientConfig::from_iter(client.librdkafka_settings());
         config.set("client.id", "sdtd");
         config.set("acks", "all");
         // Partitions are assigned by hand, but librdkafka has no consumer without a group.

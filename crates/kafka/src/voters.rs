@@ -30,7 +30,7 @@ use super::controller_probes::{
 use super::driver::KafkaDriver;
 use super::error::{BrokerRefusal, check_refusals};
 use super::members::{client_of_brokers, member_id, missing_number, node_ids};
-use super::quorum::{CONTROLLERS, ControllerQuorum, QuorumMember as Voter};
+use super::quorum::{ControllerQuorum, QuorumMember as Voter};
 use super::{BrokerEndpoint, BrokerError, Result};
 
 /// How long to wait for a change of voters: another may be under way, or a new voter still catching up.
@@ -100,25 +100,28 @@ async fn voter_status(
         .iter()
         .filter(lacks)
         .map(|member| member.id.clone());
-    let moved = controllers
-        .iter()
-        .filter(|member| find_directory_of_moved_voter(&quorum, member).is_some());
+    let moved = controllers.iter().filter(|member| {
+        find_directory_of_moved_voter(&quorum, member, [controller_port(member)]).is_some()
+    });
     Ok(VoterStatus::Dynamic {
         lacking: lacking.collect(),
         moved: moved.map(|member| member.id.clone()).collect(),
     })
 }
 
-/// Returns the directory ID of a voter that the quorum lists with an old address; `None` if its address is right.
+/// Returns the directory ID of a voter unless the quorum lists its present address with all these ports.
 fn find_directory_of_moved_voter(
     quorum: &ControllerQuorum,
     member: &InstanceView,
+    ports: impl IntoIterator<Item = u16>,
 ) -> Option<[u8; 16]> {
     let id = i32::try_from(member.number?).ok()?;
     let known = quorum.endpoints.get(&id)?;
-    let own_address = BrokerEndpoint::new(&member.address, controller_port(member)).to_string();
+    let is_complete = ports
+        .into_iter()
+        .all(|port| known.contains(&BrokerEndpoint::new(&member.address, port).to_string()));
     let voter = quorum.voter(id).filter(|_| has_vote(quorum, id))?;
-    voter.directory.filter(|_| *known != own_address)
+    voter.directory.filter(|_| !is_complete)
 }
 
 /// Whether the voters are fixed in the nodes' files (`controller.quorum.voters`), so that they can't change.
@@ -182,7 +185,8 @@ pub async fn apply_voter_change(
         let done = match describe_quorum(driver_request).await {
             Ok(quorum) => match next_step(&quorum, id, votes) {
                 VoterChangeStep::Done => {
-                    match find_directory_of_moved_voter(&quorum, member).filter(|_| votes) {
+                    let ports = controller_listeners(member).map(|(_, port)| port);
+                    match find_directory_of_moved_voter(&quorum, member, ports).filter(|_| votes) {
                         None => return Ok(()),
                         Some(directory) => {
                             why = format!(
@@ -269,16 +273,18 @@ async fn add_voter(
     quorum: &ControllerQuorum,
     (member, id, directory): (&InstanceView, i32, [u8; 16]),
 ) -> Result<()> {
-    let listener = Listener::default()
-        .with_name(to_str_bytes(CONTROLLERS))
-        .with_host(to_str_bytes(&member.address))
-        .with_port(controller_port(member));
+    let listeners = controller_listeners(member).map(|(name, port)| {
+        Listener::default()
+            .with_name(to_str_bytes(name))
+            .with_host(to_str_bytes(&member.address))
+            .with_port(port)
+    });
     let request = AddRaftVoterRequest::default()
         .with_cluster_id(None)
         .with_timeout_ms(to_millis(COMMITTED))
         .with_voter_id(id)
         .with_voter_directory_id(uuid::Uuid::from_bytes(directory))
-        .with_listeners(vec![listener]);
+        .with_listeners(listeners.collect());
     let answer = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the vote of controller {id}");
     check_refusals([BrokerRefusal::from_code(
@@ -295,10 +301,12 @@ async fn update_voter(
     quorum: &ControllerQuorum,
     (member, id, directory): (&InstanceView, i32, [u8; 16]),
 ) -> Result<()> {
-    let listener = UpdatedListener::default()
-        .with_name(to_str_bytes(CONTROLLERS))
-        .with_host(to_str_bytes(&member.address))
-        .with_port(controller_port(member));
+    let listeners = controller_listeners(member).map(|(name, port)| {
+        UpdatedListener::default()
+            .with_name(to_str_bytes(name))
+            .with_host(to_str_bytes(&member.address))
+            .with_port(port)
+    });
     let versions = KRaftVersionFeature::default()
         .with_min_supported_version(0)
         .with_max_supported_version(1);
@@ -307,7 +315,7 @@ async fn update_voter(
         .with_current_leader_epoch(quorum.epoch)
         .with_voter_id(id)
         .with_voter_directory_id(uuid::Uuid::from_bytes(directory))
-        .with_listeners(vec![listener])
+        .with_listeners(listeners.collect())
         .with_k_raft_version_feature(versions);
     let answer = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the address of controller {id}");
@@ -354,9 +362,20 @@ pub(super) async fn send_to_active_controller<R: Request>(
     client.send_to_endpoint(&at, request, i16::MAX).await
 }
 
+/// Returns the listeners of a controller, each with its name in the configuration files and its port.
+fn controller_listeners(member: &InstanceView) -> impl Iterator<Item = (&'static str, u16)> {
+    let listeners = [
+        ("CONTROLLER", member.ports.get(CONTROLLER)),
+        ("CONTROLLERS", member.tls_ports.get(CONTROLLER)),
+    ];
+    listeners
+        .into_iter()
+        .filter_map(|(name, port)| Some((name, *port?)))
+}
+
 /// Returns the controller port of a member; 0 if it has none.
 fn controller_port(member: &InstanceView) -> u16 {
-    member.ports.get(CONTROLLER).copied().unwrap_or_default()
+    member.probe_port(CONTROLLER).unwrap_or_default()
 }
 
 /// Converts a time limit to milliseconds, as requests have it.
@@ -465,6 +484,7 @@ mod tests {
     #[test]
     fn a_voter_with_a_new_address_is_found() {
         let member = |address: &str| InstanceView {
+            tls_ports: BTreeMap::new(),
             id: "x.y@h".parse().unwrap(),
             number: Some(2),
             address: address.to_owned(),
@@ -480,14 +500,18 @@ mod tests {
         };
         let mut quorum = quorum(&[(1, 1, 10_000), (2, 2, 9_900)], &[]);
         assert_eq!(
-            find_directory_of_moved_voter(&quorum, &member("b")),
+            find_directory_of_moved_voter(&quorum, &member("b"), [9093]),
             None,
             "an old broker does not tell"
         );
-        quorum.endpoints.insert(2, "a:9093".to_owned());
-        assert_eq!(find_directory_of_moved_voter(&quorum, &member("a")), None);
+        quorum.endpoints.insert(2, vec!["a:9093".to_owned()]);
         assert_eq!(
-            find_directory_of_moved_voter(&quorum, &member("b")),
+            find_directory_of_moved_voter(&quorum, &member("a"), [9093]),
+            None
+        );
+        assert!(find_directory_of_moved_voter(&quorum, &member("a"), [9093, 9394]).is_some());
+        assert_eq!(
+            find_directory_of_moved_voter(&quorum, &member("b"), [9093]),
             Some([2; 16])
         );
     }

@@ -82,6 +82,7 @@ pub const AREAS: &[(&str, &str)] = &[
     ("GROUP", "Consumer groups"),
     ("BENCH", "Benchmarks"),
     ("JOB", "Jobs"),
+    ("SECURITY", "Security"),
     ("MOVE", "Data that moves between instances"),
     ("DRILL", "Fault drills"),
 ];
@@ -793,6 +794,61 @@ error_codes! {
         remedy: "`sdtd jobs list` shows all jobs.",
     }
 
+    SecurityChangeRefused "SDTD-SECURITY-01" {
+        title: "Security can't change now",
+        cause: "A change of the security phase or the certificate authority needs all hosts, and no other change of members at the same time.",
+        remedy: "Do what the message says, then run the same command again.",
+    }
+    SecurityUnfinished "SDTD-SECURITY-02" {
+        title: "A change of security is not finished",
+        cause: "It was interrupted, or it waits until you say that your programs are ready.",
+        remedy: "`sdtd security` shows the state and the next command.",
+    }
+    PortsStayOpen "SDTD-SECURITY-03" {
+        title: "Some ports stay open with security on",
+        cause: "A service can't use TLS or logins on these ports, or another service needs plaintext there.",
+        remedy: "Allow only hosts that you trust to reach them, with a firewall or a VPN.",
+    }
+    SecretsUnusable "SDTD-SECURITY-04" {
+        title: "The secrets can't be read or saved",
+        cause: "Their file is damaged, readable by others or tracked by git, or the command under `secrets:` failed.",
+        remedy: "Do what the message says; docs/security.md shows the format of the file.",
+    }
+    AuthorityKeyMissing "SDTD-SECURITY-05" {
+        title: "The key of the certificate authority is missing",
+        cause: "The secrets on this machine lack the key of the authority that the hosts trust, so sdtd can't prove who it is.",
+        remedy: "Copy the secrets file from your backup. If it is lost: `sdtd stop`, then `sdtd security replace-ca`.",
+    }
+    CertificateExpires "SDTD-SECURITY-06" {
+        title: "A certificate expires soon, or has expired",
+        cause: "No deploy has run for most of the life of the certificates.",
+        remedy: "Run `sdtd deploy`. Stop instances with an expired certificate first, with `sdtd stop`.",
+    }
+    ClientRefused "SDTD-SECURITY-07" {
+        title: "A login or a request of a client is refused",
+        cause: "Its password is wrong, it does not trust the certificate authority, or `users:` does not allow what it tries.",
+        remedy: "Compare its settings with `sdtd users show NAME`, and its permissions with `sdtd users list`.",
+    }
+    UnknownLogin "SDTD-SECURITY-08" {
+        title: "A login is not in the inventory",
+        cause: "`users:` does not list it. Deploys never delete logins.",
+        remedy: "Add it to `users:`, or delete it with `sdtd users delete NAME`.",
+    }
+    PlaintextClients "SDTD-SECURITY-09" {
+        title: "Clients still connect in plaintext",
+        cause: "They use a port that the phase `closed` no longer has.",
+        remedy: "Give them the settings of `sdtd users show NAME` before `sdtd security on --finalize`.",
+    }
+    SecretsNeedBackup "SDTD-SECURITY-10" {
+        title: "The secrets have a new key that needs a backup",
+        cause: "The key of the certificate authority is on no host. Replacing a lost one stops the whole cluster for a moment.",
+        remedy: "Copy the secrets file to a safe place, such as a password manager.",
+    }
+    ForeignCertificate "SDTD-SECURITY-11" {
+        title: "An instance has a certificate of another authority",
+        cause: "Its file was replaced or damaged, or comes from an old disk. Other instances refuse it.",
+        remedy: "Stop the instance, delete the file that the message names, and run `sdtd deploy`.",
+    }
     TooFewMembersForReplicas "SDTD-MOVE-01" {
         title: "Too few members would remain for the replicas",
         cause: "Each piece of data has replicas on several members, hosts or racks, and fewer of these would stay.",

@@ -85,6 +85,10 @@ name_type! {
     JobName
 }
 name_type! {
+    /// The name with which a program logs in to a service.
+    LoginName
+}
+name_type! {
     /// The name of a host in the inventory; its address may differ.
     HostName
 }

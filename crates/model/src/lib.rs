@@ -9,6 +9,7 @@ pub mod format;
 pub mod id;
 mod outside_address;
 pub mod secret;
+pub mod security;
 mod stop;
 pub mod text_for_people;
 

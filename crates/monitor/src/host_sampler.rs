@@ -76,7 +76,8 @@ impl HostSampler {
         while !prober.connected_hosts.contains_key(&self.host.name) {
             tokio::time::sleep(SLOW_INTERVAL).await;
             let (connected, _) = connector.connect(vec![self.host.clone()]).await;
-            prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, 1);
+            let secrets = prober.credentials.secrets.clone();
+            prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, secrets);
         }
         let remote = &prober.connected_hosts[&self.host.name];
         let usage = async {

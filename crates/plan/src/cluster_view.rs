@@ -51,6 +51,7 @@ pub(super) fn view_of_placement(input: PlanInput<'_>, placement: &Placement) -> 
             .cloned()
             .collect(),
         roles,
+        security: input.cluster.security.state.clone(),
         roots,
         verify,
     }

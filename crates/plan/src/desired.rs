@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use sdtd_catalog::DynamicKeys;
 use sdtd_catalog::descriptor::FileChangeAction;
+use sdtd_model::security::CertificateSpec;
 
 use crate::empty_data_guard::EmptyDataGuard;
 use crate::model::{FolderClaim, InstanceView};
@@ -75,6 +76,26 @@ pub struct DesiredInitStep {
     pub again: bool,
 }
 
+/// The files of an instance's certificate on its host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CertificatePaths {
+    /// The key, followed by the certificate.
+    pub key: String,
+    /// The certificates of the trusted authorities.
+    pub trust: String,
+    /// The [`CertificateSpec`] as JSON.
+    pub description: String,
+}
+
+/// The certificate that an instance should have, or should no longer have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DesiredCertificate {
+    /// Its files.
+    pub paths: CertificatePaths,
+    /// What it says; `None` in the security phase `plain`.
+    pub spec: Option<CertificateSpec>,
+}
+
 /// Everything that an instance should have on its host: folders, files, unit and initialization steps.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DesiredInstance {
@@ -88,6 +109,8 @@ pub struct DesiredInstance {
     pub guards: Vec<EmptyDataGuard>,
     /// The files that it needs.
     pub files: Vec<DesiredFile>,
+    /// Its certificate; `None` if its role has no TLS, or the inventory no `security:`.
+    pub certificate: Option<DesiredCertificate>,
     /// Paths at which other versions of its service, or earlier inventories, have files.
     pub old_paths: BTreeSet<String>,
     /// The systemd unit or the control script that runs it.

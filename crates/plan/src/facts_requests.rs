@@ -148,6 +148,12 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
             request.disks.extend(desired.data.iter().cloned());
             let guards = desired.guards.iter().map(|guard| guard.marker.clone());
             request.markers.extend(guards);
+            request.markers.extend(
+                desired
+                    .certificate
+                    .iter()
+                    .map(|certificate| certificate.paths.key.clone()),
+            );
             ask_for_inner_folders(&mut request, &desired);
             // Include the steps that only the first instance runs: only the records tell which instance that is.
             let role = context.catalog.role_spec(&id.service, &id.role);

@@ -150,6 +150,7 @@ mod tests {
     fn host(name: &str, id: &str, used: bool) -> (HostName, HostFacts) {
         let mut facts = HostFacts::bare(name, CpuArchitecture::X86_64, 1024);
         facts.record = Some(HostRecord {
+            security: sdtd_model::security::SecurityRecord::default(),
             format: RECORD_FORMAT,
             finalized: BTreeMap::new(),
             cluster: "c".to_owned(),

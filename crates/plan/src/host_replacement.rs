@@ -299,6 +299,7 @@ mod tests {
             (host(old), HostReplacement { by, gone })
         };
         Cluster {
+            security: sdtd_inventory::ClusterSecurity::default(),
             name: "c".parse().unwrap(),
             prefix: None,
             hosts: IndexMap::new(),

@@ -51,6 +51,14 @@ impl RenderContext<'_> {
         files.extend(extra.desired_files());
         let mut old_paths = self.paths_in_other_versions(id, &values)?;
         old_paths.extend(extra.existing_files(self.facts.get(&id.host)).cloned());
+        let certificate = self.desired_certificate(role, &member, &values)?;
+        if let Some((tls, certificate)) = role.tls.as_ref().zip(certificate.as_ref()) {
+            files.extend(self.certificate_files(tls, certificate));
+            old_paths.extend([
+                certificate.paths.trust.clone(),
+                certificate.paths.description.clone(),
+            ]);
+        }
         let guards = self.empty_data_guards(&service_context, role, id, (&values, &data))?;
         let unit = self.render_unit(&service_context, role, &member, (&values, &data, &guards))?;
         let state = paths.unit_state_folder(&member.unit);
@@ -64,6 +72,7 @@ impl RenderContext<'_> {
             guards,
             data,
             old_paths,
+            certificate,
             files,
             unit,
             fingerprint_file,
@@ -105,11 +114,17 @@ impl RenderContext<'_> {
             Some(keys) => self.dynamic_keys(service_context, keys)?,
             None => DynamicKeys::default(),
         };
+        let text = service_context.folder.render_file(&spec.template, values)?;
+        let mut mode = spec.mode.clone();
+        if self.cluster.security.has_secret_in(&text) {
+            // Nothing for the group and for others.
+            mode.replace_range(mode.len().saturating_sub(2).., "00");
+        }
         Ok(Some(DesiredFile {
             template: Some(spec.template.clone()),
             path,
-            text: service_context.folder.render_file(&spec.template, values)?,
-            mode: spec.mode.clone(),
+            text,
+            mode,
             on_change: spec.on_change,
             owned: true,
             is_internal: false,
@@ -185,6 +200,7 @@ impl RenderContext<'_> {
             "command": line.command, "reload": render_args(&role.run.reload)?,
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
             "always_restart": role.run.always_restart,
+            "has_key": role.tls.is_some() && self.cluster.security.state.phase.accepts_tls(),
             "nofile": role.run.open_files, "stop_within": role.run.stop_within,
             "capabilities": role.run.capabilities, "after": role.run.after_units,
             "data": data, "guards": guards, "writable": writable,

@@ -1,6 +1,7 @@
 //! Creates plans: the steps that lead from the facts of the hosts to the inventory. Pure and deterministic.
 
 pub mod addresses;
+pub mod certificates;
 pub mod check;
 pub mod cluster_view;
 mod command_line;
@@ -58,6 +59,8 @@ pub mod role_moves;
 pub mod roll_options;
 mod scaling_stages;
 pub mod secret_settings;
+pub mod security_notes;
+pub mod security_steps;
 pub mod service_change;
 mod shared_values;
 mod shell_profile;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -12,12 +13,13 @@ use sdtd_catalog::descriptor::{
 use sdtd_facts::{DirFact, PathClaim};
 use sdtd_model::event::Problem;
 use sdtd_model::id::{ClusterName, HostName, InstanceId, RoleName, ServiceName};
+use sdtd_model::security::{CertificateSpec, SecurityState};
 
 use crate::job_model::JobChange;
 use crate::service_change::{LeaderElection, ServiceChange, VoterChange};
 
 /// The version of the plan format. A saved plan of another version is refused.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 
 /// Everything that a command will change, in order, and the cluster as it will be afterwards.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -90,6 +92,9 @@ pub struct Wave {
     /// They do while members join and leave one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<BTreeSet<InstanceId>>,
+    /// The cluster as probes and drivers see it during a security step, instead of the plan's view.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub view: Option<Arc<ClusterView>>,
     /// The probe that decides whether a batch is done or skipped when its turn comes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provided: Option<Probe>,
@@ -253,6 +258,18 @@ pub enum Step {
         /// Whether it is sdtd's own book-keeping, of no interest to people.
         #[serde(default, rename = "own")]
         is_internal: bool,
+    },
+    /// A new key with its certificate, in a file that only its owner can read.
+    Certificate {
+        /// Where.
+        path: String,
+        /// Who owns it; none: whoever runs the step.
+        owner: Option<String>,
+        /// What the certificate says.
+        spec: CertificateSpec,
+        /// The file's text. Plans leave it empty: the executor generates the key.
+        #[serde(skip)]
+        pem: String,
     },
     /// A marked block in a file that belongs to somebody else.
     Block {
@@ -441,6 +458,9 @@ pub struct ClusterView {
     /// Unreachable hosts: what is on them is neither changed nor waited for.
     #[serde(default)]
     pub absent: BTreeSet<HostName>,
+    /// The security phase, and the authorities that sdtd trusts.
+    #[serde(default, skip_serializing_if = "SecurityState::is_plain")]
+    pub security: SecurityState,
     /// The root folders of local hosts.
     pub roots: BTreeMap<HostName, String>,
     /// The probes that `sdtd verify` makes for whole services.
@@ -565,6 +585,9 @@ pub struct InstanceView {
     pub outside: Option<String>,
     /// Its ports by name; clients use the first one.
     pub ports: indexmap::IndexMap<String, u16>,
+    /// The ports to which sdtd connects with TLS, by their own names and by those of the ports that they replace.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tls_ports: BTreeMap<String, u16>,
     /// The version that it should run.
     pub version: String,
     /// Its unit, without a suffix.
@@ -580,6 +603,15 @@ pub struct InstanceView {
 }
 
 impl InstanceView {
+    /// Returns the port to which probes and drivers connect for a name: the TLS port that replaces it, else itself.
+    #[must_use]
+    pub fn probe_port(&self, name: &str) -> Option<u16> {
+        self.tls_ports
+            .get(name)
+            .or_else(|| self.ports.get(name))
+            .copied()
+    }
+
     /// Returns the port that the instance's clients use: its first one.
     #[must_use]
     pub fn client_port(&self) -> Option<u16> {

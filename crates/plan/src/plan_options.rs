@@ -17,8 +17,26 @@ pub struct PlanOptions {
     pub upgrades_to_finalize: BTreeSet<ServiceName>,
     /// Services whose migrated setting is to get its last value.
     pub migrations_to_finalize: BTreeSet<ServiceName>,
+    /// How far a change of security goes.
+    pub security: SecurityAction,
     /// The options for rolling restarts.
     pub roll_options: RollOptions,
+}
+
+/// What a plan does about security besides following the inventory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum SecurityAction {
+    /// Nothing: it stops before any step that would lock out a program.
+    #[default]
+    FollowInventory,
+    /// It goes on to the last phase: `closed`, or `plain` with `security: off`.
+    FinalizePhase,
+    /// Instances trust a new authority as well.
+    TrustNewAuthority,
+    /// Instances get certificates of the new authority, and then no longer trust the old one.
+    FinalizeAuthority,
+    /// Stopped instances get a new authority in one step, since the key of the old one is lost.
+    ResetAuthority,
 }
 
 impl PlanOptions {
@@ -28,6 +46,7 @@ impl PlanOptions {
         is_rollback: false,
         upgrades_to_finalize: BTreeSet::new(),
         migrations_to_finalize: BTreeSet::new(),
+        security: SecurityAction::FollowInventory,
         roll_options: RollOptions {
             width: None,
             widths: BTreeMap::new(),

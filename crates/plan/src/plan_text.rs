@@ -8,6 +8,7 @@ use similar::{ChangeTag, TextDiff};
 use sdtd_model::error_code::code_suffix;
 use sdtd_model::event::Problem;
 use sdtd_model::secret::mask_line;
+use sdtd_model::security::format_rough_duration;
 use sdtd_model::text_for_people::describe_plan_size;
 
 use crate::job_model::JobAction;
@@ -29,6 +30,11 @@ impl fmt::Display for Step {
                 ..
             } => write!(f, "block in {path}"),
             Self::Block { path, .. } => write!(f, "remove the block from {path}"),
+            Self::Certificate { path, spec, .. } => write!(
+                f,
+                "new key and certificate {path}, valid for {}",
+                format_rough_duration(spec.life)
+            ),
             Self::Sysctl { key, after, .. } => write!(f, "kernel setting {key}={after}"),
             Self::Package { name, version, .. } => write!(f, "package {name} {version}"),
             Self::Distribution { package, quiet, .. } => {
@@ -257,7 +263,11 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
         | Step::RemoveEmpty { .. }
         | Step::GiveBack { .. }
         | Step::RemoveUser { .. } => _ = writeln!(out, "- {step}"),
-        Step::User { .. } | Step::Dir { .. } | Step::Link { .. } | Step::Distribution { .. } => {
+        Step::User { .. }
+        | Step::Dir { .. }
+        | Step::Link { .. }
+        | Step::Distribution { .. }
+        | Step::Certificate { .. } => {
             let _ = writeln!(out, "+ {step}");
         }
         Step::Once { .. } | Step::Unit { .. } => _ = writeln!(out, "> {step}"),

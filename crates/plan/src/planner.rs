@@ -39,6 +39,8 @@ use crate::role_moves::MovesByRole;
 use crate::roll_options;
 use crate::scaling_stages::scaling_stages;
 use crate::secret_settings::fixed_secret_refusals;
+use crate::security_notes::{open_port_warning, pending_security_notes};
+use crate::security_steps::{security_change_refusal, with_security_steps};
 use crate::stage_planner::{
     append_waves, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
@@ -53,7 +55,8 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     if !refused.is_empty() {
         return Err(PlanError::Refused(refused));
     }
-    let phases = migrations::migration_phases(input);
+    let phases = with_security_steps(input, migrations::migration_phases(input))
+        .map_err(|problem| PlanError::Refused(vec![problem]))?;
     let mut plan = empty_plan(&phases, input);
     append_waves(&mut plan.waves, job_stop_waves(input)?);
     let mut facts = Cow::Borrowed(input.facts);
@@ -67,10 +70,10 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
             facts: &facts,
             resources: if last { input.resources } else { &[] },
             moves: if last { input.moves } else { &none },
-            // A migration phase restarts the instances that it changes.
-            live: match phase.transition {
-                None => input.live,
-                Some(_) => &nobody,
+            // A migration phase or a security step restarts the instances that it changes.
+            live: match (&phase.transition, &phase.cluster.security.previous) {
+                (None, None) => input.live,
+                _ => &nobody,
             },
             ..input
         };
@@ -82,6 +85,12 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     }
     append_waves(&mut plan.waves, job_start_waves(input));
     plan.warnings.extend(warnings);
+    if let Some(last) = phases.last() {
+        plan.warnings.extend(open_port_warning(PlanInput {
+            cluster: &last.cluster,
+            ..input
+        })?);
+    }
     let refused = roll_options::refusals(&plan, input.catalog, &input.options.roll_options);
     if !refused.is_empty() {
         return Err(PlanError::Refused(refused));
@@ -135,6 +144,7 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
     ));
     let mut left = versions::finalization_pending_notes(then);
     left.extend(migrations::migration_pending_notes(input));
+    left.extend(pending_security_notes(&last.security));
     Plan {
         format: FORMAT,
         basis: plan_basis(input),
@@ -163,6 +173,14 @@ fn add_phase(
         input.facts,
     ));
     refused.extend(placement_conflicts(input, &placement, |spec| &spec.refuses));
+    if let (Some(role), Some(_)) = (placement.resized.first(), &input.cluster.security.previous)
+        && input.options.instances_to_reinitialize.is_empty()
+    {
+        refused.push(security_change_refusal(
+            &format!("the members of {role} change too"),
+            "make the changes one after the other",
+        ));
+    }
     let transition = input.transition;
     refused.extend(transition.and_then(|transition| {
         migrations::resize_refusal_during_migration(transition, &placement)

@@ -108,6 +108,10 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             let dir = host.dirs.entry(to.clone());
             dir.or_insert(DirFact { mode, owner });
         }
+        Step::Certificate { path, .. } => {
+            claim_path(host, path, Some(PathClaim::File));
+            host.markers.insert(path.clone());
+        }
         Step::Once { marker, .. } => _ = host.markers.insert(marker.clone()),
         Step::Remove { path, .. } => remove_path(host, path),
         // Nothing else may be in it by then.

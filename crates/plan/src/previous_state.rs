@@ -171,6 +171,7 @@ pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [Desire
         };
         let restored = restored_extra_files((context.catalog, &paths), one, &previous.files);
         one.files.extend(restored);
+        one.certificate = None;
         one.files.iter_mut().chain([&mut one.unit]).for_each(was);
         one.fingerprint_file.1 = config_fingerprint(&one.files, &one.unit);
     }
@@ -293,8 +294,9 @@ fn files_of_host<'a>(
     let here = desired
         .iter()
         .filter(move |one| &one.member.id.host == host);
+    // The internal files describe a certificate, whose earlier key is gone.
     here.flat_map(|one| one.files.iter().chain([&one.unit]))
-        .filter(|file| !file.first_start_only)
+        .filter(|file| !file.first_start_only && !file.is_internal)
 }
 
 /// Returns the links to the packages of a host, with their targets.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use sdtd_catalog::{TemplateRenderer, hook_environment};
-use sdtd_facts::{FINALIZED_FORMAT, HostAccess, HostRecord, RECORD_FORMAT};
+use sdtd_facts::{FINALIZED_FORMAT, HostAccess, HostRecord, PLAINTEXT_FORMAT, RECORD_FORMAT};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -22,6 +22,7 @@ use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
+use crate::security_steps::security_record_during;
 
 /// The end of the key under which an instance's first data folder is recorded.
 const FIRST_FOLDER: &str = " first data folder";
@@ -98,7 +99,7 @@ pub fn changed_addresses(input: PlanInput<'_>, placement: &Placement) -> Vec<Cha
             let old = record.fixed.get(key).filter(|old| *old != new);
             let change =
                 old.and_then(|old| ChangedAddress::from_fixed_value(input, key, (old, new)));
-            changed.extend(change.map(|change| (key.clone(), change)));
+            changed.extend(change.map(|change| (change.member.to_string(), change)));
         }
     }
     changed.into_values().collect()
@@ -122,7 +123,9 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
     for member in context.planned_instances() {
         let role = input.catalog.role_spec(&member.id.service, &member.id.role);
         for name in role.into_iter().flat_map(|role| &role.stored_addresses) {
-            let port = member.ports.get(name).copied().unwrap_or_default();
+            let Some(port) = member.ports.get(name) else {
+                continue;
+            };
             let at = format!("{}:{port}", member.address);
             all.insert(format!("{} {name}", member.id), at);
         }
@@ -166,11 +169,15 @@ pub(super) fn new_records<'a>(
         .into_iter()
         .map(|(name, version)| (name.to_string(), version))
         .collect();
-    // An older sdtd does not know pinned settings, and would raise them.
-    let format = if finalized.is_empty() {
+    let mut security = security_record_during(&input.cluster.security);
+    security.previous.take_if(|_| is_stage_end);
+    // An older sdtd would switch security off, or raise pinned settings.
+    let format = if !security.is_plain() {
+        RECORD_FORMAT
+    } else if finalized.is_empty() {
         FINALIZED_FORMAT
     } else {
-        RECORD_FORMAT
+        PLAINTEXT_FORMAT
     };
     let there = placement.instances.iter().chain(&placement.leaving);
     let reach = |(name, host): (&HostName, &Host)| (name.clone(), host_access(host));
@@ -204,6 +211,7 @@ pub(super) fn new_records<'a>(
                 .collect(),
             finalized: finalized.clone(),
             fixed: Arc::clone(&fixed),
+            security: security.clone(),
             has_ledger: true,
             owns,
             data: here().flat_map(|d| d.data.iter().cloned()).collect(),

@@ -106,6 +106,7 @@ mod tests {
         ];
         let more = (5..=9).map(|n| (n, Some("c")));
         Cluster {
+            security: sdtd_inventory::ClusterSecurity::default(),
             name: "c".parse().unwrap(),
             prefix: None,
             hosts: racks.into_iter().chain(more).map(host).collect(),

@@ -184,6 +184,7 @@ mod tests {
             leaving: false,
         };
         let cluster = Cluster {
+            security: sdtd_inventory::ClusterSecurity::default(),
             name: "c".parse().unwrap(),
             prefix: None,
             hosts: hosts.iter().map(|(n, _)| (name(n), host(n))).collect(),
@@ -200,6 +201,7 @@ mod tests {
         let facts = hosts.iter().map(|(own, recorded)| {
             let mut facts = HostFacts::bare(own, CpuArchitecture::Aarch64, 1024);
             facts.record = Some(HostRecord {
+                security: sdtd_model::security::SecurityRecord::default(),
                 format: 1,
                 cluster: "c".to_owned(),
                 host: name(recorded),

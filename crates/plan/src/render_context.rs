@@ -9,6 +9,7 @@ use sdtd_catalog::{Catalog, ServiceFolder, TemplateRenderer, hook_environment};
 use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host, HostConnection, Service};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_model::security::SecurityPhase;
 
 use crate::extra_files::ExtraFiles;
 use crate::heaps::{HeapInput, HeapSize, HeapSizes};
@@ -45,12 +46,14 @@ pub(super) struct ServiceContext<'a> {
     pub(super) name: &'a ServiceName,
     pub(super) folder: &'a ServiceFolder,
     pub(super) service: &'a Service,
+    pub(super) phase: SecurityPhase,
 }
 
 impl<'a> ServiceContext<'a> {
     /// Returns an instance's ports by name: the inventory's or else the role's, one higher for each further instance.
     pub(super) fn instance_ports(&self, id: &InstanceId, role: &RoleSpec) -> IndexMap<String, u16> {
         let mut ports = role.ports.clone();
+        ports.retain(|name, _| role.has_port_in(name, self.phase));
         for (name, port) in &mut ports {
             let first = self.service.ports.get(name).copied().unwrap_or(*port);
             *port = first.saturating_add(id.copy - 1);
@@ -74,6 +77,7 @@ impl<'a> RenderContext<'a> {
             name,
             folder,
             service,
+            phase: self.cluster.security.state.phase,
         })
     }
 
@@ -132,6 +136,7 @@ impl<'a> RenderContext<'a> {
             address: host.address.clone(),
             local_address: bind_address(host, true),
             outside,
+            tls_ports: tls_ports(role, &ports),
             ports,
             version: service_context.service.version.clone(),
             user: self.system_user(host, service_context.name),
@@ -308,6 +313,21 @@ impl<'a> RenderContext<'a> {
         let config = paths.config_folder(service_context.host_folder_name());
         ExtraFiles::new(service_context.service, &host.name, (&paths, &config))
     }
+}
+
+/// Returns the TLS ports among an instance's ports, by their own names and by those of the ports that they replace.
+fn tls_ports(role: &RoleSpec, ports: &IndexMap<String, u16>) -> BTreeMap<String, u16> {
+    let Some(tls) = &role.tls else {
+        return BTreeMap::new();
+    };
+    let names = tls
+        .ports
+        .iter()
+        .map(|name| (name, name))
+        .chain(&tls.replaced_ports);
+    names
+        .filter_map(|(name, tls_name)| Some((name.clone(), *ports.get(tls_name)?)))
+        .collect()
 }
 
 /// Returns the `address:port` at which outside clients reach a host's `nth` instance of a role; `None` if they can't.

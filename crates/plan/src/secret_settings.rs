@@ -19,8 +19,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::format::contains_in_any_form;
 use sdtd_model::id::ServiceName;
 
-use crate::host_paths::{HostPaths, SECRETS};
-use crate::model::{Plan, Step};
+use crate::host_paths::HostPaths;
 use crate::plan_input::PlanInput;
 
 /// How many values of a secret a host keeps, the present one included.
@@ -115,22 +114,6 @@ pub fn secrets_to_mask(input: PlanInput<'_>) -> Vec<String> {
     }
     values.sort();
     values.dedup();
-    values
-}
-
-/// Returns the values of secret settings that a plan stores on hosts.
-#[must_use]
-pub fn secrets_in_plan(plan: &Plan) -> Vec<String> {
-    let mut values = Vec::new();
-    let batches = plan.waves.iter().flat_map(|wave| &wave.batches);
-    for step in batches.flat_map(|batch| &batch.steps) {
-        if let Step::File { path, after, .. } = step
-            && path.ends_with(SECRETS)
-        {
-            let stored: StoredSecrets = serde_json::from_str(after).unwrap_or_default();
-            values.extend(stored.into_values().flatten());
-        }
-    }
     values
 }
 

@@ -28,6 +28,7 @@ use crate::operations::replaced_hosts::push_replaced_host_shutdown;
 use crate::operations::role_changes::push_role_changes;
 use crate::operations::rollback_state::{push_rollback_state_removal, push_rollback_state_saving};
 use crate::operations::schedule::schedule;
+use crate::operations::security_changes::{mark_security_step, push_security_phase_completion};
 use crate::operations::stage_context::StageContext;
 use crate::operations::voters::push_leaving_voter_removal;
 use crate::operations::{Dependency, FoundOperations, Operation, OperationKind};
@@ -244,6 +245,7 @@ fn stage_waves(
         }
     }
     if stage.stage.is_final() {
+        push_security_phase_completion(stage, &mut found);
         found.push(resource_change_operation(input));
         push_move_record_removal(stage, &mut found);
         let title = "remove from hosts that are not in the inventory";
@@ -264,6 +266,7 @@ fn stage_waves(
         let lists = (&initialized_data, &mut lists);
         push_final_records(stage, title, records, lists, &mut found);
     }
+    mark_security_step(stage, &mut found);
     let waves = schedule(found.operations, context.facts);
     Ok((waves, found.unchanged))
 }
@@ -271,7 +274,12 @@ fn stage_waves(
 /// Returns the operation in which drivers change topics and cluster-wide settings, once all services run.
 fn resource_change_operation(input: PlanInput<'_>) -> Operation {
     let wave = Wave {
-        title: "topics".to_owned(),
+        title: if input.cluster.security.logins.is_empty() {
+            "topics"
+        } else {
+            "topics and users"
+        }
+        .to_owned(),
         resources: input.resources.to_vec(),
         within: 60,
         ..Wave::default()
@@ -279,12 +287,13 @@ fn resource_change_operation(input: PlanInput<'_>) -> Operation {
     Operation::new(OperationKind::ChangeResources, wave).after([Dependency::AllServices])
 }
 
-/// Whether a rollback stays possible after a stage: no member joins, leaves or is replaced, and no setting is migrated.
+/// Whether a rollback stays possible after a stage: members, migrated settings and the security state don't change.
 fn allows_rollback(stage: &StageContext<'_>) -> bool {
     let (input, placement) = (stage.input, stage.context.placement);
     stage.stage.is_final()
         && stage.stage.announced_to.is_empty()
         && input.transition.is_none()
+        && input.cluster.security.previous.is_none()
         && placement.joining.is_empty()
         && host_replacement::hosts_being_replaced(input.cluster, input.facts).is_empty()
         && placement.leaving.is_empty()
@@ -296,6 +305,9 @@ fn final_records_title(stage: &StageContext<'_>) -> Option<&'static str> {
     if !stage.leaving.is_empty() || is_final && are_hosts_dropped_from_records(stage.input.cluster)
     {
         return Some("remove old members from the records");
+    }
+    if is_final && stage.input.cluster.security.previous.is_some() {
+        return Some("record the new state");
     }
     (is_final && stage.input.transition.is_some()).then_some("record the state of the migration")
 }

@@ -1,13 +1,18 @@
 //! Collects the values that the templates of an instance can read. [`TemplateValues`] describes them.
 
+use std::collections::BTreeMap;
+
 use minijinja::context;
 use minijinja::value::{Serde, Value};
 
 use sdtd_catalog::template_values::{
-    ClusterValues, HostValues, InstanceValues, PathValues, ServiceValues, TemplateValues,
+    ClusterValues, HostValues, InstanceValues, PathValues, SecurityValues, ServiceValues,
+    TemplateValues,
 };
 use sdtd_inventory::Host;
+use sdtd_model::security::SecurityPhase;
 
+use crate::certificates::certificate_paths;
 use crate::finalization::pinned_settings;
 use crate::host_paths::HostPaths;
 use crate::model::{InstanceView, RoleRef};
@@ -35,6 +40,7 @@ impl RenderContext<'_> {
             pinned: pinned_settings(self.catalog, service, unfinalized),
             instance: self.instance_values(service_context, &paths, member),
             paths: self.path_values(service_context, &paths, member),
+            security: self.security_values(member),
             members: self.role_members(&RoleRef::of_instance(&member.id)),
             leaving: self.leaving_members(service_context),
             endpoints: self.balanced_endpoints(),
@@ -47,6 +53,44 @@ impl RenderContext<'_> {
         // Templates of earlier versions know two of the values by other names.
         let held = Value::from(Serde(&values.pinned));
         context! { held, fronts => self.earlier_endpoints_value(), ..present }
+    }
+
+    /// Returns the security phase and the files of an instance's certificate as templates read them (`security`).
+    fn security_values(&self, member: &InstanceView) -> SecurityValues {
+        let state = &self.cluster.security.state;
+        let paths = certificate_paths(self.cluster, member);
+        SecurityValues {
+            accepts_tls: state.phase.accepts_tls(),
+            uses_tls: state.phase >= SecurityPhase::Moved,
+            is_closed: state.phase == SecurityPhase::Closed,
+            key_file: paths.key,
+            trust_file: paths.trust,
+            trust_pem: state.trust_pem(),
+            plaintext_dependents: self.plaintext_dependents(),
+        }
+    }
+
+    /// Returns for each service those that need it but can't use TLS; nothing without security.
+    fn plaintext_dependents(&self) -> BTreeMap<String, Vec<String>> {
+        let mut dependents: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        if self.cluster.security.state.is_plain() {
+            return dependents;
+        }
+        for (name, service) in &self.cluster.services {
+            let mut roles = service
+                .roles
+                .keys()
+                .filter_map(|role| self.catalog.role_spec(name, role));
+            if roles.any(|role| role.tls.is_none()) {
+                for needed in &service.needs {
+                    dependents
+                        .entry(needed.to_string())
+                        .or_default()
+                        .push(name.to_string());
+                }
+            }
+        }
+        dependents
     }
 
     /// Returns the host of an instance as templates read it (`host`).

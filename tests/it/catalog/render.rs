@@ -139,6 +139,11 @@ fn show(out: &mut String, step: &Step) {
                 ended(after)
             )
         }
+        Step::Certificate { path, spec, .. } => writeln!(
+            out,
+            "== certificate {path}: {} {:?}",
+            spec.subject, spec.names
+        ),
         Step::Sysctl { key, after, .. } => writeln!(out, "== kernel setting {key}={after}"),
         Step::Block { path, after, .. } => {
             let text = after.clone().unwrap_or_default();

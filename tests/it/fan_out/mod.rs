@@ -113,6 +113,7 @@ impl Bench {
             leaving: false,
         };
         Cluster {
+            security: sdtd_inventory::ClusterSecurity::default(),
             name: "lab".parse().unwrap(),
             prefix: None,
             hosts: (1..=self.hosts.len()).map(|n| (name(n), host(n))).collect(),
@@ -148,6 +149,7 @@ impl Bench {
             basis: String::new(),
             memory: Vec::new(),
             view: ClusterView {
+                security: sdtd_model::security::SecurityState::default(),
                 cluster: "lab".parse().unwrap(),
                 members: Vec::new(),
                 leaving: Vec::new(),
@@ -209,7 +211,7 @@ impl Bench {
                 Arc::new(plan.view.clone()),
                 fleet,
                 DriverRegistry::default(),
-                1,
+                sdtd_security::ClusterSecrets::default(),
             ),
             state_paths: self.places(),
             packages: BTreeMap::from([(self.sha256.clone(), self.package())]),

@@ -9,6 +9,7 @@ mod namespace;
 mod patroni_control;
 mod regions;
 mod ring;
+mod security;
 mod short_hooks;
 
 use std::path::PathBuf;

@@ -215,7 +215,9 @@ pub struct Laptop {
 impl Laptop {
     /// A new one. Packages made here before are taken again: that is all that laptops share.
     pub fn new() -> Self {
-        let home = tempfile::tempdir().expect("a home");
+        let mut home = tempfile::tempdir().expect("a home");
+        // A cluster with security can't be looked at without its secrets.
+        home.disable_cleanup(std::env::var("SDTD_LAB_KEEP").as_deref() == Ok("1"));
         let cache = shared_cache();
         std::fs::create_dir_all(&cache).expect("the cache of packages");
         std::os::unix::fs::symlink(&cache, home.path().join("cache")).expect("a link to it");

@@ -17,12 +17,14 @@ use sdtd_model::event_sink::CollectedEvents;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_packages::PackageCache;
 use sdtd_plan::Plan;
+use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::roll_options::RollOptions;
 use sdtd_run::exec::{ExecutionReport, RelayPolicy};
 use sdtd_run::session::{
     DeployOptions, HostConnector, MaintenanceTask, OutagePolicy, PackagePolicy, PreparedPlan,
     Request, RequestedAction, Session,
 };
+use sdtd_security::ClusterSecrets;
 
 use crate::setup;
 
@@ -67,6 +69,10 @@ pub struct Bench {
     pub roll: RollOptions,
     /// Whether it was agreed to that something can't be used meanwhile.
     pub accepts_outage: bool,
+    /// The step of security that a deploy takes.
+    pub security: Option<SecurityAction>,
+    /// The operator's secrets.
+    pub secrets: ClusterSecrets,
     pub(super) catalog: Catalog,
     laptop: tempfile::TempDir,
     packages: tempfile::TempDir,
@@ -105,6 +111,8 @@ impl Bench {
             deep: false,
             roll: RollOptions::default(),
             accepts_outage: false,
+            security: None,
+            secrets: ClusterSecrets::default(),
             catalog,
             laptop: tempfile::tempdir().expect("a folder"),
             packages,
@@ -177,6 +185,7 @@ impl Bench {
             .with_user_packages(self.packages.path())
             .offline();
         let flow = Session {
+            secrets: self.secrets.clone(),
             cluster,
             catalog: self.catalog.clone(),
             connected_hosts: fleet,
@@ -207,6 +216,8 @@ impl Bench {
             RequestedAction::FinalizeUpgrade(service)
         } else if let Some(service) = self.ends.clone() {
             RequestedAction::FinalizeMigration(service)
+        } else if let Some(action) = self.security {
+            RequestedAction::ChangeSecurity(action)
         } else {
             RequestedAction::Deploy(DeployOptions {
                 instances_to_reinitialize: self.anew.clone(),
@@ -303,6 +314,7 @@ impl Bench {
         let planned = flow
             .prepare_plan(&self.request(), PackagePolicy::Fetch)
             .await?;
+        self.secrets = flow.secrets;
         Ok(self.carry_out(planned).await)
     }
 

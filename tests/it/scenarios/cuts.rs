@@ -51,19 +51,19 @@ pub enum Cut {
 }
 
 /// A cluster as it was before a run.
-struct Before {
+pub struct Before {
     hosts: BTreeMap<HostName, FakeHostState>,
     sim: Sim,
 }
 
 impl Before {
-    fn of(bench: &Bench) -> Self {
+    pub fn of(bench: &Bench) -> Self {
         let hosts = bench.world.lock().expect("whole").hosts.clone();
         let sim = bench.sim.lock().expect("whole").clone();
         Self { hosts, sim }
     }
 
-    fn restore(&self, bench: &Bench) {
+    pub fn restore(&self, bench: &Bench) {
         let mut world = bench.world.lock().expect("whole");
         world.hosts.clone_from(&self.hosts);
         world.done.clear();
@@ -75,7 +75,7 @@ fn still(bench: &Bench) -> Still {
     Still::of(&bench.world.lock().expect("whole"))
 }
 
-fn rules(bench: &Bench, rules: Vec<Rule>) {
+pub fn rules(bench: &Bench, rules: Vec<Rule>) {
     bench.watch.lock().expect("whole").rules = rules;
 }
 
@@ -86,7 +86,7 @@ pub struct Sample(pub usize, pub usize);
 const ALL: Sample = Sample(1, 0);
 
 impl Sample {
-    fn steps(self, of: usize) -> impl Iterator<Item = usize> {
+    pub fn steps(self, of: usize) -> impl Iterator<Item = usize> {
         let full = crate::full();
         let Self(each, first) = if full { ALL } else { self };
         (first..of).step_by(each)

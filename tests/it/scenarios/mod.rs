@@ -17,6 +17,7 @@ mod instead;
 mod live;
 pub mod packages;
 mod records;
+mod security;
 mod shown;
 mod sim;
 mod still;

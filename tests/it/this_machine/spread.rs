@@ -56,6 +56,7 @@ impl Brokers {
             serde_json::from_value::<InstanceView>(member).expect("a member")
         };
         let view = ClusterView {
+            security: sdtd_model::security::SecurityState::default(),
             leaving: Vec::new(),
             cluster: "tried".parse().expect("a name"),
             members: brokers.iter().map(member).collect(),
@@ -75,6 +76,7 @@ impl Brokers {
     ) -> T {
         let service = "kafka".parse().expect("a name");
         let call = DriverRequest {
+            credentials: &sdtd_security::Credentials::default(),
             shared: None,
             companions: &[],
             action,

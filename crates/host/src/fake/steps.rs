@@ -65,6 +65,19 @@ impl FakeHostState {
                 self.write_ledger(state_paths, &format!("{sign} block \"{path}\"\n"));
                 return self.replace_block(path, name, after.as_deref());
             }
+            Step::Certificate {
+                path, owner, pem, ..
+            } => {
+                self.write_file(
+                    state_paths,
+                    path,
+                    FileFact {
+                        text: pem.clone(),
+                        mode: "0600".to_owned(),
+                        owner: who(owner),
+                    },
+                );
+            }
             Step::Sysctl { before, after, .. } => return self.set_sysctl(before, after),
             Step::Package {
                 sha256,

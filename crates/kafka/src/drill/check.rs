@@ -131,10 +131,11 @@ async fn read_under_leader(
 
 /// Reads the whole topic under its current leaders, and finds out which producers wrote duplicated messages.
 async fn read_topic(client: &KafkaClient, record: &LoadRecord) -> TopicReadResult {
-    let (bootstrap, header) = (client.bootstrap_servers(), record.header.clone());
+    let (connection, header) = (client.librdkafka_settings(), record.header.clone());
     let known = oracle::acknowledged_ends(record);
     let reading =
-        tokio::task::spawn_blocking(move || read_from_beginning(&bootstrap, &header, &known)).await;
+        tokio::task::spawn_blocking(move || read_from_beginning(&connection, &header, &known))
+            .await;
     let mut reading = reading.unwrap_or_else(|e| TopicReadResult {
         trouble: vec![format!("the consumer ended: {e}")],
         ..TopicReadResult::default()

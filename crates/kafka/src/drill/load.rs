@@ -60,11 +60,10 @@ pub async fn prepare_load(
     let run = uuid::Uuid::new_v4().simple().to_string();
     let run = run.get(..12).unwrap_or(&run).to_owned();
     let header = LoadRecordHeader::new(run, load.topic.clone(), partitions, (load.rate, load.size));
-    let bootstrap = client.bootstrap_servers();
     Ok(Box::new(KafkaLoad {
         load: load.clone(),
         header,
-        bootstrap,
+        connection: client.librdkafka_settings(),
     }))
 }
 
@@ -103,11 +102,11 @@ async fn create_topic(
     Ok(())
 }
 
-/// A load that is ready to start, with its parameters, the header of its record, and the bootstrap brokers.
+/// A load that is ready to start, with its parameters, the header of its record, and the connection settings.
 struct KafkaLoad {
     load: LoadSpec,
     header: LoadRecordHeader,
-    bootstrap: String,
+    connection: Vec<(String, String)>,
 }
 
 #[async_trait]
@@ -146,7 +145,7 @@ impl KafkaLoad {
             .map_err(|e| wrong(e).with_help("name a new file in an existing folder"))?;
         let counters = LoadRecordCounters::default();
         let shared = SharedLoadState {
-            bootstrap: self.bootstrap,
+            connection: self.connection,
             header,
             clock,
             counters: counters.clone(),

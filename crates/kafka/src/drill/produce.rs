@@ -104,9 +104,8 @@ fn create_producer(
     load: &LoadSpec,
     entries: &Sender<LoadRecordEntry>,
 ) -> KafkaResult<LoadProducer> {
-    let mut config = ClientConfig::new();
+    let mut config = ClientConfig::from_iter(shared.connection.clone());
     config
-        .set("bootstrap.servers", &shared.bootstrap)
         .set("client.id", "sdtd-drill")
         .set("acks", "all")
         .set("enable.idempotence", "true")

@@ -50,13 +50,12 @@ type LoadConsumer = BaseConsumer<SilentContext>;
 /// Creates a consumer of all partitions that starts at the offsets in `from`, or at 0 for partitions not listed.
 /// If an offset does not exist on the broker, polling fails instead of skipping ahead.
 fn create_consumer(
-    bootstrap: &str,
+    connection: &[(String, String)],
     header: &LoadRecordHeader,
     from: &BTreeMap<i32, i64>,
 ) -> KafkaResult<LoadConsumer> {
-    let mut config = ClientConfig::new();
+    let mut config = ClientConfig::from_iter(connection.to_vec());
     config
-        .set("bootstrap.servers", bootstrap)
         .set("client.id", "sdtd-drill")
         // Partitions are assigned by hand, but librdkafka has no consumer without a group.
         .set("group.id", format!("sdtd-drill-{}", header.run))
@@ -84,7 +83,7 @@ pub fn read_concurrently(
     let mut next: BTreeMap<i32, i64> = BTreeMap::new();
     while !over.load(Ordering::SeqCst) {
         // A failed consumer is replaced by one that continues at the same offsets.
-        let why = match create_consumer(&shared.bootstrap, header, &next) {
+        let why = match create_consumer(&shared.connection, header, &next) {
             Ok(consumer) => follow_topic(&consumer, shared, (entries, over), &mut next),
             Err(error) => Some(error.to_string()),
         };
@@ -139,12 +138,12 @@ fn is_consumer_unusable(error: &KafkaError) -> bool {
 /// Reads the whole topic from offset 0, at least up to the offsets in `known`, and returns what it found.
 /// A broker that just became the leader may report too early an end, until it knows how much is committed.
 pub fn read_from_beginning(
-    bootstrap: &str,
+    connection: &[(String, String)],
     header: &LoadRecordHeader,
     known: &BTreeMap<i32, i64>,
 ) -> TopicReadResult {
     let mut reading = TopicReadResult::default();
-    let consumer = match create_consumer(bootstrap, header, &BTreeMap::new()) {
+    let consumer = match create_consumer(connection, header, &BTreeMap::new()) {
         Ok(consumer) => consumer,
         Err(error) => {
             reading

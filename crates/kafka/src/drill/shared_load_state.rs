@@ -33,11 +33,11 @@ impl LoadClock {
     }
 }
 
-/// The data that producer and consumer of a load share: bootstrap brokers, record header, clock and counters.
+/// The data that producer and consumer of a load share: connection settings, record header, clock and counters.
 #[derive(Clone)]
 pub struct SharedLoadState {
-    /// The bootstrap brokers.
-    pub bootstrap: String,
+    /// The settings with which librdkafka connects.
+    pub connection: Vec<(String, String)>,
     /// The parameters from which the messages are made.
     pub header: LoadRecordHeader,
     /// The clock for all recorded times.

@@ -12,6 +12,7 @@ use kafka_protocol::protocol::Request;
 
 use sdtd_driver::messaging::BrokerAddress;
 use sdtd_host::Dialer;
+use sdtd_model::error_code::ErrorCode;
 
 use crate::client::{KafkaClient, metadata_request};
 use crate::endpoint::BrokerEndpoint;
@@ -79,7 +80,7 @@ impl BrokerPool {
             .await
     }
 
-    /// Calls `ask` for one more broker every 200 ms, and returns the first success; fails if all calls fail.
+    /// Calls `ask` for one more broker every 200 ms, and returns the first success; fails if all fail or one is forbidden.
     pub async fn ask_any<T, F: Future<Output = Result<T>>>(
         &self,
         ask: impl Fn(i32) -> F,
@@ -99,6 +100,8 @@ impl BrokerPool {
         while let Some(answer) = attempts.next().await {
             match answer {
                 Ok(answer) => return Ok(answer),
+                // All brokers have the same permissions.
+                Err(error) if error.code() == ErrorCode::ClientRefused => return Err(error),
                 Err(error) => failures.push(error),
             }
         }

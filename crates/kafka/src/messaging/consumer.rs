@@ -196,8 +196,14 @@ impl TopicConsumer<'_> {
                     continue;
                 }
                 joined => joined.map_err(|error| {
+                    let help = match error.code() {
+                        ErrorCode::ClientRefused => {
+                            "`sdtd users list` shows what each login may do"
+                        }
+                        _ => "`sdtd status` shows which brokers are down",
+                    };
                     Problem::new(error.code(), format!("can't join the group: {error}"))
-                        .with_help("`sdtd status` shows which brokers are down")
+                        .with_help(help)
                 })?,
             };
             self.sink.show_note(&match assigned.len() {

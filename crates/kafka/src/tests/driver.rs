@@ -35,6 +35,7 @@ pub(super) fn view() -> ClusterView {
     }))
     .unwrap();
     ClusterView {
+        security: sdtd_model::security::SecurityState::default(),
         cluster: "c".parse().unwrap(),
         members: vec![member],
         roles: Vec::new(),
@@ -56,6 +57,7 @@ pub(super) fn call<'a>(
         service,
         member: None,
         dialer,
+        credentials: Box::leak(Box::default()),
         shared: None,
         companions: &[],
     }

@@ -71,17 +71,14 @@ async fn messages_come_back_through_the_thin_client() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_come_back_through_librdkafka() {
-    let (cluster, client) = simulated();
-    message_to_each(&client, &RdkafkaExchange::new(&cluster.bootstrap_servers())).await;
+    let (_cluster, client) = simulated();
+    message_to_each(&client, &RdkafkaExchange::new(&client)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_of_librdkafka_are_read_by_the_thin_client() {
-    let (cluster, client) = simulated();
-    let (write, read) = (
-        RdkafkaExchange::new(&cluster.bootstrap_servers()),
-        ThinClient(&client),
-    );
+    let (_cluster, client) = simulated();
+    let (write, read) = (RdkafkaExchange::new(&client), ThinClient(&client));
     message_to_each(&client, &MixedExchange { write, read }).await;
 }
 

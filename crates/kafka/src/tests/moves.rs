@@ -45,6 +45,7 @@ impl Bench {
             serde_json::from_value::<InstanceView>(member).unwrap()
         };
         let view = ClusterView {
+            security: sdtd_model::security::SecurityState::default(),
             cluster: "c".parse().unwrap(),
             members: (1..=3).map(member).collect(),
             leaving: Vec::new(),
@@ -76,6 +77,7 @@ impl Bench {
             service: &service,
             member: Some(&self.view.members[2]),
             dialer: &self.dialer,
+            credentials: &sdtd_security::Credentials::default(),
             shared: None,
             companions: &[],
         })

@@ -2,8 +2,10 @@
 //!
 //! A failed check stops `deploy` before it begins; a warning is only shown. Pure: the checks judge the facts.
 
+pub mod certificate_validity;
 mod clocks_and_copies;
 mod connections;
+mod exposed_secrets;
 mod foreign_things;
 mod marked_blocks;
 mod name_resolution;
@@ -136,6 +138,9 @@ pub fn all_checks(context: &RenderContext<'_>, desired: &[DesiredInstance]) -> V
                 desired,
             ));
             all.push(ports_and_memory::memory_check(context, name, desired));
+            all.extend(exposed_secrets::exposed_secret_checks(
+                context, name, desired,
+            ));
         }
     }
     all.extend(damaged_block_checks(context.cluster, context.facts));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
+use sdtd_model::security::SecurityPhase;
 
 use crate::model::InstanceView;
 use crate::render_context::RenderContext;
@@ -32,7 +33,9 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
             if open.is_empty() {
                 continue;
             }
-            if let Some(risk) = &access.risk {
+            let is_protected =
+                spec.tls.is_some() && context.cluster.security.state.phase == SecurityPhase::Closed;
+            if let Some(risk) = access.risk.as_ref().filter(|_| !is_protected) {
                 let endpoints = open.iter().filter_map(|member| member.outside.clone());
                 let endpoints = sdtd_model::text_for_people::join_first(endpoints, NAMED, ", ");
                 let found = format!("{name} is open to clients at {endpoints}: {risk}");

@@ -119,7 +119,10 @@ fn push_hooks(
             continue;
         };
         let settings = &stage.context.cluster.services[service].settings;
-        let unused = folder.descriptor.unused_hooks(settings);
+        let mut unused = folder.descriptor.unused_hooks(settings);
+        if stage.context.cluster.security.is_unset() {
+            unused.extend(folder.descriptor.security_hooks());
+        }
         let is_used = |path: &str| is_hook_path(path) && !unused.contains(path);
         for (path, text) in folder.text_files().filter(|(path, _)| is_used(path)) {
             let path = format!("{}/{path}", paths.hooks_folder(service));

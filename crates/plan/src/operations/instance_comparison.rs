@@ -16,6 +16,7 @@ use crate::model::{Step, UnitChange};
 use super::drain::InstanceDrain;
 use super::host_preparation::{sdtd_file, sdtd_folder, system_file_owner};
 use super::instance_changes::InstanceChange;
+use super::security_changes::certificate_step;
 use super::stage_context::{RoleContext, StageContext};
 
 /// The steps that an instance needs, with the reasons and what happens to it.
@@ -51,6 +52,10 @@ impl RoleContext<'_> {
         for folder in &desired.dirs {
             found.steps.add_folder(facts, folder, user);
         }
+        found
+            .steps
+            .steps
+            .extend(certificate_step(cluster, desired, facts));
         // A file that loses a pinned setting is written after the unit's, which names the new version.
         let (last, first): (Vec<_>, Vec<_>) = desired
             .files

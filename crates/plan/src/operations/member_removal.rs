@@ -119,6 +119,12 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
     let files = files.filter(|path| !used_files.contains(path.as_str()));
     let mut places: Vec<String> = desired.data.iter().cloned().chain(files).collect();
     places.push(desired.unit.path.clone());
+    places.extend(
+        desired
+            .certificate
+            .iter()
+            .map(|certificate| certificate.paths.key.clone()),
+    );
     let mut own_paths = vec![paths.unit_state_folder(&desired.member.unit)];
     if is_last {
         let service = &id.service;

@@ -22,6 +22,7 @@ mod restart_gates;
 pub(super) mod role_changes;
 pub(super) mod rollback_state;
 pub(super) mod schedule;
+pub(super) mod security_changes;
 pub(super) mod stage_context;
 pub(super) mod voters;
 
@@ -88,7 +89,9 @@ pub enum OperationKind {
     RecordDataFolders,
     /// Remove leaving voters, one after another.
     RemoveVoters,
-    /// Change topics and cluster-wide settings.
+    /// Tell services that all instances have another security phase.
+    CompleteSecurityPhase,
+    /// Change topics, users and cluster-wide settings.
     ChangeResources,
     /// Remove the lists of unfinished moves.
     ClearMoveRecords,
@@ -127,7 +130,8 @@ impl OperationKind {
             Self::InstallPackage => PlanSection::Packages,
             Self::RemoveObsoleteRole | Self::UndoMigration => PlanSection::ObsoleteRoles,
             Self::RemoveVoters => PlanSection::Voters,
-            Self::ChangeResources
+            Self::CompleteSecurityPhase
+            | Self::ChangeResources
             | Self::ClearMoveRecords
             | Self::CleanLeavingHosts
             | Self::UpdateLastRecords

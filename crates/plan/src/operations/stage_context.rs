@@ -130,9 +130,11 @@ impl<'a> RoleContext<'a> {
     ) -> Operation {
         let mut after = vec![Dependency::ReplacedHostsOff];
         after.extend(self.own_and_needed_services().map(Dependency::Service));
-        // Initialization steps use values that must be recorded everywhere before.
+        // The values that initialization steps use, and a security step, must be recorded everywhere before.
         let mut steps = wave.batches.iter().flat_map(|batch| &batch.steps);
-        if steps.any(|step| matches!(step, Step::Once { .. })) {
+        if steps.any(|step| matches!(step, Step::Once { .. }))
+            || self.stage.input.cluster.security.previous.is_some()
+        {
             after.push(Dependency::HostPreparation);
         }
         let mut after_on_host = vec![Dependency::HostPreparation];

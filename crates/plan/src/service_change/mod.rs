@@ -15,7 +15,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use sdtd_catalog::DynamicKey;
-use sdtd_model::id::InstanceId;
+use sdtd_inventory::LoginPermissions;
+use sdtd_model::id::{InstanceId, LoginName};
 
 pub use replica_change::{
     MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle, ThrottledReplicas, format_bytes,
@@ -29,6 +30,8 @@ pub use topic_change::{TopicChange, TopicSpec};
 pub enum ServiceChange {
     /// Creates a topic, or corrects one.
     Topic(TopicChange),
+    /// Gives a login its password from the secrets, and exactly these permissions.
+    Login(LoginName, LoginPermissions),
     /// Moves replicas of partitions, or changes settings that belong to such moves.
     Replicas(ReplicaChange),
     /// Elects leaders of partitions.

@@ -91,7 +91,11 @@ impl Executor {
             self.upload_fetched_package(batch, step, fetched_package, remote)
                 .await?;
         }
-        for step in &steps {
+        for step in &mut steps {
+            if let Step::Certificate { spec, pem, .. } = step {
+                let issued = self.prober.credentials.secrets.issue_certificate(spec)?;
+                *pem = issued.key + &issued.certificate;
+            }
             self.upload_package_of(batch, step, remote).await?;
         }
         on_uploaded();

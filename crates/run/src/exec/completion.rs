@@ -196,7 +196,7 @@ impl Executor {
                 batches: wave.batches.len() + wave.resources.len() + wave.jobs.len(),
                 needs: needs.map(|n| plan.waves[*n].title.clone()).collect(),
             });
-            self.with_members_of_wave(wave)
+            self.with_view_of_wave(wave)
                 .run_wave_steps(plan, index, completion)
                 .await
         };

@@ -29,7 +29,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
 use sdtd_packages::PackageCache;
-use sdtd_plan::Wave;
+use sdtd_plan::{ClusterView, Wave};
 
 use crate::verify::Prober;
 
@@ -62,12 +62,16 @@ impl Executor {
         self.stop.is_requested()
     }
 
-    /// Returns an executor whose view has the members that a wave lists for its role; the same one if it lists none.
-    fn with_members_of_wave(self: &Arc<Self>, wave: &Wave) -> Arc<Self> {
-        let (Some(role), Some(members)) = (&wave.role, &wave.members) else {
-            return Arc::clone(self);
+    /// Returns an executor with a wave's own view and the members that it lists; the same one if it has neither.
+    fn with_view_of_wave(self: &Arc<Self>, wave: &Wave) -> Arc<Self> {
+        let view = match (wave.role.as_ref().zip(wave.members.as_ref()), &wave.view) {
+            (None, None) => return Arc::clone(self),
+            (None, Some(view)) => ClusterView::clone(view),
+            (Some((role, members)), view) => view
+                .as_ref()
+                .unwrap_or(&self.prober.view)
+                .with_role_members(role, members),
         };
-        let view = self.prober.view.with_role_members(role, members);
         Arc::new(Self {
             prober: self.prober.with_view(view),
             ..Self::clone(self)

@@ -15,6 +15,7 @@ mod migration_facts;
 mod outage;
 mod package_search;
 mod package_verification;
+mod plaintext_clients;
 mod preflight;
 mod recheck;
 mod reinitialization;
@@ -22,6 +23,7 @@ mod renamed_hosts;
 mod request;
 mod request_planner;
 mod resources;
+mod security;
 
 pub use connect::{ConnectOptions, accept_host_keys, connect_hosts, ssh_options};
 pub use leaving_hosts::{ConnectResult, HostConnector};
@@ -61,6 +63,7 @@ use sdtd_plan::ownership::derive_missing_ledgers;
 use sdtd_plan::placement::Placement;
 use sdtd_plan::secret_settings::secrets_to_mask;
 use sdtd_plan::{ClusterView, Plan, PlanError, PlanInput, planning_context};
+use sdtd_security::ClusterSecrets;
 
 use crate::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
 use crate::verify::Prober;
@@ -98,6 +101,8 @@ pub struct Session {
     pub stop: StopSignal,
     /// A text that no other cluster has. Generated values are derived from it at the first deploy.
     pub seed: String,
+    /// The operator's secrets. Planning adds those that a plan needs; they must be saved before it is executed.
+    pub secrets: ClusterSecrets,
     /// Gets the values of secret settings as soon as they are known, so that no output shows them.
     pub hide_secrets: fn(Vec<String>),
 }
@@ -114,7 +119,7 @@ impl Session {
 
     /// Returns the facts of reachable hosts and the others' errors; adds leaving and renamed hosts to the cluster.
     ///
-    /// It also adds recorded host replacements. The errors are only those of hosts in the inventory.
+    /// It also adds recorded host replacements and the security state. The errors are only those of listed hosts.
     pub async fn fetch_reachable_facts(&mut self) -> (Facts, Vec<(HostName, HostError)>) {
         let (mut facts, mut failed) = self.fetch_facts_of(|_| true).await;
         failed.retain(|(host, error)| {
@@ -130,6 +135,7 @@ impl Session {
         self.follow_renamed_hosts(&mut facts).await;
         sdtd_plan::host_replacement::add_recorded_replacements(&mut self.cluster, &facts);
         self.add_leaving_hosts(&mut facts).await;
+        self.adopt_recorded_security(&facts);
         self.fetch_migration_facts(&mut facts, &mut failed).await;
         derive_missing_ledgers((&self.cluster, &self.catalog), &mut facts);
         (self.hide_secrets)(secrets_to_mask(self.plan_input(&facts)));
@@ -262,8 +268,9 @@ impl Session {
             Arc::new(view),
             Arc::clone(&self.connected_hosts),
             self.drivers.clone(),
-            self.patience,
+            self.secrets.clone(),
         )
+        .with_patience(self.patience)
     }
 
     /// Executes a plan on the hosts, and returns the report. `files` are the packages to upload, by SHA-256.

@@ -91,7 +91,9 @@ impl Session {
         let journal = interrupted_moves(&self.cluster, facts);
         let begun = journal.values().flat_map(|begun| &begun.changes);
         let begun: Vec<&ResourceChange> = begun.collect();
-        let prober = self.create_prober(plan.view.clone());
+        // If security changes, the instances can't be reached yet as the plan's own view says.
+        let first_view = plan.waves.iter().find_map(|wave| wave.view.as_deref());
+        let prober = self.create_prober(first_view.unwrap_or(&plan.view).clone());
         let driver_request = prober.driver_request(&action.action, service, None);
         let stops = PlannedStops {
             members: stops,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use sdtd_model::id::{HostName, InstanceId, JobName, ServiceName};
 use sdtd_plan::PlanOptions;
 use sdtd_plan::job_model::JobAction;
+use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::roll_options::RollOptions;
 use sdtd_plan::start_stop::InstanceSelection;
 
@@ -50,6 +51,8 @@ pub enum RequestedAction {
     FinalizeUpgrade(ServiceName),
     /// Give a service's migrated setting its last value. It can't be undone.
     FinalizeMigration(ServiceName),
+    /// Deploy, and take a step of security that a deploy would not take by itself.
+    ChangeSecurity(SecurityAction),
     /// Restore each host's state before its last change.
     Rollback,
     /// Start instances that do not run.
@@ -156,6 +159,7 @@ impl Request {
             RequestedAction::FinalizeMigration(service) => {
                 options.migrations_to_finalize.insert(service.clone());
             }
+            RequestedAction::ChangeSecurity(action) => options.security = *action,
             _ => {}
         }
         options

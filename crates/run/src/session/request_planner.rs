@@ -17,6 +17,7 @@ use sdtd_plan::fix_planner::plan_fixes;
 use sdtd_plan::job_planner::plan_job_action;
 use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::placement::Placement;
+use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan::{
     ClusterView, Plan, PlanError, PlanInput, PlanOptions, packages, planner, roll_options,
@@ -117,6 +118,7 @@ impl Session {
         }
         let read_at = SystemTime::now();
         let (mut facts, missing) = self.fetch_facts_within_reach().await?;
+        let security = self.prepare_security(request.plan_options().security, &facts)?;
         self.discover_unrecorded_values(&facts).await?;
         if matches!(&request.action, RequestedAction::Deploy(options) if options.verifies_packages)
         {
@@ -124,6 +126,7 @@ impl Session {
         }
         self.check_may_replace(&facts).await?;
         let mut planner = RequestPlanner::new(self, request, &facts);
+        planner.options.security = security;
         let (plan, files) = planner.plan(package_policy).await?;
         Ok(PreparedPlan {
             files,
@@ -145,6 +148,7 @@ impl Session {
         if facts.values().all(|host| host.record.is_none()) {
             return Err(no_previous_state("the cluster is not deployed"));
         }
+        self.prepare_security(request.plan_options().security, &facts)?;
         let planner = RequestPlanner::new(self, request, &facts);
         let live = planner.find_dynamic_drift().await?;
         let plan = sdtd_plan::plan(PlanInput {
@@ -282,13 +286,16 @@ impl<'s> RequestPlanner<'s> {
         };
         let few_replicas = async { Ok(self.few_replicas_notes(&placement).await) };
         let jobs = async { Ok(session.observe_jobs(self.facts).await) };
-        let (jobs, moves, resources, live, few_replicas) = tokio::try_join!(
+        let logins = async { Ok(self.plan_logins().await) };
+        let ((logins, unlisted), jobs, moves, mut resources, live, few_replicas) = tokio::try_join!(
+            logins,
             jobs,
             moves,
             self.compare_resources(),
             self.find_dynamic_drift(),
             few_replicas
         )?;
+        resources.extend(logins);
         let input = PlanInput {
             packages: &packages,
             resources: &resources,
@@ -300,6 +307,12 @@ impl<'s> RequestPlanner<'s> {
         let mut plan = sdtd_plan::plan(input).map_err(plan_failure)?;
         plan.warnings.extend(session.removed_host_notes(&placement));
         plan.warnings.extend(few_replicas);
+        plan.left.extend(unlisted);
+        if self.options.security == SecurityAction::FinalizePhase && !plan.view.security.is_plain()
+        {
+            plan.warnings
+                .extend(session.find_plaintext_clients(&self.cluster_view()).await);
+        }
         if plan.is_empty() {
             session.warn_of_replaced_hosts();
         }

@@ -14,6 +14,7 @@ use sdtd_driver::{AnswerCache, DriverRegistry, DriverRequest, ProbeAnswer};
 use sdtd_host::{BoxedStream, ConnectedHosts, Dialer};
 use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_security::{ClusterSecrets, Credentials};
 
 /// How long one connection or answer may take.
 const WITHIN: Duration = Duration::from_secs(5);
@@ -29,6 +30,8 @@ pub struct Prober {
     pub connected_hosts: ConnectedHosts,
     /// The clients for services' own protocols.
     pub drivers: DriverRegistry,
+    /// The secrets, and sdtd's certificate for the view's security state.
+    pub credentials: Arc<Credentials>,
     dialer: Arc<dyn Dialer>,
     /// Answers of services that several probes share.
     shared: Option<Arc<AnswerCache>>,
@@ -37,16 +40,18 @@ pub struct Prober {
 }
 
 impl Prober {
-    /// Creates a prober for the instances of a cluster view. Hooks get `patience` times as long as they say.
+    /// Creates a prober for the instances of a cluster view.
     #[must_use]
     pub fn new(
         view: Arc<ClusterView>,
         connected_hosts: ConnectedHosts,
         drivers: DriverRegistry,
-        patience: u32,
+        secrets: ClusterSecrets,
     ) -> Self {
+        let credentials = Arc::new(Credentials::new(secrets, &view.security));
         let dial = Arc::new(ClusterDialer {
             view: Arc::clone(&view),
+            credentials: Arc::clone(&credentials),
             connected_hosts: Arc::clone(&connected_hosts),
         });
         Self {
@@ -55,15 +60,28 @@ impl Prober {
             drivers,
             dialer: dial,
             shared: None,
-            patience,
+            credentials,
+            patience: 1,
         }
+    }
+
+    /// Gives hooks `patience` times as long as they say.
+    #[must_use]
+    pub fn with_patience(self, patience: u32) -> Self {
+        Self { patience, ..self }
     }
 
     /// Returns a prober with the same hosts and drivers for another view of the cluster.
     #[must_use]
     pub fn with_view(&self, view: ClusterView) -> Self {
         let (connected_hosts, drivers) = (Arc::clone(&self.connected_hosts), self.drivers.clone());
-        Self::new(Arc::new(view), connected_hosts, drivers, self.patience)
+        Self::new(
+            Arc::new(view),
+            connected_hosts,
+            drivers,
+            self.credentials.secrets.clone(),
+        )
+        .with_patience(self.patience)
     }
 
     /// Returns a prober whose probes share the answers of services, instead of asking the same question several times.
@@ -244,15 +262,15 @@ impl Prober {
             member,
             companions: &[],
             dialer: &self.dialer,
+            credentials: &self.credentials,
             shared: self.shared.as_deref(),
         }
     }
 
     /// Opens a stream to a named port of an instance, through the instance's host.
     async fn open_port(&self, member: &InstanceView, port: &str) -> Result<BoxedStream, String> {
-        let number = *member
-            .ports
-            .get(port)
+        let number = member
+            .probe_port(port)
             .ok_or_else(|| format!("there is no port `{port}`"))?;
         let remote = self
             .connected_hosts
@@ -287,6 +305,9 @@ impl Prober {
     ) -> Result<String, String> {
         let mut stream = self.open_port(member, port).await?;
         let work = async {
+            if member.tls_ports.contains_key(port) {
+                stream = self.credentials.start_tls(stream).await?;
+            }
             stream.write_all(send).await?;
             stream.flush().await?;
             let mut bytes = Vec::new();
@@ -406,8 +427,9 @@ fn check_http_response(text: &str, status: u16, pattern: Option<&str>) -> ProbeA
     }
 }
 
-/// Connects to the addresses that services advertise, through the hosts that they run on.
+/// Connects to the addresses that services advertise, through the hosts that they run on, with TLS on TLS ports.
 struct ClusterDialer {
+    credentials: Arc<Credentials>,
     view: Arc<ClusterView>,
     connected_hosts: ConnectedHosts,
 }
@@ -424,10 +446,21 @@ impl Dialer for ClusterDialer {
                 m.local_address.as_str(),
             ))
         });
-        match known {
+        let stream = match known {
             Some((remote, address)) => remote.dial(address, port).await,
             None => self.dial_from_any(host, port).await,
+        }?;
+        // An address of no member may be an earlier one of any.
+        let mut candidates = self
+            .view
+            .members
+            .iter()
+            .chain(&self.view.leaving)
+            .filter(|m| member.is_none() || m.address == host);
+        if candidates.any(|m| m.tls_ports.values().any(|tls_port| *tls_port == port)) {
+            return self.credentials.start_tls(stream).await;
         }
+        Ok(stream)
     }
 }
 
@@ -477,6 +510,7 @@ mod tests {
 
     fn cluster_view(members: Vec<InstanceView>) -> ClusterView {
         ClusterView {
+            security: sdtd_model::security::SecurityState::default(),
             cluster: "c".parse().unwrap(),
             members,
             leaving: Vec::new(),
@@ -502,7 +536,13 @@ mod tests {
     #[test]
     fn a_patient_user_gives_hooks_more_time_in_every_view() {
         let (hosts, drivers) = (ConnectedHosts::default(), DriverRegistry::default());
-        let prober = Prober::new(Arc::new(cluster_view(Vec::new())), hosts, drivers, 4);
+        let prober = Prober::new(
+            Arc::new(cluster_view(Vec::new())),
+            hosts,
+            drivers,
+            ClusterSecrets::default(),
+        )
+        .with_patience(4);
         for prober in [prober.with_view(cluster_view(Vec::new())), prober] {
             assert_eq!(prober.hook_time_limit(30), Duration::from_secs(120));
         }
@@ -512,6 +552,7 @@ mod tests {
     async fn a_role_is_broken_if_all_its_members_are() {
         let world = Arc::new(Mutex::new(FakeCluster::default()));
         let member = |host: &str| InstanceView {
+            tls_ports: BTreeMap::new(),
             id: format!("db.index@{host}").parse().unwrap(),
             number: None,
             address: String::new(),
@@ -526,7 +567,12 @@ mod tests {
             env: BTreeMap::new(),
         };
         let view = Arc::new(cluster_view(vec![member("a"), member("b")]));
-        let prober = Prober::new(view, connected_hosts(&world), DriverRegistry::default(), 1);
+        let prober = Prober::new(
+            view,
+            connected_hosts(&world),
+            DriverRegistry::default(),
+            ClusterSecrets::default(),
+        );
         let probe = Probe::AnyOfRole {
             role: "index".parse().unwrap(),
             probe: Box::new(Probe::Exec {
@@ -557,6 +603,7 @@ mod tests {
             |_: &FakeCluster, _: &HostName, port: u16, _: &str| (port == 80).then(String::new),
         ));
         let dial = ClusterDialer {
+            credentials: Arc::default(),
             view,
             connected_hosts,
         };

@@ -11,6 +11,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_monitor::Collector;
 use sdtd_run::session::{Facts, Session};
+use sdtd_security::ClientIdentity;
 
 use super::bench_result::BenchResult;
 use super::forecast::{LoadForecast, WARM_UP};
@@ -59,6 +60,8 @@ pub struct BenchRun<'a> {
     pub client: &'a dyn MessageClient,
     /// All brokers.
     pub brokers: &'a [BrokerAddress],
+    /// The certificate for brokers with TLS.
+    pub identity: Option<&'a ClientIdentity>,
     /// A collector that watches the hosts and brokers.
     pub collector: &'a Collector,
     /// The load.
@@ -86,6 +89,7 @@ impl BenchRun<'_> {
         let setup = WorkerSetup {
             driver: self.driver.to_owned(),
             brokers: self.brokers.to_vec(),
+            identity: self.identity.cloned(),
             topic,
             workload: self.workload,
         };

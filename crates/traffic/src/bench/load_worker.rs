@@ -14,10 +14,11 @@ use sdtd_driver::messaging::{
     ConsumerOptions, LogPosition, MessageClient, MessageContent, MessageSink, PartitionSelection,
     ProducerOptions, QueuedMessage, StoredMessage,
 };
-use sdtd_host::LocalMachine;
+use sdtd_host::{Dialer, LocalMachine};
 use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_security::TlsDialer;
 
 use super::step_measurement::new_latency_histogram;
 use super::worker_protocol::{TrafficReport, WorkerReport, WorkerSetup, WorkerStep};
@@ -78,7 +79,14 @@ async fn serve_steps(
             "the driver can't send messages",
         )
     })?;
-    let client = messaging.create_client(Arc::new(LocalMachine), &setup.brokers);
+    let dialer: Arc<dyn Dialer> = match setup.identity.clone() {
+        Some(identity) => Arc::new(TlsDialer {
+            inner: LocalMachine,
+            identity,
+        }),
+        None => Arc::new(LocalMachine),
+    };
+    let client = messaging.create_client(dialer, &setup.brokers);
     for broker in &setup.brokers {
         client
             .find_offsets(broker.id, &[], LogPosition::End)

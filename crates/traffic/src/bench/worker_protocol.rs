@@ -6,15 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_driver::messaging::BrokerAddress;
 use sdtd_model::event::Problem;
+use sdtd_security::ClientIdentity;
 
 use super::workload::Workload;
 
 /// The first line to a worker: the brokers, the topic and the workload.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct WorkerSetup {
     /// The name of the service's driver.
     pub driver: String,
     pub brokers: Vec<BrokerAddress>,
+    /// The certificate for brokers with TLS. It stays in the memory of the worker.
+    pub identity: Option<ClientIdentity>,
     pub topic: String,
     pub workload: Workload,
 }

@@ -36,6 +36,7 @@ mod removed;
 mod replace;
 mod rights;
 mod roll;
+mod security;
 mod stack;
 mod upgrade;
 mod way;
@@ -71,6 +72,9 @@ pub const LONG: &[(&str, u32)] = &[
     ("examples", 3),
     ("upgrade", 5),
     ("migrate", 12),
+    ("security-zookeeper", 8),
+    ("security-4-combined", 6),
+    ("security-closed", 8),
     ("cassandra", 10),
     ("flink-faults", 15),
     ("spark-faults", 12),
@@ -89,7 +93,18 @@ pub const LONG: &[(&str, u32)] = &[
 ];
 
 /// Those that are run with all and by name only.
-pub const FULL: &[&str] = &["boards", "way", "flink-changes", "spark-changes"];
+pub const FULL: &[&str] = &[
+    "boards",
+    "way",
+    "flink-changes",
+    "spark-changes",
+    "security-3-apart",
+    "security-3-combined",
+    "security-4-apart",
+    "security-renewal",
+    "security-4-renewal",
+    "security-others",
+];
 
 /// All of them.
 pub const ALL: &[Case] = &[
@@ -134,6 +149,15 @@ pub const ALL: &[Case] = &[
     ("migrate", migrate::migrate),
     ("way", way::way),
     ("guide", guide::guide),
+    ("security-zookeeper", security::phases::with_zookeeper),
+    ("security-3-apart", security::phases::apart_3),
+    ("security-3-combined", security::phases::combined_3),
+    ("security-4-apart", security::phases::apart_4),
+    ("security-4-combined", security::phases::combined_4),
+    ("security-closed", security::closed::closed),
+    ("security-renewal", security::renewal::with_zookeeper),
+    ("security-4-renewal", security::renewal::combined),
+    ("security-others", security::other_services::other_services),
     ("cassandra", cassandra::cassandra),
     ("flink-faults", jobs::flink::faults),
     ("flink-changes", jobs::flink::changes),

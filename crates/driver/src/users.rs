@@ -1,0 +1,64 @@
+//! Logins of programs, and what they may do.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use serde::Serialize;
+
+use sdtd_inventory::LoginPermissions;
+use sdtd_model::event::Problem;
+use sdtd_model::id::LoginName;
+use sdtd_plan::InstanceView;
+
+use crate::driver_request::DriverRequest;
+use crate::messaging::MessageClient;
+
+/// Compares and deletes the logins of a service, and tells clients how to use them.
+#[async_trait]
+pub trait Users: Send + Sync {
+    /// Compares the service's logins with the wanted ones. It checks each password by logging in.
+    async fn compare_logins(
+        &self,
+        request: DriverRequest<'_>,
+        wanted: &BTreeMap<LoginName, LoginPermissions>,
+    ) -> Result<LoginComparison, Problem>;
+
+    /// Deletes a login's password and permissions.
+    async fn delete_login(&self, request: DriverRequest<'_>, login: &str) -> Result<(), Problem>;
+
+    /// Logs in as a program would, and returns a client that has only this login's permissions.
+    async fn log_in(
+        &self,
+        request: DriverRequest<'_>,
+        login: &LoginName,
+    ) -> Result<Arc<dyn MessageClient>, Problem>;
+
+    /// Returns the `address:port` at which programs log in to an instance; `None` if it has no such port.
+    fn login_endpoint(&self, instance: &InstanceView) -> Option<String>;
+
+    /// Returns the settings for each kind of client that the driver knows, by its name; they contain the password.
+    fn client_settings(&self, access: &ClientAccess) -> BTreeMap<&'static str, String>;
+}
+
+/// How a service's logins differ from the wanted ones.
+#[derive(Debug, Clone, Default)]
+pub struct LoginComparison {
+    /// The wanted logins that must change, each with a description such as `set its password`.
+    pub changes: BTreeMap<LoginName, String>,
+    /// The logins that have a password or permissions, but are not wanted.
+    pub unlisted: BTreeSet<String>,
+}
+
+/// Everything that a program needs to log in.
+#[derive(Serialize)]
+pub struct ClientAccess {
+    /// The servers, as `HOST:PORT,HOST:PORT`.
+    pub servers: String,
+    /// The name of the login.
+    pub login: LoginName,
+    /// Its password.
+    pub password: String,
+    /// The path of the file with the certificates of the cluster's authorities.
+    pub ca_file: String,
+}

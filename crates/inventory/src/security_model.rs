@@ -1,0 +1,102 @@
+//! What an inventory says about security, users and secrets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_model::format::contains_in_any_form;
+use sdtd_model::id::LoginName;
+use sdtd_model::security::{AuthorityCertificate, SecurityState};
+
+/// The value of `security:` in an inventory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SecuritySwitch {
+    /// The key is missing. A cluster with security refuses that, so that an old inventory can't open it.
+    #[default]
+    Unset,
+    /// `security: on`.
+    On,
+    /// `security: off`.
+    Off,
+}
+
+/// The security of a cluster: what the inventory wants, and what the session has added since.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSecurity {
+    /// The value of `security:`.
+    pub switch: SecuritySwitch,
+    /// The life of the instances' certificates in seconds.
+    pub certificate_life: u64,
+    /// The logins of all users, each with the permissions of its user.
+    pub logins: BTreeMap<LoginName, LoginPermissions>,
+    /// The state for which files are rendered and ports are chosen: the recorded one, or that of a plan's phase.
+    pub state: SecurityState,
+    /// The state that some instances may still have, in a phase of a plan that changes it.
+    pub previous: Option<SecurityState>,
+    /// The authority that a plan introduces if it needs a new one.
+    pub new_authority: Option<AuthorityCertificate>,
+    /// The values of the variables in the secrets. Files that contain one are private.
+    #[serde(skip)]
+    pub secret_values: Vec<String>,
+    /// The time of the operator's machine at the start of the run, in seconds since 1970; 0 without a session.
+    #[serde(skip)]
+    pub now: u64,
+}
+
+impl ClusterSecurity {
+    /// Whether the inventory has no `security:`.
+    #[must_use]
+    pub fn is_unset(&self) -> bool {
+        self.switch == SecuritySwitch::Unset
+    }
+
+    /// Whether the text of a file contains the value of a variable in the secrets, also an escaped one.
+    #[must_use]
+    pub fn has_secret_in(&self, text: &str) -> bool {
+        self.secret_values
+            .iter()
+            .any(|value| !value.is_empty() && contains_in_any_form(text, value))
+    }
+}
+
+/// What a login may do. Each entry is a name, a prefix followed by `*`, or `*` for all.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoginPermissions {
+    /// The topics that it may read.
+    pub read: BTreeSet<String>,
+    /// The topics that it may write.
+    pub write: BTreeSet<String>,
+    /// The consumer groups that it may join.
+    pub groups: BTreeSet<String>,
+    /// The transactional IDs that it may use.
+    pub transactions: BTreeSet<String>,
+}
+
+/// Where the operator keeps a cluster's secrets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SecretsSource {
+    /// In a private file.
+    File(PathBuf),
+    /// Behind shell commands.
+    Command {
+        /// The command that prints them.
+        read: String,
+        /// The command that stores its standard input.
+        save: Option<String>,
+        /// The folder in which both run.
+        folder: PathBuf,
+    },
+}
+
+impl fmt::Display for SecretsSource {
+    /// Writes the file's path. Commands are not quoted, since they may contain a passphrase.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "{}", path.display()),
+            Self::Command { .. } => f.write_str("the store behind `secrets.command`"),
+        }
+    }
+}

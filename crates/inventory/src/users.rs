@@ -1,0 +1,102 @@
+//! Reads `users:`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::id::LoginName;
+
+use super::finding::Finding;
+use super::inventory_keys;
+use super::nearest::quote_for_message;
+use super::reader::InventoryReader;
+use super::security_model::LoginPermissions;
+use super::yaml_tree::{SourceSpan, YamlNode, YamlValue};
+
+/// Reads the logins of all users, each with the permissions of its user. Reports errors.
+pub(super) fn read_logins(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+) -> BTreeMap<LoginName, LoginPermissions> {
+    let mut logins = BTreeMap::new();
+    let Some(users) = root
+        .entry("users")
+        .filter(|entry| entry.node.value != YamlValue::Null)
+    else {
+        return logins;
+    };
+    for user in reader.map_entries(&users.node, "`users`") {
+        reader.known_entries(
+            &user.node,
+            &format!("user {}", quote_for_message(&user.key)),
+            inventory_keys::USER,
+        );
+        let [read, write, groups, transactions] = ["read", "write", "groups", "transactions"]
+            .map(|key| read_patterns(reader, &user.node, key));
+        let permissions = LoginPermissions {
+            read,
+            write,
+            groups,
+            transactions,
+        };
+        let names = read_texts(reader, &user.node, "logins")
+            .unwrap_or_else(|| vec![(&user.key, user.key_span)]);
+        for (name, span) in names {
+            let cause = match name
+                .parse::<LoginName>()
+                .map(|login| logins.insert(login, permissions.clone()))
+            {
+                Ok(None) => continue,
+                Ok(Some(_)) => format!("the login `{name}` exists twice"),
+                Err(error) => error.to_string(),
+            };
+            reader.add_finding(
+                Finding::error(ErrorCode::InvalidValue, span, cause)
+                    .with_help("give each login a name of its own, such as `shop-2`"),
+            );
+        }
+    }
+    logins
+}
+
+/// Reads a user's list of names that may end with `*`, and reports invalid ones.
+fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -> BTreeSet<String> {
+    let mut patterns = BTreeSet::new();
+    for (pattern, span) in read_texts(reader, user, key).unwrap_or_default() {
+        if pattern.strip_suffix('*').unwrap_or(pattern).contains('*') {
+            let finding = Finding::error(
+                ErrorCode::InvalidValue,
+                span,
+                "`*` can only be the last character",
+            );
+            reader.add_finding(
+                finding.with_help("write a name, a prefix such as `shop-*`, or `\"*\"` for all"),
+            );
+        }
+        patterns.insert(pattern.to_owned());
+    }
+    patterns
+}
+
+/// Reads a user's list of texts with their positions; `None` if the key is missing, or is no list, which it reports.
+fn read_texts<'n>(
+    reader: &mut InventoryReader<'_>,
+    user: &'n YamlNode,
+    key: &str,
+) -> Option<Vec<(&'n str, SourceSpan)>> {
+    let (node, what) = (&user.entry(key)?.node, format!("`{key}`"));
+    let YamlValue::Seq(items) = &node.value else {
+        reader.report_wrong_type(
+            node,
+            &what,
+            "a list",
+            &format!("write `{key}: [first, second]`"),
+        );
+        return None;
+    };
+    Some(
+        items
+            .iter()
+            .filter_map(|item| Some((reader.read_nonempty_text(item, &what)?, item.span)))
+            .collect(),
+    )
+}

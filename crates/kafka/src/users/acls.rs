@@ -1,0 +1,182 @@
+//! Permissions as the brokers' access control lists (KIP-140, KIP-290). Entries that deny something are left alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+
+use sdtd_inventory::LoginPermissions;
+
+use crate::client::{KafkaClient, to_str_bytes};
+use crate::error::{BrokerRefusal, Result, check_refusals};
+
+// The protocol's numbers of resource types, pattern types, operations and permission types.
+const ANY: i8 = 1;
+const TOPIC: i8 = 2;
+const GROUP: i8 = 3;
+const TRANSACTIONAL_ID: i8 = 5;
+const LITERAL: i8 = 3;
+const PREFIXED: i8 = 4;
+const READ: i8 = 3;
+const WRITE: i8 = 4;
+const ALLOW: i8 = 3;
+
+/// An entry that allows an operation on a resource, from a host.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct AclEntry {
+    resource_type: i8,
+    operation: i8,
+    name: String,
+    pattern_type: i8,
+    host: String,
+}
+
+impl fmt::Display for AclEntry {
+    /// Writes what the entry allows, such as `reading shop-*`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.resource_type, self.operation) {
+            (TOPIC, READ) => write!(f, "reading"),
+            (TOPIC, WRITE) => write!(f, "writing"),
+            (GROUP, READ) => write!(f, "group"),
+            (TRANSACTIONAL_ID, WRITE) => write!(f, "transactions"),
+            (_, operation) => write!(f, "operation {operation} on"),
+        }?;
+        write!(
+            f,
+            " {}{}",
+            self.name,
+            if self.pattern_type == PREFIXED {
+                "*"
+            } else {
+                ""
+            }
+        )
+    }
+}
+
+/// Returns the entries that give a login its permissions. Reading and writing imply describing.
+pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntry> {
+    let LoginPermissions {
+        read,
+        write,
+        groups,
+        transactions,
+    } = permissions;
+    let mut entries = BTreeSet::new();
+    for (patterns, resource_type, operation) in [
+        (read, TOPIC, READ),
+        (write, TOPIC, WRITE),
+        (groups, GROUP, READ),
+        (transactions, TRANSACTIONAL_ID, WRITE),
+    ] {
+        for pattern in patterns {
+            let (name, pattern_type) = match pattern.strip_suffix('*') {
+                None | Some("") => (pattern.clone(), LITERAL),
+                Some(prefix) => (prefix.to_owned(), PREFIXED),
+            };
+            entries.insert(AclEntry {
+                resource_type,
+                operation,
+                name,
+                pattern_type,
+                host: "*".to_owned(),
+            });
+        }
+    }
+    entries
+}
+
+/// Fetches the entries of all logins, by name.
+pub(super) async fn fetch_entries(
+    client: &KafkaClient,
+) -> Result<BTreeMap<String, BTreeSet<AclEntry>>> {
+    let request = DescribeAclsRequest::default()
+        .with_resource_type_filter(ANY)
+        .with_resource_name_filter(None)
+        .with_pattern_type_filter(ANY)
+        .with_principal_filter(None)
+        .with_host_filter(None)
+        .with_operation(ANY)
+        .with_permission_type(ALLOW);
+    let answer = client.send_to_any(&request).await?;
+    check_refusals([BrokerRefusal::from_code(
+        "permissions",
+        answer.error_code,
+        answer.error_message.as_deref(),
+    )])?;
+    let mut entries: BTreeMap<String, BTreeSet<AclEntry>> = BTreeMap::new();
+    for resource in &answer.resources {
+        for acl in &resource.acls {
+            let Some(login) = acl.principal.strip_prefix("User:") else {
+                continue;
+            };
+            entries
+                .entry(login.to_owned())
+                .or_default()
+                .insert(AclEntry {
+                    resource_type: resource.resource_type,
+                    operation: acl.operation,
+                    name: resource.resource_name.to_string(),
+                    pattern_type: resource.pattern_type,
+                    host: acl.host.to_string(),
+                });
+        }
+    }
+    Ok(entries)
+}
+
+/// Gives a login exactly these entries. It adds before it removes, so that nothing that stays allowed is ever refused.
+pub(super) async fn set_entries(
+    client: &KafkaClient,
+    login: &str,
+    wanted: &BTreeSet<AclEntry>,
+) -> Result<()> {
+    let present = fetch_entries(client)
+        .await?
+        .remove(login)
+        .unwrap_or_default();
+    let principal = to_str_bytes(&format!("User:{login}"));
+    for entry in wanted.difference(&present) {
+        let creation = AclCreation::default()
+            .with_resource_type(entry.resource_type)
+            .with_resource_name(to_str_bytes(&entry.name))
+            .with_resource_pattern_type(entry.pattern_type)
+            .with_principal(principal.clone())
+            .with_host(to_str_bytes(&entry.host))
+            .with_operation(entry.operation)
+            .with_permission_type(ALLOW);
+        let answer = client
+            .send_to_any(&CreateAclsRequest::default().with_creations(vec![creation]))
+            .await?;
+        check_refusals(answer.results.iter().map(|result| {
+            BrokerRefusal::from_code(
+                entry.to_string(),
+                result.error_code,
+                result.error_message.as_deref(),
+            )
+        }))?;
+    }
+    for entry in present.difference(wanted) {
+        let filter = DeleteAclsFilter::default()
+            .with_resource_type_filter(entry.resource_type)
+            .with_resource_name_filter(Some(to_str_bytes(&entry.name)))
+            .with_pattern_type_filter(entry.pattern_type)
+            .with_principal_filter(Some(principal.clone()))
+            .with_host_filter(Some(to_str_bytes(&entry.host)))
+            .with_operation(entry.operation)
+            .with_permission_type(ALLOW);
+        let answer = client
+            .send_to_any(&DeleteAclsRequest::default().with_filters(vec![filter]))
+            .await?;
+        check_refusals(answer.filter_results.iter().map(|result| {
+            BrokerRefusal::from_code(
+                entry.to_string(),
+                result.error_code,
+                result.error_message.as_deref(),
+            )
+        }))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,284 @@
+//! Logins of programs: a SCRAM password (KIP-554) and access control entries for each.
+
+mod acls;
+mod client_settings;
+mod scram;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
+use kafka_protocol::messages::{
+    AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
+};
+
+use sdtd_driver::messaging::{MessageClient, Messaging};
+use sdtd_driver::{ClientAccess, DriverRequest, LoginComparison, Users};
+use sdtd_inventory::LoginPermissions;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::LoginName;
+use sdtd_plan::InstanceView;
+
+use crate::client::{KafkaClient, to_str_bytes};
+use crate::driver::KafkaDriver;
+use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use crate::members::{REGISTERED, brokers_of, client_of_brokers, client_of_service};
+
+use scram::{ITERATIONS, LoginDialer, salt_password};
+
+/// The name of the brokers' port for logins.
+const SECURE: &str = "secure";
+/// The protocol's number of SCRAM-SHA-512.
+const SHA_512: i8 = 2;
+
+#[async_trait]
+impl Users for KafkaDriver {
+    /// Compares passwords and permissions, as the first broker that answers knows them.
+    async fn compare_logins(
+        &self,
+        request: DriverRequest<'_>,
+        wanted: &BTreeMap<LoginName, LoginPermissions>,
+    ) -> Result<LoginComparison, Problem> {
+        Ok(compare_at_brokers(request, &reachable_brokers(request), wanted).await?)
+    }
+
+    /// Deletes a login's permissions, which also stops its open connections, and then its password.
+    async fn delete_login(&self, request: DriverRequest<'_>, login: &str) -> Result<(), Problem> {
+        let client = client_of_service(request);
+        acls::set_entries(&client, login, &BTreeSet::new()).await?;
+        if fetch_logins(&client).await?.contains(login) {
+            let deletion = ScramCredentialDeletion::default()
+                .with_name(to_str_bytes(login))
+                .with_mechanism(SHA_512);
+            alter_passwords(
+                &client,
+                &AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]),
+            )
+            .await?;
+        }
+        Ok(wait_for_each_broker(request, &BTreeMap::new(), |found| {
+            !found.unlisted.contains(login)
+        })
+        .await?)
+    }
+
+    /// Checks the password, and returns a client whose connections log in at the port for programs.
+    async fn log_in(
+        &self,
+        request: DriverRequest<'_>,
+        login: &LoginName,
+    ) -> Result<Arc<dyn MessageClient>, Problem> {
+        let dialer = login_dialer(request, login)?;
+        if !is_password_accepted(&dialer, &reachable_brokers(request)).await? {
+            let cause =
+                format!("the brokers refuse the password that the secrets have for `{login}`");
+            return Err(Problem::new(ErrorCode::ClientRefused, cause).with_help(
+                "correct it in the secrets, or run `sdtd deploy` to give it to the brokers",
+            ));
+        }
+        let mut brokers = self.list_brokers(request);
+        for broker in &mut brokers {
+            broker.port = request
+                .view
+                .find_instance(&broker.instance)
+                .and_then(|instance| instance.probe_port(SECURE))
+                .unwrap_or_default();
+        }
+        Ok(self.create_client(Arc::new(dialer), &brokers))
+    }
+
+    /// Returns a broker's address with its port for logins.
+    fn login_endpoint(&self, instance: &InstanceView) -> Option<String> {
+        Some(format!(
+            "{}:{}",
+            instance.address,
+            instance.ports.get(SECURE)?
+        ))
+    }
+
+    /// Returns the settings for `kcat`, `java` and `python`.
+    fn client_settings(&self, access: &ClientAccess) -> BTreeMap<&'static str, String> {
+        client_settings::settings_by_client(access)
+    }
+}
+
+/// Gives a login its permissions and its password from the secrets, and waits until each broker has both.
+pub(super) async fn apply_login(
+    request: DriverRequest<'_>,
+    login: &LoginName,
+    permissions: &LoginPermissions,
+) -> Result<()> {
+    let client = client_of_service(request);
+    let dialer =
+        login_dialer(request, login).map_err(|problem| BrokerError::Unsafe(problem.cause))?;
+    acls::set_entries(&client, login.as_str(), &acls::wanted_entries(permissions)).await?;
+    if !is_password_accepted(&dialer, &reachable_brokers(request)).await? {
+        let salt = uuid::Uuid::new_v4().into_bytes().to_vec();
+        let upsertion = ScramCredentialUpsertion::default()
+            .with_name(to_str_bytes(login.as_str()))
+            .with_mechanism(SHA_512)
+            .with_iterations(ITERATIONS.get().cast_signed())
+            .with_salted_password(
+                salt_password(&dialer.password, &salt, ITERATIONS)
+                    .to_vec()
+                    .into(),
+            )
+            .with_salt(salt.into());
+        alter_passwords(
+            &client,
+            &AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]),
+        )
+        .await?;
+    }
+    wait_for_each_broker(
+        request,
+        &BTreeMap::from([(login.clone(), permissions.clone())]),
+        |found| found.changes.is_empty(),
+    )
+    .await
+}
+
+/// Waits until `is_done` holds for the comparison at each broker: they learn of a change one by one.
+async fn wait_for_each_broker(
+    request: DriverRequest<'_>,
+    wanted: &BTreeMap<LoginName, LoginPermissions>,
+    is_done: impl Fn(&LoginComparison) -> bool,
+) -> Result<()> {
+    let client = client_of_service(request);
+    for broker in reachable_brokers(request) {
+        client
+            .poll_until_found(
+                REGISTERED,
+                || format!("{} does not have the change", broker.id),
+                || async {
+                    Ok(
+                        is_done(&compare_at_brokers(request, &[broker], wanted).await?)
+                            .then_some(()),
+                    )
+                },
+            )
+            .await?;
+    }
+    Ok(())
+}
+
+/// Returns the brokers whose hosts are reachable.
+fn reachable_brokers(request: DriverRequest<'_>) -> Vec<&InstanceView> {
+    brokers_of(request)
+        .filter(|broker| request.view.is_host_reachable(broker))
+        .collect()
+}
+
+/// Compares the wanted logins with those of the first of these brokers that answers.
+async fn compare_at_brokers(
+    request: DriverRequest<'_>,
+    brokers: &[&InstanceView],
+    wanted: &BTreeMap<LoginName, LoginPermissions>,
+) -> Result<LoginComparison> {
+    let client = client_of_brokers(request, brokers.iter().copied());
+    let (mut unlisted, mut entries) = (
+        fetch_logins(&client).await?,
+        acls::fetch_entries(&client).await?,
+    );
+    let mut changes = BTreeMap::new();
+    for (login, permissions) in wanted {
+        let mut parts = Vec::new();
+        match login_dialer(request, login) {
+            _ if !unlisted.remove(login.as_str()) => parts.push("create it".to_owned()),
+            Ok(dialer) if is_password_accepted(&dialer, brokers).await? => {}
+            _ => parts.push("change its password to that in the secrets".to_owned()),
+        }
+        let (present, wanted) = (
+            entries.remove(login.as_str()).unwrap_or_default(),
+            acls::wanted_entries(permissions),
+        );
+        parts.extend(
+            wanted
+                .difference(&present)
+                .map(|entry| format!("allow {entry}")),
+        );
+        parts.extend(
+            present
+                .difference(&wanted)
+                .map(|entry| format!("forbid {entry}")),
+        );
+        if !parts.is_empty() {
+            changes.insert(login.clone(), parts.join(", "));
+        }
+    }
+    unlisted.extend(entries.into_keys());
+    Ok(LoginComparison { changes, unlisted })
+}
+
+/// Creates a dialer that logs in with a login's password from the secrets; fails if they have none.
+fn login_dialer(request: DriverRequest<'_>, login: &LoginName) -> Result<LoginDialer, Problem> {
+    Ok(LoginDialer {
+        inner: Arc::clone(request.dialer),
+        login: login.clone(),
+        password: request.credentials.secrets.password_of(login)?.to_owned(),
+    })
+}
+
+/// Whether the first of these brokers that answers accepts a login.
+async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -> Result<bool> {
+    let mut failures = Vec::new();
+    for broker in brokers {
+        match dialer
+            .log_in(
+                &broker.address,
+                broker.probe_port(SECURE).unwrap_or_default(),
+            )
+            .await
+        {
+            Ok(_) => return Ok(true),
+            Err(error)
+                if error.is_refused_only_with(&[ResponseError::SaslAuthenticationFailed]) =>
+            {
+                return Ok(false);
+            }
+            Err(error) => failures.push(error),
+        }
+    }
+    Err(BrokerError::NoBroker(failures))
+}
+
+/// Fetches the names of all logins that have a password.
+async fn fetch_logins(client: &KafkaClient) -> Result<BTreeSet<String>> {
+    let answer = client
+        .send_to_any(&DescribeUserScramCredentialsRequest::default().with_users(None))
+        .await?;
+    check_refusals([BrokerRefusal::from_code(
+        "logins",
+        answer.error_code,
+        answer.error_message.as_deref(),
+    )])?;
+    let usable = answer.results.iter().filter(|user| {
+        user.credential_infos
+            .iter()
+            .any(|info| info.mechanism == SHA_512)
+    });
+    Ok(usable.map(|user| user.user.to_string()).collect())
+}
+
+/// Sends the controller a request that sets or deletes passwords.
+async fn alter_passwords(
+    client: &KafkaClient,
+    request: &AlterUserScramCredentialsRequest,
+) -> Result<()> {
+    client
+        .send_to_controller(request, i16::MAX, |answer| {
+            check_refusals(answer.results.iter().map(|result| {
+                BrokerRefusal::from_code(
+                    result.user.to_string(),
+                    result.error_code,
+                    result.error_message.as_deref(),
+                )
+            }))
+        })
+        .await
+}

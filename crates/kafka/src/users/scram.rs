@@ -1,0 +1,152 @@
+//! Logins with SCRAM-SHA-512 (RFC 5802, KIP-84).
+
+use std::io;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use ring::{digest, hmac, pbkdf2};
+
+use sdtd_host::{BoxedStream, Dialer};
+use sdtd_model::id::LoginName;
+
+use crate::client::to_str_bytes;
+use crate::connection::BrokerConnection;
+use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use crate::members::REQUEST;
+
+/// The name of the mechanism.
+pub(super) const MECHANISM: &str = "SCRAM-SHA-512";
+/// The rounds of PBKDF2 for new passwords: the fewest that brokers accept.
+pub(super) const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).expect("it is not zero");
+/// The most rounds that brokers accept.
+const MOST_ITERATIONS: u32 = 16_384;
+
+/// Derives the salted password, which brokers get instead of the password.
+pub(super) fn salt_password(password: &str, salt: &[u8], iterations: NonZeroU32) -> [u8; 64] {
+    let mut salted = [0; 64];
+    pbkdf2::derive(
+        pbkdf2::PBKDF2_HMAC_SHA512,
+        iterations,
+        salt,
+        password.as_bytes(),
+        &mut salted,
+    );
+    salted
+}
+
+/// Opens streams to brokers, and logs in on each.
+pub(super) struct LoginDialer {
+    pub inner: Arc<dyn Dialer>,
+    pub login: LoginName,
+    pub password: String,
+}
+
+impl LoginDialer {
+    /// Connects to a broker and logs in; a wrong password is refused with `SASL_AUTHENTICATION_FAILED`.
+    pub async fn log_in(&self, host: &str, port: u16) -> Result<BrokerConnection> {
+        let mut connection = BrokerConnection::open(&*self.inner, host, port, REQUEST).await?;
+        let handshake = connection
+            .send(
+                &SaslHandshakeRequest::default().with_mechanism(to_str_bytes(MECHANISM)),
+                REQUEST,
+            )
+            .await?;
+        check_refusals([BrokerRefusal::from_code(
+            MECHANISM,
+            handshake.error_code,
+            None,
+        )])?;
+        let nonce = uuid::Uuid::new_v4().simple().to_string();
+        let challenge = self
+            .send_step(&mut connection, format!("n,,n={},r={nonce}", self.login))
+            .await?;
+        if let Some((proof, expected)) = self.answer_challenge(&nonce, &challenge)
+            && self.send_step(&mut connection, proof).await? == expected
+        {
+            return Ok(connection);
+        }
+        Err(BrokerError::Malformed {
+            addr: connection.address().to_owned(),
+            api: "SaslAuthenticate",
+            detail: "it does not prove that the broker knows the password".to_owned(),
+        })
+    }
+
+    /// Sends a message of the exchange, and returns the broker's.
+    async fn send_step(
+        &self,
+        connection: &mut BrokerConnection,
+        message: String,
+    ) -> Result<String> {
+        let answer = connection
+            .send(
+                &SaslAuthenticateRequest::default().with_auth_bytes(message.into()),
+                REQUEST,
+            )
+            .await?;
+        check_refusals([BrokerRefusal::from_code(
+            format!("login {}", self.login),
+            answer.error_code,
+            answer.error_message.as_deref(),
+        )])?;
+        Ok(String::from_utf8_lossy(&answer.auth_bytes).into_owned())
+    }
+
+    /// Returns the client's last message and the broker's expected one; `None` if the challenge is not valid.
+    fn answer_challenge(&self, own_nonce: &str, challenge: &str) -> Option<(String, String)> {
+        let [nonce, salt, iterations] = ["r=", "s=", "i="]
+            .map(|key| challenge.split(',').find_map(|part| part.strip_prefix(key)));
+        let nonce = nonce.filter(|nonce| nonce.starts_with(own_nonce))?;
+        let iterations = iterations?
+            .parse()
+            .ok()
+            .filter(|rounds| (ITERATIONS.get()..=MOST_ITERATIONS).contains(rounds))?;
+        let salted = salt_password(
+            &self.password,
+            &BASE64.decode(salt?).ok()?,
+            NonZeroU32::new(iterations)?,
+        );
+        let transcript = format!(
+            "n={},r={own_nonce},{challenge},c=biws,r={nonce}",
+            self.login
+        );
+        let client_key = sign_text(&salted, "Client Key");
+        let signature = sign_text(
+            digest::digest(&digest::SHA512, &client_key).as_ref(),
+            &transcript,
+        );
+        let proof: Vec<u8> = client_key
+            .iter()
+            .zip(signature)
+            .map(|(key, signature)| key ^ signature)
+            .collect();
+        let server_signature = sign_text(&sign_text(&salted, "Server Key"), &transcript);
+        Some((
+            format!("c=biws,r={nonce},p={}", BASE64.encode(proof)),
+            format!("v={}", BASE64.encode(server_signature)),
+        ))
+    }
+}
+
+/// Returns the HMAC-SHA-512 of a text.
+fn sign_text(key: &[u8], text: &str) -> Vec<u8> {
+    hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, key), text.as_bytes())
+        .as_ref()
+        .to_vec()
+}
+
+#[async_trait]
+impl Dialer for LoginDialer {
+    /// Opens a stream on which the login is done.
+    async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
+        Ok(self
+            .log_in(host, port)
+            .await
+            .map_err(io::Error::other)?
+            .into_stream())
+    }
+}

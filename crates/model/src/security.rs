@@ -1,0 +1,168 @@
+//! The public part of a cluster's security: its phase, its certificate authorities, and what certificates say.
+//! Nothing here is secret. Times are seconds since 1970. See `docs/design/security.md`.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The seconds of a day.
+pub const DAY: u64 = 86_400;
+/// The name that every instance's certificate has. sdtd verifies it, since it connects through the instance's host.
+pub const TUNNEL_NAME: &str = "localhost";
+
+/// How far a cluster has come from plaintext to TLS. Instances in two neighboring phases work together.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum SecurityPhase {
+    /// Everything is plaintext.
+    #[default]
+    Plain,
+    /// Instances accept TLS as well.
+    Open,
+    /// Instances use TLS among themselves, and still accept plaintext.
+    Moved,
+    /// Instances refuse plaintext.
+    Closed,
+}
+
+impl SecurityPhase {
+    /// Returns the neighboring phase in the direction of `goal`; `None` if this is the goal.
+    #[must_use]
+    pub fn step_towards(self, goal: Self) -> Option<Self> {
+        let mut all = [Self::Plain, Self::Open, Self::Moved, Self::Closed].into_iter();
+        if self < goal {
+            all.find(|phase| *phase > self)
+        } else {
+            all.rfind(|phase| (goal..self).contains(phase))
+        }
+    }
+
+    /// Whether instances have certificates and accept TLS in this phase.
+    #[must_use]
+    pub fn accepts_tls(self) -> bool {
+        self != Self::Plain
+    }
+}
+
+impl fmt::Display for SecurityPhase {
+    /// Writes the phase's name, such as `moved`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Plain => "plain",
+            Self::Open => "open",
+            Self::Moved => "moved",
+            Self::Closed => "closed",
+        })
+    }
+}
+
+/// The certificate of a certificate authority, without its key.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct AuthorityCertificate {
+    /// The random ID in its subject.
+    pub id: String,
+    /// When it expires.
+    pub expires_at: u64,
+    /// The certificate as PEM.
+    pub pem: String,
+}
+
+/// The phase and the certificate authorities with which all instances run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SecurityState {
+    /// The phase.
+    pub phase: SecurityPhase,
+    /// The trusted authorities, oldest first: none in the phase `plain`, two while one replaces the other.
+    pub authorities: Vec<AuthorityCertificate>,
+    /// The index of the authority that issues certificates.
+    pub issuer: usize,
+}
+
+impl SecurityState {
+    /// Whether there is no TLS at all.
+    #[must_use]
+    pub fn is_plain(&self) -> bool {
+        !self.phase.accepts_tls()
+    }
+
+    /// Returns the ID of the authority that issues certificates; empty if there is none.
+    #[must_use]
+    pub fn issuer_id(&self) -> &str {
+        self.authorities
+            .get(self.issuer)
+            .map_or("", |authority| &authority.id)
+    }
+
+    /// Returns the certificates of all trusted authorities as the text of one PEM file.
+    #[must_use]
+    pub fn trust_pem(&self) -> String {
+        self.authorities
+            .iter()
+            .map(|authority| authority.pem.as_str())
+            .collect()
+    }
+}
+
+/// A cluster's security state as hosts record it, with the previous one until all instances have left that.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SecurityRecord {
+    /// The state that instances have or are getting.
+    pub state: SecurityState,
+    /// The state that some instances may still have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<SecurityState>,
+}
+
+impl SecurityRecord {
+    /// Whether no instance has TLS, so that there is nothing to record.
+    #[must_use]
+    pub fn is_plain(&self) -> bool {
+        self.state.is_plain() && self.previous.is_none()
+    }
+
+    /// Returns the state in which sdtd reaches all instances: of two, the earlier phase or that with one authority.
+    #[must_use]
+    pub fn common_state(&self) -> &SecurityState {
+        let both = [&self.state].into_iter().chain(&self.previous);
+        both.min_by_key(|state| (state.phase, state.authorities.len()))
+            .unwrap_or(&self.state)
+    }
+}
+
+/// What a certificate says. Plans and hosts keep this instead of the certificate, which lies in a file with its key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertificateSpec {
+    /// The common name of its subject: the name of a service, or `sdtd`.
+    pub subject: String,
+    /// The host names and addresses for which it is valid.
+    pub names: BTreeSet<String>,
+    /// The ID of the authority that signs it.
+    pub issuer: String,
+    /// When its life begins.
+    pub issued_at: u64,
+    /// For how many seconds it is valid from then on.
+    pub life: u64,
+}
+
+impl CertificateSpec {
+    /// Returns when the certificate expires.
+    #[must_use]
+    pub fn expires_at(&self) -> u64 {
+        self.issued_at.saturating_add(self.life)
+    }
+}
+
+/// Formats a time in seconds roughly, such as `180 days` or `5 min`.
+#[must_use]
+pub fn format_rough_duration(seconds: u64) -> String {
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7200 => format!("{} min", seconds / 60),
+        _ if seconds < 2 * DAY => format!("{} hours", seconds / 3600),
+        _ => format!("{} days", seconds / DAY),
+    }
+}

@@ -1,0 +1,80 @@
+//! Checks that certificates are valid now and for some time, by the clocks of the hosts and of the operator.
+
+use sdtd_facts::HostFacts;
+use sdtd_inventory::Cluster;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::security::{DAY, format_rough_duration};
+
+use crate::certificates::installed_certificate;
+use crate::model::{ClusterView, InstanceView, RoleRef};
+use crate::plan_input::PlanInput;
+
+use super::HostCheck;
+
+/// How many seconds before its end a certificate gives a warning.
+const WARNING_TIME: u64 = 180 * DAY;
+/// By how many seconds a host's clock may differ from the operator's. Certificates are backdated by twice as much.
+const CLOCK_TOLERANCE: u64 = DAY / 2;
+
+/// Checks the clocks and the certificates of a cluster with `security:`; `now` is the operator's time.
+#[must_use]
+pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) -> Vec<HostCheck> {
+    let mut checks = Vec::new();
+    for (host, facts) in input.facts {
+        let skew = facts.time.unsigned_abs().abs_diff(now);
+        if skew > CLOCK_TOLERANCE {
+            let skew = format_rough_duration(skew);
+            let found = format!(
+                "its clock differs from this machine's by {skew}, so certificates would be refused"
+            );
+            let help = "run `timedatectl set-ntp true` on the machine whose clock is wrong";
+            checks.push(HostCheck::pass("clock", host, found).fail(ErrorCode::ClockSkewed, help));
+            continue;
+        }
+        for member in view.members.iter().filter(|member| &member.id.host == host) {
+            checks.extend(expiry_check(input.cluster, member, facts, now));
+        }
+        if let Some(authority) = view.security.authorities.get(view.security.issuer)
+            && authority.expires_at < now + WARNING_TIME
+        {
+            let left = format_rough_duration(authority.expires_at.saturating_sub(now));
+            let found = format!("the certificate authority expires in {left}");
+            let help = "run `sdtd security replace-ca`";
+            checks.push(
+                HostCheck::pass("certificate", host, found)
+                    .warn(ErrorCode::CertificateExpires, help),
+            );
+        }
+    }
+    checks
+}
+
+/// Checks for how long an instance's certificate is still valid; `None` if it has none.
+/// It fails only if the instance runs with an expired one.
+fn expiry_check(
+    cluster: &Cluster,
+    member: &InstanceView,
+    facts: &HostFacts,
+    now: u64,
+) -> Option<HostCheck> {
+    let certificate = installed_certificate(cluster, member, facts)?;
+    let left = certificate.expires_at().saturating_sub(now);
+    let state = match left {
+        0 => "has expired".to_owned(),
+        _ => format!("expires in {}", format_rough_duration(left)),
+    };
+    let found = format!(
+        "the certificate of {} {state}",
+        RoleRef::of_instance(&member.id)
+    );
+    let check = HostCheck::pass("certificate", &member.id.host, found);
+    Some(if left == 0 && facts.is_unit_running(&member.unit) {
+        let help = "others refuse it, so it can't be restarted safely: \
+                    run `sdtd stop` (`--only HOST` if others are valid), then `sdtd deploy`";
+        check.fail(ErrorCode::CertificateExpires, help)
+    } else if left < WARNING_TIME.min(certificate.life / 3 * 2) {
+        check.warn(ErrorCode::CertificateExpires, "`sdtd deploy` renews it")
+    } else {
+        check
+    })
+}

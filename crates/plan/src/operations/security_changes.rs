@@ -1,0 +1,147 @@
+//! Installs certificates, and completes a security step once all instances have restarted with it.
+
+use std::sync::Arc;
+
+use sdtd_catalog::hook_environment;
+use sdtd_facts::HostFacts;
+use sdtd_inventory::Cluster;
+use sdtd_model::security::SecurityPhase;
+
+use crate::certificates::installed_certificate;
+use crate::cluster_view::view_of_placement;
+use crate::desired::{DesiredInstance, init_marker_path};
+use crate::host_paths::HostPaths;
+use crate::model::{Batch, InstanceView, ResourceChange, Step, Wave};
+use crate::plan_input::PlanInput;
+use crate::security_steps::{security_record_during, step_title};
+
+use super::stage_context::StageContext;
+use super::{Dependency, FoundOperations, Operation, OperationKind, PlanSection};
+
+/// The seconds that the hook after a phase may take.
+const HOOK_WITHIN: u64 = 300;
+
+/// Returns the step that issues or removes an instance's certificate; `None` if it is as it should be.
+pub(super) fn certificate_step(
+    cluster: &Cluster,
+    desired: &DesiredInstance,
+    facts: &HostFacts,
+) -> Option<Step> {
+    let certificate = desired.certificate.as_ref()?;
+    let path = certificate.paths.key.clone();
+    let Some(spec) = &certificate.spec else {
+        return facts
+            .markers
+            .contains(&path)
+            .then_some(Step::Remove { path, data: false });
+    };
+    let is_installed =
+        installed_certificate(cluster, &desired.member, facts).as_ref() == Some(spec);
+    (!is_installed).then(|| Step::Certificate {
+        path,
+        owner: desired.member.user.clone(),
+        spec: spec.clone(),
+        pem: String::new(),
+    })
+}
+
+/// Adds the operation that runs the hooks after a security phase, and stores the ports of voters in their list.
+pub fn push_security_phase_completion(stage: &StageContext<'_>, found: &mut FoundOperations) {
+    let cluster = stage.input.cluster;
+    let previous = cluster.security.previous.as_ref().map(|state| state.phase);
+    let Some(previous) = previous.filter(|phase| *phase != cluster.security.state.phase) else {
+        return;
+    };
+    let mut wave = Wave {
+        title: "complete the phase".to_owned(),
+        within: HOOK_WITHIN,
+        ..Wave::default()
+    };
+    for (service, folder) in stage.input.catalog.iter() {
+        let last = stage
+            .desired
+            .iter()
+            .rfind(|desired| &desired.member.id.service == service);
+        if let Some((hook, desired)) = folder.descriptor.security.after_phase.as_ref().zip(last) {
+            wave.batches
+                .push(hook_batch(cluster, &desired.member, hook, previous));
+        }
+    }
+    for role in stage
+        .roles
+        .iter()
+        .filter_map(|role| stage.role_context(role))
+    {
+        if let (Some(quorum), Some(_)) = (&role.spec.lifecycle.dynamic_quorum, &role.spec.tls) {
+            wave.resources.extend(
+                role.reachable_instances().map(|(voter, _)| {
+                    ResourceChange::update_voter_address(quorum, &voter.member.id)
+                }),
+            );
+        }
+    }
+    found.push(
+        Operation::new(OperationKind::CompleteSecurityPhase, wave).after([Dependency::Everything]),
+    );
+}
+
+/// Returns the batch that runs the hook after a phase on an instance, even if it ran before.
+fn hook_batch(
+    cluster: &Cluster,
+    member: &InstanceView,
+    hook: &str,
+    previous: SecurityPhase,
+) -> Batch {
+    let paths = HostPaths::new(cluster, &cluster.hosts[&member.id.host]);
+    let marker = init_marker_path(&paths.unit_state_folder(&member.unit), "security");
+    let mut env = member.env.clone();
+    env.insert(
+        hook_environment::SECURITY.to_owned(),
+        cluster.security.state.phase.to_string(),
+    );
+    env.insert(
+        hook_environment::SECURITY_BEFORE.to_owned(),
+        previous.to_string(),
+    );
+    let forget = Step::Remove {
+        path: marker.clone(),
+        data: false,
+    };
+    let run = Step::Once {
+        name: format!("update the permissions of {}", member.id.service),
+        hook: format!("{}/{hook}", member.hooks),
+        marker,
+        user: member.user.clone(),
+        env,
+        within: HOOK_WITHIN,
+    };
+    super::host_batch(&member.id.host, vec![forget, run])
+}
+
+/// Names a stage's security step in the titles of its operations, and gives each the view in which probes can connect.
+pub fn mark_security_step(stage: &StageContext<'_>, found: &mut FoundOperations) {
+    let (input, placement) = (stage.input, stage.context.placement);
+    let Some(title) = step_title(&input.cluster.security) else {
+        return;
+    };
+    let mut mixed = input.cluster.clone();
+    mixed.security.state = security_record_during(&input.cluster.security)
+        .common_state()
+        .clone();
+    let during = Arc::new(view_of_placement(
+        PlanInput {
+            cluster: &mixed,
+            ..input
+        },
+        placement,
+    ));
+    let after = Arc::new(view_of_placement(input, placement));
+    for Operation { kind, wave, .. } in &mut found.operations {
+        wave.title = format!("{title}: {}", wave.title);
+        wave.view = Some(Arc::clone(if kind.section() == PlanSection::Cluster {
+            &after
+        } else {
+            &during
+        }));
+    }
+}

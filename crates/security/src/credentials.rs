@@ -1,0 +1,199 @@
+//! How sdtd proves who it is: with a certificate that each run issues for itself and keeps in memory.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, ClientConfig, RootCertStore};
+use serde::{Deserialize, Serialize};
+use tokio_rustls::TlsConnector;
+
+use sdtd_host::{BoxedStream, Dialer};
+use sdtd_model::event::Problem;
+use sdtd_model::security::{CertificateSpec, DAY, SecurityState, TUNNEL_NAME};
+
+use crate::authority::{IssuedCertificate, now_seconds};
+use crate::secrets::ClusterSecrets;
+
+/// The life of sdtd's own certificate in seconds; commands such as `top` may run for weeks.
+const IDENTITY_LIFE: u64 = 90 * DAY;
+
+/// Why certificates or keys can't be parsed.
+type TlsSetupError = Box<dyn std::error::Error + Send + Sync>;
+
+/// The certificate of sdtd itself, with the authorities that it trusts.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ClientIdentity {
+    /// The certificate with the subject `CN=sdtd`, and its key.
+    pub own: IssuedCertificate,
+    /// The certificates of the trusted authorities as PEM.
+    pub trust: String,
+}
+
+impl ClientIdentity {
+    /// Starts TLS on a stream, and verifies that the server has a certificate of the cluster for this name.
+    ///
+    /// # Errors
+    /// When the handshake fails; for a bad certificate the error says what to do.
+    pub async fn start_tls(&self, stream: BoxedStream, name: &str) -> io::Result<BoxedStream> {
+        let connector =
+            TlsConnector::from(Arc::new(self.client_config().map_err(io::Error::other)?));
+        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+        Ok(Box::pin(
+            connector
+                .connect(name, stream)
+                .await
+                .map_err(explain_handshake_error)?,
+        ))
+    }
+
+    /// Whether a text is no certificate, or one that no trusted authority has signed. An expired one is not foreign.
+    #[must_use]
+    pub fn is_foreign_certificate(&self, pem: &str) -> bool {
+        let verify = || -> Result<Result<(), rustls::Error>, TlsSetupError> {
+            let certificate = CertificateDer::from_pem_slice(pem.as_bytes())?;
+            Ok(verify_server_cert_signed_by_trust_anchor(
+                &ParsedCertificate::try_from(&certificate)?,
+                &self.trusted_roots()?,
+                &[],
+                UnixTime::now(),
+                default_provider().signature_verification_algorithms.all,
+            ))
+        };
+        !matches!(
+            verify(),
+            Ok(Ok(())
+                | Err(rustls::Error::InvalidCertificate(
+                    CertificateError::ExpiredContext { .. }
+                        | CertificateError::NotValidYetContext { .. }
+                )))
+        )
+    }
+
+    /// Parses the certificates of the trusted authorities.
+    fn trusted_roots(&self) -> Result<RootCertStore, TlsSetupError> {
+        let mut roots = RootCertStore::empty();
+        for authority in CertificateDer::pem_slice_iter(self.trust.as_bytes()) {
+            roots.add(authority?)?;
+        }
+        Ok(roots)
+    }
+
+    /// Parses the certificates and the key into the settings of a TLS client.
+    fn client_config(&self) -> Result<ClientConfig, TlsSetupError> {
+        let chain = vec![CertificateDer::from_pem_slice(
+            self.own.certificate.as_bytes(),
+        )?];
+        let key = PrivateKeyDer::from_pem_slice(self.own.key.as_bytes())?;
+        let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+        Ok(builder
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(self.trusted_roots()?)
+            .with_client_auth_cert(chain, key)?)
+    }
+}
+
+/// Replaces an error about the server's certificate by its cause and remedy; returns other errors as they are.
+fn explain_handshake_error(error: io::Error) -> io::Error {
+    let Some(rustls::Error::InvalidCertificate(cause)) =
+        error.get_ref().and_then(|inner| inner.downcast_ref())
+    else {
+        return error;
+    };
+    let text = match cause {
+        CertificateError::ExpiredContext { .. } => {
+            "its certificate has expired; if this machine's clock is right, run `sdtd deploy`"
+        }
+        CertificateError::NotValidYetContext { .. } => {
+            "its certificate is not valid yet; set this machine's clock"
+        }
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            "its certificate is not from the cluster's authority; \
+             run `sdtd stop --only INSTANCE`, delete its file UNIT.key.pem, and run `sdtd deploy`"
+        }
+        CertificateError::NotValidForNameContext { .. } => {
+            "its certificate is that of another host"
+        }
+        _ => return error,
+    };
+    io::Error::new(io::ErrorKind::InvalidData, text)
+}
+
+/// The secrets of a cluster, and the identity with which sdtd connects to its TLS ports.
+#[derive(Default)]
+pub struct Credentials {
+    /// The secrets.
+    pub secrets: ClusterSecrets,
+    /// `None` if the cluster has no TLS.
+    identity: Option<Result<ClientIdentity, Problem>>,
+}
+
+impl Credentials {
+    /// Issues sdtd's certificate for a cluster in this state. If that fails, each TLS connection fails with the reason.
+    #[must_use]
+    pub fn new(secrets: ClusterSecrets, state: &SecurityState) -> Self {
+        let identity = (!state.authorities.is_empty()).then(|| {
+            let spec = CertificateSpec {
+                subject: "sdtd".to_owned(),
+                names: BTreeSet::new(),
+                issuer: state.issuer_id().to_owned(),
+                issued_at: now_seconds(),
+                life: IDENTITY_LIFE,
+            };
+            Ok(ClientIdentity {
+                own: secrets.issue_certificate(&spec)?,
+                trust: state.trust_pem(),
+            })
+        });
+        Self { secrets, identity }
+    }
+
+    /// Returns sdtd's certificate; `None` if the cluster has no TLS.
+    ///
+    /// # Errors
+    /// When the key of the cluster's authority is missing.
+    pub fn identity(&self) -> Result<Option<&ClientIdentity>, Problem> {
+        self.identity
+            .as_ref()
+            .map(|identity| identity.as_ref().map_err(Problem::clone))
+            .transpose()
+    }
+
+    /// Starts TLS on a stream to an instance of the cluster.
+    ///
+    /// # Errors
+    /// When sdtd has no certificate, or the handshake fails.
+    pub async fn start_tls(&self, stream: BoxedStream) -> io::Result<BoxedStream> {
+        let identity = self
+            .identity()
+            .map_err(|problem| io::Error::other(problem.cause))?;
+        identity
+            .ok_or_else(|| io::Error::other("the cluster has no TLS"))?
+            .start_tls(stream, TUNNEL_NAME)
+            .await
+    }
+}
+
+/// Opens streams with another dialer, and starts TLS on each.
+pub struct TlsDialer<D> {
+    /// The dialer that opens the streams.
+    pub inner: D,
+    /// The identity of the client.
+    pub identity: ClientIdentity,
+}
+
+#[async_trait]
+impl<D: Dialer> Dialer for TlsDialer<D> {
+    /// Opens a TLS stream, and verifies that the server's certificate is valid for `host`.
+    async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
+        self.identity
+            .start_tls(self.inner.dial(host, port).await?, host)
+            .await
+    }
+}

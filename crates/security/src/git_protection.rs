@@ -1,0 +1,42 @@
+//! Keeps a secrets file out of git. Without git, or outside a repository, there is nothing to do.
+
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::process::Command;
+
+/// Whether git tracks the file with this name in a folder.
+pub(crate) fn is_tracked(folder: &Path, name: &str) -> bool {
+    run_git(folder, &["ls-files", "--error-unmatch", "--", name]).is_some()
+}
+
+/// Adds a file's name to the repository's own `info/exclude`, unless git ignores the file already.
+pub(crate) fn exclude_file(folder: &Path, name: &str) -> io::Result<()> {
+    let Some(list) = run_git(folder, &["rev-parse", "--git-path", "info/exclude"]) else {
+        return Ok(());
+    };
+    if run_git(folder, &["check-ignore", "--", name]).is_some() {
+        return Ok(());
+    }
+    let list = folder.join(list.trim_end());
+    std::fs::create_dir_all(list.parent().unwrap_or(folder))?;
+    writeln!(
+        std::fs::File::options()
+            .create(true)
+            .append(true)
+            .open(list)?,
+        "\n{name}"
+    )
+}
+
+/// Runs git in a folder, and returns its output; `None` if it fails.
+fn run_git(folder: &Path, args: &[&str]) -> Option<String> {
+    let output = Command::new("git")
+        .args(args)
+        .current_dir(folder)
+        .output()
+        .ok()?;
+    output
+        .status
+        .success()
+        .then(|| String::from_utf8_lossy(&output.stdout).into_owned())
+}

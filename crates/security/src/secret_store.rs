@@ -1,0 +1,225 @@
+//! Reads and saves a cluster's secrets: in a private file, or through commands of the user.
+//! No message here quotes what was read.
+
+use std::io::{self, Write as _};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use rustix::process::{Resource, Rlimit, setrlimit};
+
+use sdtd_inventory::SecretsSource;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+
+use crate::git_protection::{exclude_file, is_tracked};
+use crate::secrets::ClusterSecrets;
+
+/// The first line of saved secrets.
+const HEAD: &str = "# The secrets of a cluster. Back this file up, and keep it out of git. sdtd rewrites it, without your comments.\n";
+/// The fewest characters of a password.
+const SHORTEST_PASSWORD: usize = 8;
+
+/// Keeps this process and its children from writing core files, which would contain secrets.
+pub fn forbid_core_files() {
+    // Lowering a limit can't fail.
+    let _ = setrlimit(
+        Resource::Core,
+        Rlimit {
+            current: Some(0),
+            maximum: Some(0),
+        },
+    );
+}
+
+/// The place of a cluster's secrets, with what it held when it was last read.
+#[derive(Clone)]
+pub struct SecretStore {
+    source: SecretsSource,
+    stored: ClusterSecrets,
+}
+
+impl SecretStore {
+    /// Reads the secrets. A file that does not exist has none.
+    ///
+    /// # Errors
+    /// When others can read the file, git tracks it, the command fails, or the secrets are not valid.
+    pub fn open(source: SecretsSource) -> Result<Self, Problem> {
+        Ok(Self {
+            stored: read_secrets(&source)?,
+            source,
+        })
+    }
+
+    /// Returns the secrets as they are stored.
+    #[must_use]
+    pub fn secrets(&self) -> &ClusterSecrets {
+        &self.stored
+    }
+
+    /// Returns where the secrets are stored.
+    #[must_use]
+    pub fn source(&self) -> &SecretsSource {
+        &self.source
+    }
+
+    /// Saves secrets if they differ from the stored ones, and reads them back.
+    ///
+    /// # Errors
+    /// When the stored ones have changed since they were read, or the new ones can't be saved.
+    pub fn save(&mut self, secrets: &ClusterSecrets) -> Result<(), Problem> {
+        let source = &self.source;
+        if *secrets == self.stored {
+            return Ok(());
+        }
+        if read_secrets(source)? != self.stored {
+            return Err(secrets_problem(
+                source,
+                "they have changed since they were read",
+                "run the same command again",
+            ));
+        }
+        let help = "check `secrets:` in the inventory, and that its folder is writable";
+        write_secrets(source, secrets).map_err(|error| {
+            secrets_problem(source, format!("they can't be saved: {error}"), help)
+        })?;
+        if read_secrets(source)? != *secrets {
+            return Err(secrets_problem(
+                source,
+                "`command` does not print what `save` got",
+                help,
+            ));
+        }
+        self.stored = secrets.clone();
+        Ok(())
+    }
+}
+
+/// Reads, parses and checks the secrets.
+fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
+    let text = match source {
+        SecretsSource::File(path) if matches!(path.try_exists(), Ok(false)) => Ok(String::new()),
+        SecretsSource::File(path) => {
+            check_file_is_private(source, path)?;
+            std::fs::read_to_string(path)
+        }
+        SecretsSource::Command { read, folder, .. } => run_command(read, folder, ""),
+    };
+    let text =
+        text.map_err(|error| secrets_problem(source, error, "check `secrets:` in the inventory"))?;
+    let secrets: Option<ClusterSecrets> = serde_yaml::from_str(&text).map_err(|error| {
+        let line = error.location().map_or(1, |location| location.line());
+        secrets_problem(
+            source,
+            format!("line {line} is not valid"),
+            "write YAML with quoted texts by name under `passwords:` and `variables:`",
+        )
+    })?;
+    let secrets = secrets.unwrap_or_default();
+    for (login, password) in &secrets.passwords {
+        // Clients don't agree on how SCRAM encodes other characters (SASLprep, RFC 4013), and kcat drops backslashes.
+        if password.len() < SHORTEST_PASSWORD
+            || !password
+                .bytes()
+                .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
+        {
+            let help = "use at least 8 ASCII characters without blanks and backslashes, or remove it: sdtd then generates one";
+            return Err(secrets_problem(
+                source,
+                format!("the password of `{login}` can't be used"),
+                help,
+            ));
+        }
+    }
+    Ok(secrets)
+}
+
+/// Fails if other users have any permission on a secrets file, or if git tracks it.
+fn check_file_is_private(source: &SecretsSource, path: &Path) -> Result<(), Problem> {
+    if path
+        .metadata()
+        .is_ok_and(|file| file.permissions().mode() & 0o077 != 0)
+    {
+        return Err(secrets_problem(
+            source,
+            "other users can read or change the file",
+            &format!("run `chmod 600 {}`", path.display()),
+        ));
+    }
+    let (folder, name) = split_path(path);
+    if is_tracked(folder, name) {
+        let help = format!(
+            "run `git rm --cached {name}`, and add it to .gitignore; if it was pushed, change the passwords and run `sdtd security replace-ca`"
+        );
+        return Err(secrets_problem(source, "git tracks the file", &help));
+    }
+    Ok(())
+}
+
+/// Replaces the file in one step, or passes the secrets to the `save` command.
+fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result<()> {
+    let text = HEAD.to_owned() + &serde_yaml::to_string(secrets).map_err(io::Error::other)?;
+    match source {
+        SecretsSource::File(path) => {
+            // A link stays a link.
+            let path = path.canonicalize().unwrap_or_else(|_| path.clone());
+            let (folder, name) = split_path(&path);
+            exclude_file(folder, name)?;
+            let mut file = tempfile::NamedTempFile::new_in(folder)?;
+            file.write_all(text.as_bytes())?;
+            file.as_file().sync_all()?;
+            file.persist(&path)?;
+            std::fs::File::open(folder)?.sync_all()
+        }
+        SecretsSource::Command {
+            save: Some(save),
+            folder,
+            ..
+        } => run_command(save, folder, &text).map(drop),
+        SecretsSource::Command { save: None, .. } => Err(io::Error::other(
+            "sdtd must add or remove a key or password, and there is no `save` command",
+        )),
+    }
+}
+
+/// Runs a shell command in a folder with this input, and returns its output. Its errors go to the terminal.
+fn run_command(command: &str, folder: &Path, input: &str) -> io::Result<String> {
+    let mut child = Command::new("sh")
+        .args(["-c", command])
+        .current_dir(folder)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let written = child
+        .stdin
+        .take()
+        .map(|mut stdin| stdin.write_all(input.as_bytes()));
+    let output = child.wait_with_output()?;
+    if !output.status.success() {
+        return Err(io::Error::other(format!(
+            "the command failed with {}",
+            output.status
+        )));
+    }
+    written.transpose()?;
+    String::from_utf8(output.stdout).map_err(|_| io::Error::other("the command prints no text"))
+}
+
+/// Returns the folder and the name of a file.
+fn split_path(path: &Path) -> (&Path, &str) {
+    (
+        path.parent().unwrap_or(path),
+        path.file_name()
+            .and_then(|name| name.to_str())
+            .unwrap_or_default(),
+    )
+}
+
+/// Returns a problem with the secrets at this place.
+fn secrets_problem(source: &SecretsSource, cause: impl std::fmt::Display, help: &str) -> Problem {
+    Problem::new(
+        ErrorCode::SecretsUnusable,
+        format!("the secrets in {source}: {cause}"),
+    )
+    .with_help(help)
+}

@@ -1,0 +1,120 @@
+//! The content of a cluster's secrets file.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::LoginName;
+use sdtd_model::security::{AuthorityCertificate, CertificateSpec};
+
+use crate::authority::{CertificateAuthority, IssuedCertificate};
+
+/// The secrets that the operator keeps for a cluster. It has no `Debug`, so that nothing prints it by mistake.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ClusterSecrets {
+    /// The values of `${NAME}` in the inventory.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub variables: BTreeMap<String, String>,
+    /// The password of each login.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub passwords: BTreeMap<LoginName, String>,
+    /// The certificate authorities, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    authorities: Vec<CertificateAuthority>,
+}
+
+impl ClusterSecrets {
+    /// Returns all texts that no output may show.
+    #[must_use]
+    pub fn values_to_mask(&self) -> Vec<String> {
+        let keys = self.authorities.iter().map(|authority| &authority.key);
+        keys.chain(self.variables.values())
+            .chain(self.passwords.values())
+            .cloned()
+            .collect()
+    }
+
+    /// Generates a password of 32 hexadecimal digits for a login, unless it has one.
+    pub fn ensure_password(&mut self, login: &LoginName) {
+        self.passwords
+            .entry(login.clone())
+            .or_insert_with(|| uuid::Uuid::new_v4().simple().to_string());
+    }
+
+    /// Returns the password of a login.
+    ///
+    /// # Errors
+    /// When the secrets have none.
+    pub fn password_of(&self, login: &LoginName) -> Result<&str, Problem> {
+        self.passwords
+            .get(login)
+            .map(String::as_str)
+            .ok_or_else(|| {
+                Problem::new(
+                    ErrorCode::UnknownLogin,
+                    format!("the secrets have no password for `{login}`"),
+                )
+                .with_help("list it under `users:` in the inventory, and run `sdtd deploy`")
+            })
+    }
+
+    /// Returns the certificate of the authority that was generated last; `None` if there is none.
+    #[must_use]
+    pub fn newest_authority(&self) -> Option<&AuthorityCertificate> {
+        self.authorities
+            .last()
+            .map(|authority| &authority.certificate)
+    }
+
+    /// Generates another certificate authority, and returns its certificate.
+    ///
+    /// # Errors
+    /// When the system has no random numbers.
+    pub fn add_authority(&mut self) -> Result<AuthorityCertificate, Problem> {
+        let authority = CertificateAuthority::generate().map_err(certificate_problem)?;
+        self.authorities.push(authority.clone());
+        Ok(authority.certificate)
+    }
+
+    /// Checks that the key of the authority with this ID is among the secrets.
+    ///
+    /// # Errors
+    /// When it is not.
+    pub fn require_authority(&self, id: &str) -> Result<(), Problem> {
+        self.find_authority(id).map(drop)
+    }
+
+    /// Generates a key, and signs a certificate for it.
+    ///
+    /// # Errors
+    /// When the key of its issuer is missing or damaged.
+    pub fn issue_certificate(&self, spec: &CertificateSpec) -> Result<IssuedCertificate, Problem> {
+        self.find_authority(&spec.issuer)?
+            .issue_certificate(spec)
+            .map_err(certificate_problem)
+    }
+
+    /// Returns the authority with this ID, or the problem that its key is missing.
+    fn find_authority(&self, id: &str) -> Result<&CertificateAuthority, Problem> {
+        let mut authorities = self.authorities.iter();
+        let found = authorities.find(|authority| authority.certificate.id == id);
+        found.ok_or_else(|| {
+            let cause = format!("the secrets lack the key of the certificate authority {id}");
+            let help = "copy CLUSTER.secrets.yaml from your backup into the inventory's folder; \
+                        if it is lost, run `sdtd stop` and `sdtd security replace-ca`";
+            Problem::new(ErrorCode::AuthorityKeyMissing, cause).with_help(help)
+        })
+    }
+}
+
+/// Returns the problem of a certificate that can't be made.
+fn certificate_problem(error: rcgen::Error) -> Problem {
+    Problem::new(
+        ErrorCode::SecretsUnusable,
+        format!("a certificate can't be made: {error}"),
+    )
+    .with_help("if `authorities:` in the secrets was edited, restore it from your backup")
+}

@@ -1,0 +1,192 @@
+//! `sdtd security`: shows what is closed, and takes the steps that a deploy leaves to the user.
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use sdtd_inventory::edit::set_keyword;
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_plan::plan_options::SecurityAction;
+use sdtd_plan::security_notes::{describe_exposures, port_exposures};
+use sdtd_plan::security_steps::recorded_security;
+use sdtd_run::session::{Facts, RequestedAction, plan_failure};
+
+use crate::report::standard_output;
+
+use super::deploy::apply_request;
+use super::history::TimingsArg;
+use super::inventory_edit::open_with_edit;
+use super::live_cluster::with_reachable_hosts;
+use super::roll_args::RollArgs;
+use super::setup::{self, CommandRun, UnreachablePolicy};
+use super::{GlobalArgs, InventoryArg, output_error};
+
+/// The subcommands of `sdtd security`.
+#[derive(Debug, Subcommand)]
+pub enum SecurityCommand {
+    /// Show the phase, which ports are closed in the end, and what needs attention.
+    Status(InventoryArg),
+    /// Add TLS and logins; with `--finalize`, end plaintext too.
+    On(SecurityStepArgs),
+    /// Allow plaintext again; with `--finalize`, end TLS and logins too.
+    Off(SecurityStepArgs),
+    /// Trust a new certificate authority; with `--finalize`, use it and drop the old one.
+    ReplaceCa(SecurityStepArgs),
+    /// Write the certificates that clients must trust to CLUSTER.ca.pem beside the inventory, and print its path.
+    ExportCa(InventoryArg),
+}
+
+/// Arguments of the subcommands that change the cluster.
+#[derive(Debug, Args)]
+pub struct SecurityStepArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Take the last step, which locks out programs that still have their old settings.
+    #[arg(long)]
+    finalize: bool,
+    #[command(flatten)]
+    roll: RollArgs,
+    #[command(flatten)]
+    timings: TimingsArg,
+}
+
+/// Runs `sdtd security`.
+///
+/// # Errors
+/// As the exit codes tell; nothing is written unless the user agrees.
+pub async fn run(global: &GlobalArgs, command: &SecurityCommand) -> Result<(), CommandFailure> {
+    match command {
+        SecurityCommand::Status(inventory) => {
+            with_reachable_hosts(global, inventory, "security", async |run, facts| {
+                print_security(global, run, facts).await
+            })
+            .await
+        }
+        SecurityCommand::On(args) => change_security(global, args, Some("on")).await,
+        SecurityCommand::Off(args) => change_security(global, args, Some("off")).await,
+        SecurityCommand::ReplaceCa(args) => change_security(global, args, None).await,
+        SecurityCommand::ExportCa(inventory) => {
+            with_reachable_hosts(global, inventory, "security", async |run, facts| {
+                let (path, mut out) = (write_ca_file(run, facts)?, standard_output());
+                if global.json {
+                    out.write_json(&json!({ "v": SCHEMA, "ca_file": path }))
+                } else {
+                    out.write_line(&path.to_string_lossy())
+                }
+                .map_err(output_error)
+            })
+            .await
+        }
+    }
+}
+
+/// Sets `security:` in the inventory to `switch` and deploys; without a switch, replaces the authority.
+async fn change_security(
+    global: &GlobalArgs,
+    args: &SecurityStepArgs,
+    switch: Option<&str>,
+) -> Result<(), CommandFailure> {
+    let (opened, edit) = open_with_edit(global, &args.inventory, |_, text| {
+        let Some(switch) = switch else {
+            return Ok(text.to_owned());
+        };
+        set_keyword(text, &["security"], switch).map_err(|error| {
+            let problem = Problem::new(ErrorCode::InventoryNotEditable, error.to_string());
+            CommandFailure::new(
+                FailureKind::Usage,
+                problem.with_help(format!("write `security: {switch}` by hand")),
+            )
+        })
+    })?;
+    let action = match (switch, args.finalize) {
+        (Some(_), false) => SecurityAction::FollowInventory,
+        (Some(_), true) => SecurityAction::FinalizePhase,
+        (None, false) => SecurityAction::TrustNewAuthority,
+        (None, true) => SecurityAction::FinalizeAuthority,
+    };
+    let run = setup::begin_run(global, opened, "security", UnreachablePolicy::Fatal).await?;
+    apply_request(
+        global,
+        run,
+        (
+            args.roll.request(RequestedAction::ChangeSecurity(action)),
+            edit,
+        ),
+        &args.timings,
+    )
+    .await
+}
+
+/// Prints the phase, the authorities, what the phase `closed` leaves open, and all notes.
+async fn print_security(
+    global: &GlobalArgs,
+    run: &CommandRun,
+    facts: &Facts,
+) -> Result<(), CommandFailure> {
+    let session = &run.session;
+    let recorded = recorded_security(&session.cluster, facts)
+        .cloned()
+        .unwrap_or_default();
+    let phase = recorded.common_state().phase;
+    let authorities = Vec::from_iter(
+        recorded
+            .state
+            .authorities
+            .iter()
+            .map(|authority| authority.id.as_str()),
+    );
+    let ports = port_exposures(session.plan_input(facts)).map_err(plan_failure)?;
+    let notes = session
+        .security_notes(&session.create_prober(session.cluster_view(facts)), facts)
+        .await;
+    let mut out = standard_output();
+    if global.json {
+        let document = json!({
+            "v": SCHEMA, "phase": phase, "authorities": authorities, "ports_when_closed": ports, "notes": notes,
+        });
+        return out.write_json(&document).map_err(output_error);
+    }
+    let mut lines = vec![format!("Phase      {phase}")];
+    lines.extend(authorities.iter().map(|id| format!("Authority  {id}")));
+    lines.extend([
+        format!("Secrets    {}", run.secret_store.source()),
+        String::new(),
+        "Ports in the phase `closed`:".to_owned(),
+    ]);
+    lines.extend(
+        describe_exposures(&ports)
+            .iter()
+            .map(|line| format!("  {line}")),
+    );
+    lines.extend(notes.first().map(|_| String::new()));
+    lines
+        .iter()
+        .try_for_each(|line| out.write_line(line))
+        .map_err(output_error)?;
+    notes
+        .iter()
+        .try_for_each(|note| out.write_note(note))
+        .map_err(output_error)
+}
+
+/// Writes the certificates of the cluster's authorities to `CLUSTER.ca.pem` beside the inventory; returns its path.
+pub(super) fn write_ca_file(run: &CommandRun, facts: &Facts) -> Result<PathBuf, CommandFailure> {
+    let cluster = &run.session.cluster;
+    let Some(record) = recorded_security(cluster, facts).filter(|record| !record.state.is_plain())
+    else {
+        return Err(Problem::new(
+            ErrorCode::InvalidArgument,
+            "the cluster has no certificate authority",
+        )
+        .with_help("`sdtd security on` creates one")
+        .into());
+    };
+    let path = run.path.with_file_name(format!("{}.ca.pem", cluster.name));
+    let written =
+        std::fs::write(&path, record.state.trust_pem()).and_then(|()| path.canonicalize());
+    Ok(written.with_context(|| format!("can't write {}", path.display()))?)
+}

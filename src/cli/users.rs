@@ -1,0 +1,259 @@
+//! `sdtd users`: lists logins, prints the settings of clients, and deletes logins that the inventory no longer has.
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use sdtd_driver::ClientAccess;
+use sdtd_inventory::nearest::suggest_names;
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::id::LoginName;
+use sdtd_model::security::SecurityPhase;
+use sdtd_run::session::Facts;
+
+use crate::report::{print_note, standard_output};
+
+use super::deploy::ask_to_continue;
+use super::inventory_arg::InventoryOption;
+use super::live_cluster::with_reachable_hosts;
+use super::security::write_ca_file;
+use super::service_handle::ServiceHandle;
+use super::setup::CommandRun;
+use super::{GlobalArgs, InventoryArg, output_error};
+
+/// The subcommands of `sdtd users`.
+#[derive(Debug, Subcommand)]
+pub enum UsersCommand {
+    /// List all logins with their permissions, and how they differ from the inventory.
+    List(InventoryArg),
+    /// Print the settings of a client, with the password, and write the file of the authority that they name.
+    Show(ShowUserArgs),
+    /// Delete a login that the inventory no longer lists.
+    Delete {
+        /// The login.
+        login: String,
+        #[command(flatten)]
+        inventory: InventoryOption,
+    },
+}
+
+/// Arguments of `sdtd users show`.
+#[derive(Debug, Args)]
+pub struct ShowUserArgs {
+    /// The login: the name of a user, or one of its `logins`.
+    login: String,
+    /// The kind of client: kcat, java or python.
+    #[arg(long, default_value = "kcat")]
+    client: String,
+    /// Use the hosts' `outside` addresses.
+    #[arg(long)]
+    outside: bool,
+    #[command(flatten)]
+    inventory: InventoryOption,
+}
+
+/// Runs `sdtd users`.
+///
+/// # Errors
+/// When the cluster has no security or no such login, or does not answer.
+pub async fn run(global: &GlobalArgs, command: &UsersCommand) -> Result<(), CommandFailure> {
+    let inventory = match command {
+        UsersCommand::List(inventory) => inventory.clone(),
+        UsersCommand::Show(ShowUserArgs { inventory, .. })
+        | UsersCommand::Delete { inventory, .. } => inventory.clone().into(),
+    };
+    with_reachable_hosts(global, &inventory, "users", async |run, facts| {
+        let service = ServiceHandle::find_with_facts(
+            run,
+            facts,
+            |descriptor| descriptor.security.users.as_ref(),
+            "has users",
+        )?;
+        let users = UserCommands {
+            global,
+            run,
+            service,
+        };
+        match command {
+            UsersCommand::List(_) => users.list_logins().await,
+            UsersCommand::Show(args) => users.show_settings(args, facts),
+            UsersCommand::Delete { login, .. } => users.delete_login(login).await,
+        }
+    })
+    .await
+}
+
+/// The run and the service on which the subcommands work.
+struct UserCommands<'a> {
+    global: &'a GlobalArgs,
+    run: &'a CommandRun,
+    service: ServiceHandle,
+}
+
+impl UserCommands<'_> {
+    /// Prints the inventory's logins with what a deploy would change, and those that only the cluster has.
+    async fn list_logins(&self) -> Result<(), CommandFailure> {
+        let wanted = &self.run.session.cluster.security.logins;
+        let found = self
+            .service
+            .require_users()?
+            .compare_logins(self.service.driver_request(), wanted)
+            .await?;
+        let mut out = standard_output();
+        if self.global.json {
+            let document = json!({ "v": SCHEMA, "logins": wanted, "changes": found.changes, "unlisted": found.unlisted });
+            return out.write_json(&document).map_err(output_error);
+        }
+        let mut rows = Vec::new();
+        for (login, allowed) in wanted {
+            let mut row = vec![login.to_string()];
+            row.extend(
+                [
+                    &allowed.read,
+                    &allowed.write,
+                    &allowed.groups,
+                    &allowed.transactions,
+                ]
+                .map(|names| Vec::from_iter(names.iter().cloned()).join(" ")),
+            );
+            row.push(
+                found
+                    .changes
+                    .get(login)
+                    .map_or("ok".to_owned(), |change| format!("a deploy will {change}")),
+            );
+            rows.push(row);
+        }
+        rows.extend(found.unlisted.iter().map(|login| {
+            [login, "?", "?", "?", "?", "not in the inventory"]
+                .map(str::to_owned)
+                .into()
+        }));
+        if rows.is_empty() {
+            return out
+                .write_line(
+                    "There are no logins. Add `users:` to the inventory, and run `sdtd deploy`.",
+                )
+                .map_err(output_error);
+        }
+        out.write_table(
+            &["Login", "Read", "Write", "Groups", "Transactions", "State"],
+            &rows,
+        )
+        .map_err(output_error)
+    }
+
+    /// Writes the file of the authorities, and prints a client's settings with the password unmasked.
+    fn show_settings(&self, args: &ShowUserArgs, facts: &Facts) -> Result<(), CommandFailure> {
+        let (session, users) = (&self.run.session, self.service.require_users()?);
+        let logins = &session.cluster.security.logins;
+        let Some((login, _)) = logins.get_key_value(args.login.as_str()) else {
+            let help = suggest_names(&args.login, logins.keys().map(LoginName::as_str).collect())
+                .unwrap_or_else(|| "add it to `users:`, and run `sdtd deploy`".to_owned());
+            return Err(usage_failure(
+                ErrorCode::UnknownLogin,
+                format!("the inventory has no login `{}`", args.login),
+                &help,
+            ));
+        };
+        let view = &self.service.prober.view;
+        let instances = view.instances_of_service(&self.service.service);
+        let servers: Vec<String> = instances
+            .filter_map(|instance| {
+                if args.outside {
+                    instance.outside.clone()
+                } else {
+                    users.login_endpoint(instance)
+                }
+            })
+            .collect();
+        if servers.is_empty() {
+            return Err(usage_failure(
+                ErrorCode::InvalidArgument,
+                "no host has an `outside` address".to_owned(),
+                "leave out `--outside`",
+            ));
+        }
+        if args.outside && view.security.phase != SecurityPhase::Closed {
+            print_note(
+                "the outside port accepts these settings only after `sdtd security on --finalize`",
+            );
+        }
+        let access = ClientAccess {
+            servers: servers.join(","),
+            login: login.clone(),
+            password: session.secrets.password_of(login)?.to_owned(),
+            ca_file: write_ca_file(self.run, facts)?.display().to_string(),
+        };
+        let settings = users.client_settings(&access);
+        let Some(text) = settings.get(args.client.as_str()) else {
+            let known = Vec::from_iter(settings.into_keys()).join(", ");
+            return Err(usage_failure(
+                ErrorCode::InvalidArgument,
+                format!("there are no settings for `{}`", args.client),
+                &format!("choose one of {known}"),
+            ));
+        };
+        let document = format!(
+            "{}\n",
+            json!({ "v": SCHEMA, "access": access, "settings": text })
+        );
+        standard_output()
+            .write_raw(if self.global.json { &document } else { text })
+            .map_err(output_error)
+    }
+
+    /// Asks the user, and deletes a login from the secrets and the cluster; fails if the inventory lists it.
+    async fn delete_login(&self, login: &str) -> Result<(), CommandFailure> {
+        let (users, request) = (self.service.require_users()?, self.service.driver_request());
+        let wanted = &self.run.session.cluster.security.logins;
+        if wanted.contains_key(login) {
+            return Err(usage_failure(
+                ErrorCode::InvalidArgument,
+                format!("the inventory lists `{login}`, so the next deploy would create it again"),
+                "remove it from `users:` first",
+            ));
+        }
+        if !users
+            .compare_logins(request, wanted)
+            .await?
+            .unlisted
+            .contains(login)
+        {
+            return Err(usage_failure(
+                ErrorCode::UnknownLogin,
+                format!("the cluster has no login `{login}`"),
+                "`sdtd users list` shows all",
+            ));
+        }
+        print_note(&format!(
+            "programs that log in as `{login}` will be refused"
+        ));
+        ask_to_continue(self.global, self.run).await?;
+        users.delete_login(request, login).await?;
+        // A later login of the same name must not get the old password.
+        let mut secrets = self.run.session.secrets.clone();
+        secrets.passwords.remove(login);
+        let help = format!(
+            "the login is deleted; remove the password of `{login}` from the secrets by hand"
+        );
+        let saved = self.run.secret_store.clone().save(&secrets);
+        saved.map_err(|problem| problem.with_help(help))?;
+        let mut out = standard_output();
+        if self.global.json {
+            out.write_json(&json!({ "v": SCHEMA, "deleted": login }))
+        } else {
+            out.write_line(&format!("deleted {login}"))
+        }
+        .map_err(output_error)
+    }
+}
+
+/// Returns the failure for a wrong argument.
+fn usage_failure(code: ErrorCode, cause: String, help: &str) -> CommandFailure {
+    CommandFailure::new(
+        FailureKind::Usage,
+        Problem::new(code, cause).with_help(help),
+    )
+}

@@ -1,0 +1,64 @@
+//! Kafka's hooks for security.
+
+use sdtd_shell_testing::installed_shells;
+
+use super::Bench;
+
+#[test]
+fn znodes_are_protected_only_in_the_phase_closed() {
+    // The broker's settings, the phase before and now, and what the hook does.
+    let cases = [
+        ("zookeeper.set.acl=true\n", "moved", "closed", "secure"),
+        ("zookeeper.set.acl=false\n", "closed", "moved", "unsecure"),
+        ("zookeeper.set.acl=false\n", "open", "moved", ""),
+        ("process.roles=broker\n", "moved", "closed", ""),
+    ];
+    for shell in installed_shells() {
+        for (settings, before, phase, expected) in cases {
+            let bench = Bench::new(&shell)
+                .with("SDTD_SECURITY_BEFORE", before)
+                .with("SDTD_SECURITY", phase);
+            bench.file("config/server.properties", settings);
+            bench.file("config/metadata.sh", "set_znode_acls() { echo \"$1\"; }");
+            assert_eq!(
+                bench.run("kafka/hooks/znode-acls.sh"),
+                (Some(0), expected.to_owned())
+            );
+        }
+    }
+}
+
+#[test]
+fn recent_refusals_of_clients_are_named() {
+    let failed = "INFO [SocketServer] Failed authentication with";
+    // The year of a log line, its text, and the hook's answer.
+    let cases = [
+        (2999, format!("{failed} /10.0.0.7 (channelId=x) (invalid credentials)"), "10.0.0.7 has a wrong name or password"),
+        (2000, format!("{failed} /10.0.0.7 (channelId=x) (invalid credentials)"), ""),
+        (2999, format!("{failed} /127.0.0.1 (channelId=x) (invalid credentials)"), ""),
+        (2999, format!("{failed} pc/10.0.0.7 (channelId=x) (SSL handshake failed)"), "10.0.0.7 fails at TLS"),
+        (
+            2999,
+            "INFO Principal = User:shop is Denied operation = WRITE from host = 10.0.0.7 on resource = Topic:LITERAL:pay for request".to_owned(),
+            "shop at 10.0.0.7 may not WRITE Topic pay",
+        ),
+    ];
+    for shell in installed_shells() {
+        for (year, line, expected) in &cases {
+            let bench = Bench::new(&shell).with("SDTD_UNIT", "broker");
+            let config = bench.path("etc/kafka");
+            let bench = bench.with("SDTD_CONFIG", config.to_str().expect("a text"));
+            bench.file(
+                "var/log/kafka/broker.log",
+                &format!("[{year}-01-01 00:00:00,000] {line}\n"),
+            );
+            let (code, answer) = bench.run("kafka/hooks/refused-clients.sh");
+            assert_eq!(
+                code,
+                Some((!expected.is_empty()).into()),
+                "{shell:?}: {line}"
+            );
+            assert!(answer.starts_with(expected), "{answer}");
+        }
+    }
+}

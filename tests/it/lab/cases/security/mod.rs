@@ -1,0 +1,9 @@
+//! TLS, logins and secrets on real services, tried with clients that are not sdtd's.
+
+pub mod closed;
+mod cluster;
+mod leaks;
+pub mod other_services;
+pub mod phases;
+mod programs;
+pub mod renewal;

@@ -1,0 +1,77 @@
+//! Security is switched on for PostgreSQL, Cassandra and the load balancer, beside a service that has no TLS.
+
+use crate::lab::Done;
+use crate::lab::cql::RowWriter;
+use crate::lab::hosts::Lab;
+use crate::lab::laptop::{Ran, run_for};
+
+use super::cluster::{SecuredCluster, USERS};
+use super::leaks::{ProcessWatch, expect_no_leaks};
+use super::programs::run_kcat;
+
+const SERVICES: &str = "services:
+  zookeeper: { servers: 3 }
+  kafka: { brokers: [pi1] }
+  postgresql: { servers: [pi1, pi2] }
+  cassandra:
+    servers: [pi1, pi3, pi4]
+    heap: 256M
+    jvm: [-Dcassandra.ring_delay_ms=5000, -Dcassandra.skip_wait_for_gossip_to_settle=0]
+  hdfs: { namenodes: [pi2], datanodes: [pi2], heap: 256M }
+  haproxy: {}
+";
+
+/// Goes from plaintext to `closed`, while a client writes to Cassandra.
+pub fn other_services(lab: &mut Lab) -> Done {
+    let cluster = SecuredCluster::new(lab, &format!("security: off\n{SERVICES}{USERS}"));
+    let processes = ProcessWatch::start();
+    cluster.change("deploy");
+    let tried = cluster.try_all_ports(lab);
+    assert_eq!(
+        tried["10.77.0.3:7000"].as_deref(),
+        Some("plaintext cassandra peer")
+    );
+    assert!(can_query(lab, "sslmode=disable"));
+
+    let writer = RowWriter::start();
+    let switched = cluster.change("security on");
+    cluster.change("security on --finalize");
+    switched.says(&[
+        "SDTD-SECURITY-03",
+        "cassandra 9042",
+        "broker 1 is the only one",
+    ]);
+    writer.expect_all_rows("security was switched on");
+    drop(writer);
+    cluster.expect_ports_as_promised(lab);
+
+    let kcat = cluster.client_settings("shop", "kcat");
+    run_kcat(&cluster, &kcat, "kcat -L -b 10.77.0.4:9194")
+        .expect(0)
+        .says(&["shop-orders"]);
+    let trust = "sslrootcert=/etc/sdtd-haproxy/haproxy-proxy.trust.pem";
+    assert!(can_query(lab, &format!("sslmode=verify-full {trust}")));
+    assert!(!can_query(lab, "sslmode=disable"));
+    get_page(&cluster, "http").says(&["307"]);
+    get_page(&cluster, "https").says(&["200"]);
+    expect_no_leaks(&cluster, lab, processes);
+    Done::Passed
+}
+
+/// Whether `psql` reaches the primary through the load balancer of another host, with these options.
+fn can_query(lab: &Lab, options: &str) -> bool {
+    let password = "$(sed -n 's/.*superuser: .*password: \"*\\([^\", }]*\\).*/\\1/p' /etc/sdtd-postgresql/patroni/*)";
+    let server = "host=10.77.0.4 port=5000 user=postgres";
+    let script = format!(
+        "PGPASSWORD={password} /opt/postgresql/bin/psql '{server} {options}' -c 'select 1'"
+    );
+    lab.try_on("pi1", &script).code == Some(0)
+}
+
+/// Prints the status code of the NameNode's page behind the load balancer.
+fn get_page(cluster: &SecuredCluster, scheme: &str) -> Ran {
+    let options =
+        "--silent --noproxy '*' --cacert lab.ca.pem --output /dev/null --write-out '%{http_code}'";
+    let script = format!("curl {options} {scheme}://10.77.0.4:19870/jmx");
+    run_for(&mut cluster.laptop.shell(&script), 30).expect(0)
+}

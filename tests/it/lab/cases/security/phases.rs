@@ -1,0 +1,83 @@
+//! Security is switched on and off again while a program writes and reads, and sdtd is killed in each phase.
+
+use crate::lab::Done;
+use crate::lab::hosts::{HOSTS, Lab};
+
+use super::cluster::{SecuredCluster, USERS};
+use super::programs::{PLAINTEXT, ShopProgram, expect_printed_settings_work};
+
+/// The codes of the notes on a step that waits, and on clients in plaintext.
+const UNFINISHED: &str = "SDTD-SECURITY-02";
+const PLAINTEXT_CLIENTS: &str = "SDTD-SECURITY-09";
+
+/// Kafka 3.9 with ZooKeeper.
+pub fn with_zookeeper(lab: &mut Lab) -> Done {
+    switch_on_and_off(lab, "{ zookeeper: { servers: 3 }, kafka: { brokers: 3 } }")
+}
+
+/// Kafka 3.9 with controllers of their own.
+pub fn apart_3(lab: &mut Lab) -> Done {
+    switch_on_and_off(
+        lab,
+        "{ kafka: { version: 3.9.1, mode: kraft, controllers: 3, brokers: 3 } }",
+    )
+}
+
+/// Kafka 3.9 with brokers that are controllers too.
+pub fn combined_3(lab: &mut Lab) -> Done {
+    switch_on_and_off(
+        lab,
+        "{ kafka: { version: 3.9.1, mode: kraft, combined: true, brokers: 3 } }",
+    )
+}
+
+/// Kafka 4 with controllers of their own.
+pub fn apart_4(lab: &mut Lab) -> Done {
+    switch_on_and_off(
+        lab,
+        "{ kafka: { version: 4.1.1, controllers: 3, brokers: 3 } }",
+    )
+}
+
+/// Kafka 4 with brokers that are controllers too.
+pub fn combined_4(lab: &mut Lab) -> Done {
+    switch_on_and_off(
+        lab,
+        "{ kafka: { version: 4.1.1, combined: true, brokers: 3 } }",
+    )
+}
+
+fn switch_on_and_off(lab: &mut Lab, services: &str) -> Done {
+    let cluster = SecuredCluster::new(lab, &format!("services: {services}\n"));
+    cluster.change("deploy");
+    // Otherwise it would mean nothing that the stranger fails later.
+    let tried = cluster.try_all_ports(lab);
+    assert!(tried.values().all(Option::is_some), "{tried:?}");
+    let mut program = ShopProgram::start(&cluster, PLAINTEXT);
+
+    cluster.change_with_kills(lab, "security on", &["open", "moved"]);
+    cluster.edit("inventory.yaml", "topics:", &format!("{USERS}topics:"));
+    cluster.change("deploy");
+    assert_eq!(cluster.status_codes(), [UNFINISHED, PLAINTEXT_CLIENTS]);
+    program.reconnect(&cluster.client_settings("shop", "python"));
+    assert_eq!(cluster.status_codes(), [UNFINISHED]);
+
+    cluster.change_with_kills(lab, "security on --finalize", &["closed"]);
+    assert_eq!(cluster.status_codes(), [""; 0]);
+    cluster.run("verify");
+    expect_printed_settings_work(&cluster, lab);
+    cluster.expect_ports_as_promised(lab);
+
+    cluster.change_with_kills(lab, "security off", &["moved", "open"]);
+    program.reconnect(PLAINTEXT);
+    cluster.change_with_kills(lab, "security off --finalize", &["plain"]);
+    program.finish();
+    cluster.run("verify");
+    for host in HOSTS {
+        assert_eq!(
+            lab.on(host, "find /etc -name '*.key.pem' -o -name '*.trust.pem'"),
+            ""
+        );
+    }
+    Done::Passed
+}

@@ -1,0 +1,99 @@
+//! Certificates are renewed and the authority is replaced while a program writes; then the authority's key is lost.
+
+use std::time::{Duration, Instant};
+
+use crate::lab::Done;
+use crate::lab::hosts::Lab;
+use crate::lab::laptop::run_for;
+
+use super::cluster::{SECRETS, SecuredCluster, USERS, forge_certificate};
+use super::programs::{ShopProgram, run_kcat};
+
+/// The life of the first certificates. It must outlast two deploys on a busy machine.
+const LIFE: Duration = Duration::from_secs(240);
+
+/// With ZooKeeper.
+pub fn with_zookeeper(lab: &mut Lab) -> Done {
+    renew_and_replace(lab, "{ zookeeper: { servers: 3 }, kafka: { brokers: 3 } }")
+}
+
+/// With brokers that are controllers too.
+pub fn combined(lab: &mut Lab) -> Done {
+    renew_and_replace(
+        lab,
+        "{ kafka: { version: 4.1.1, combined: true, brokers: 3 } }",
+    )
+}
+
+fn renew_and_replace(lab: &mut Lab, services: &str) -> Done {
+    let life = format!("certificate_life: {}s\n", LIFE.as_secs());
+    let cluster = SecuredCluster::new(
+        lab,
+        &format!("security: on\n{life}services: {services}\n{USERS}"),
+    );
+    // It fetches the packages before the life of the certificates begins.
+    cluster.run("bundle --out bundle.tar");
+    let began = Instant::now();
+    cluster.run("deploy");
+    let settings = cluster.client_settings("shop", "python");
+    let mut program = ShopProgram::start(&cluster, &settings);
+
+    std::thread::sleep((LIFE / 2).saturating_sub(began.elapsed()));
+    cluster.run("status").says(&["SDTD-SECURITY-06"]);
+    cluster.run("check").says(&["SDTD-SECURITY-06"]);
+    cluster.run("deploy").says(&["new key and certificate"]);
+    // From here on, a handshake with any of the first certificates fails.
+    std::thread::sleep((LIFE + Duration::from_secs(5)).saturating_sub(began.elapsed()));
+    cluster.run("verify");
+    cluster.edit("inventory.yaml", &life, "");
+    cluster.change("deploy");
+
+    run_for(&mut cluster.laptop.shell("cp lab.ca.pem old.ca.pem"), 10).expect(0);
+    cluster.change("security replace-ca");
+    cluster.run("security export-ca");
+    program.reconnect(&settings);
+    cluster.change_with_kills(lab, "security replace-ca --finalize", &["closed"]);
+    program.finish();
+    let kcat = cluster.client_settings("shop", "kcat");
+    run_kcat(
+        &cluster,
+        &kcat.replace("lab.ca.pem", "old.ca.pem"),
+        "kcat -L -m 3",
+    )
+    .expect(1);
+    assert!(
+        !cluster
+            .read("lab.ca.pem")
+            .contains(&cluster.read("old.ca.pem"))
+    );
+
+    repair_foreign_certificate(&cluster, lab);
+    recover_from_lost_key(&cluster);
+    Done::Passed
+}
+
+/// A broker with the certificate of another authority is named, and the advice repairs it.
+fn repair_foreign_certificate(cluster: &SecuredCluster, lab: &Lab) {
+    let forged = forge_certificate();
+    lab.on("pi1", &format!(
+        "key=$(ls /etc/kafka/*.key.pem); echo '{forged}' >$key; systemctl restart $(basename $key .key.pem)"
+    ));
+    cluster.try_run("status").says(&["SDTD-SECURITY-11"]);
+    cluster.run("stop --only pi1");
+    lab.on("pi1", "rm /etc/kafka/*.key.pem");
+    cluster.change("deploy");
+}
+
+/// Without the authority's key, commands say what to do; that brings the cluster back with all its messages.
+fn recover_from_lost_key(cluster: &SecuredCluster) {
+    let messages = cluster.run("consume shop-orders").stdout.lines().count();
+    std::fs::remove_file(cluster.laptop.path(SECRETS)).expect("a file");
+    for command in ["status", "deploy", "topics list", "security replace-ca"] {
+        let ran = cluster.try_run(command).says(&["SDTD-SECURITY-05"]);
+        assert_ne!(ran.code, Some(0), "{command}");
+    }
+    cluster.run("stop");
+    cluster.change("security replace-ca");
+    let read = cluster.run("consume shop-orders --user shop").stdout;
+    assert_eq!(read.lines().count(), messages);
+}
