@@ -17,6 +17,7 @@ use crate::report::{print_note, standard_output};
 use super::deploy::ask_to_continue;
 use super::inventory_arg::InventoryOption;
 use super::live_cluster::with_reachable_hosts;
+use super::questions::usage_error;
 use super::security::write_ca_file;
 use super::service_handle::ServiceHandle;
 use super::setup::CommandRun;
@@ -151,8 +152,7 @@ impl UserCommands<'_> {
         let Some((login, _)) = logins.get_key_value(args.login.as_str()) else {
             let help = suggest_names(&args.login, logins.keys().map(LoginName::as_str).collect())
                 .unwrap_or_else(|| "add it to `users:`, and run `sdtd deploy`".to_owned());
-            return Err(usage_failure(
-                ErrorCode::UnknownLogin,
+            return Err(unknown_login_error(
                 format!("the inventory has no login `{}`", args.login),
                 &help,
             ));
@@ -169,9 +169,8 @@ impl UserCommands<'_> {
             })
             .collect();
         if servers.is_empty() {
-            return Err(usage_failure(
-                ErrorCode::InvalidArgument,
-                "no host has an `outside` address".to_owned(),
+            return Err(usage_error(
+                "no host has an `outside` address",
                 "leave out `--outside`",
             ));
         }
@@ -189,8 +188,7 @@ impl UserCommands<'_> {
         let settings = users.client_settings(&access);
         let Some(text) = settings.get(args.client.as_str()) else {
             let known = Vec::from_iter(settings.into_keys()).join(", ");
-            return Err(usage_failure(
-                ErrorCode::InvalidArgument,
+            return Err(usage_error(
                 format!("there are no settings for `{}`", args.client),
                 &format!("choose one of {known}"),
             ));
@@ -209,8 +207,7 @@ impl UserCommands<'_> {
         let (users, request) = (self.service.require_users()?, self.service.driver_request());
         let wanted = &self.run.session.cluster.security.logins;
         if wanted.contains_key(login) {
-            return Err(usage_failure(
-                ErrorCode::InvalidArgument,
+            return Err(usage_error(
                 format!("the inventory lists `{login}`, so the next deploy would create it again"),
                 "remove it from `users:` first",
             ));
@@ -221,8 +218,7 @@ impl UserCommands<'_> {
             .unlisted
             .contains(login)
         {
-            return Err(usage_failure(
-                ErrorCode::UnknownLogin,
+            return Err(unknown_login_error(
                 format!("the cluster has no login `{login}`"),
                 "`sdtd users list` shows all",
             ));
@@ -250,10 +246,10 @@ impl UserCommands<'_> {
     }
 }
 
-/// Returns the failure for a wrong argument.
-fn usage_failure(code: ErrorCode, cause: String, help: &str) -> CommandFailure {
+/// Returns the failure for an argument that names no login.
+fn unknown_login_error(cause: String, help: &str) -> CommandFailure {
     CommandFailure::new(
         FailureKind::Usage,
-        Problem::new(code, cause).with_help(help),
+        Problem::new(ErrorCode::UnknownLogin, cause).with_help(help),
     )
 }

@@ -74,7 +74,7 @@ ignored_env:
   JVM_OPTS: *options
   JVM_EXTRA_OPTS: *options
   CASSANDRA_*: *options
-security: { reserved_keys: [server_encryption_options*] }
+security: { reserved_keys: [server_encryption_options, server_encryption_options*] }
 roles:
   server:
     count: { key: { name: servers, default: 3 } }

@@ -65,7 +65,8 @@ impl LockOwner {
 }
 
 /// Returns the current time in seconds since 1970.
-fn unix_time() -> u64 {
+#[must_use]
+pub fn unix_time() -> u64 {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     since.map_or(0, |t| t.as_secs())
 }

@@ -61,7 +61,7 @@ impl UpstreamKeys<'_> {
 }
 
 /// Whether a key matches a pattern, which may end in `*` for one or more characters.
-fn matches_pattern(pattern: &str, key: &str) -> bool {
+pub(super) fn matches_pattern(pattern: &str, key: &str) -> bool {
     match pattern.strip_suffix('*') {
         Some(prefix) => key.len() > prefix.len() && key.starts_with(prefix),
         None => pattern == key,

@@ -4,6 +4,7 @@ use sdtd_catalog::descriptor::ServiceSecuritySpec;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::security::DAY;
 
+use super::config::matches_pattern;
 use super::finding::Finding;
 use super::inventory_keys;
 use super::model::Service;
@@ -109,11 +110,11 @@ fn report_conflicts(
     }
     let host_keys = service.hosts.values().flat_map(|host| host.config.keys());
     for key in service.config.keys().chain(host_keys) {
-        if spec.reserved_keys.iter().any(|reserved| {
-            reserved
-                .strip_suffix('*')
-                .map_or(reserved == key, |prefix| key.starts_with(prefix))
-        }) {
+        if spec
+            .reserved_keys
+            .iter()
+            .any(|reserved| matches_pattern(reserved, key))
+        {
             let span = root.span_to_show(&["services", name, "config", key]);
             reader.add_finding(
                 Finding::error(

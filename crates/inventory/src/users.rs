@@ -38,7 +38,7 @@ pub(super) fn read_logins(
             groups,
             transactions,
         };
-        let names = read_texts(reader, &user.node, "logins")
+        let names = read_text_list(reader, &user.node, "logins")
             .unwrap_or_else(|| vec![(&user.key, user.key_span)]);
         for (name, span) in names {
             let cause = match name
@@ -61,7 +61,7 @@ pub(super) fn read_logins(
 /// Reads a user's list of names that may end with `*`, and reports invalid ones.
 fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -> BTreeSet<String> {
     let mut patterns = BTreeSet::new();
-    for (pattern, span) in read_texts(reader, user, key).unwrap_or_default() {
+    for (pattern, span) in read_text_list(reader, user, key).unwrap_or_default() {
         if pattern.strip_suffix('*').unwrap_or(pattern).contains('*') {
             let finding = Finding::error(
                 ErrorCode::InvalidValue,
@@ -78,7 +78,7 @@ fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -
 }
 
 /// Reads a user's list of texts with their positions; `None` if the key is missing, or is no list, which it reports.
-fn read_texts<'n>(
+fn read_text_list<'n>(
     reader: &mut InventoryReader<'_>,
     user: &'n YamlNode,
     key: &str,

@@ -27,7 +27,7 @@ pub fn controllers_of(driver_request: DriverRequest<'_>) -> impl Iterator<Item =
 
 /// Whether a member is a KRaft controller, which is known by its controller port.
 pub fn is_controller(member: &InstanceView) -> bool {
-    member.probe_port(CONTROLLER).is_some()
+    member.port_for_probes(CONTROLLER).is_some()
 }
 
 /// Returns the state of the controller quorum as its leader reports it; cached if the request has a cache.
@@ -49,7 +49,7 @@ pub async fn describe_quorum(driver_request: DriverRequest<'_>) -> Result<Contro
 async fn request_quorum(driver_request: DriverRequest<'_>) -> Result<ControllerQuorum> {
     let client = client_of_brokers(driver_request, std::iter::empty());
     let endpoint_of = |member: &InstanceView| {
-        let port = member.probe_port(CONTROLLER).unwrap_or_default();
+        let port = member.port_for_probes(CONTROLLER).unwrap_or_default();
         let (client, node) = (&client, BrokerEndpoint::new(&member.address, port));
         async move { client.describe_quorum_at(&node).await }
     };

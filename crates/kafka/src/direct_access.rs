@@ -16,7 +16,8 @@ const DIRECT: Duration = Duration::from_millis(700);
 pub async fn unreachable_endpoints<'a>(
     brokers: impl Iterator<Item = &'a InstanceView>,
 ) -> Vec<BrokerEndpoint> {
-    let endpoint = |m: &InstanceView| Some(BrokerEndpoint::new(&m.address, m.probe_port(CLIENT)?));
+    let endpoint =
+        |m: &InstanceView| Some(BrokerEndpoint::new(&m.address, m.port_for_probes(CLIENT)?));
     let all: Vec<BrokerEndpoint> = brokers.filter_map(endpoint).collect();
     let tried = all.clone();
     let closed = move || {

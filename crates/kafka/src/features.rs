@@ -173,8 +173,10 @@ async fn nodes_that_lack_levels(
 ) -> Vec<String> {
     let ask = |(what, port): (&'static str, &'static str)| {
         move |member: &InstanceView| {
-            let at =
-                BrokerEndpoint::new(&member.address, member.probe_port(port).unwrap_or_default());
+            let at = BrokerEndpoint::new(
+                &member.address,
+                member.port_for_probes(port).unwrap_or_default(),
+            );
             let who = format!("{what} {}", member.number.unwrap_or_default());
             async move {
                 match client
@@ -374,7 +376,7 @@ async fn reregister_departed_controller(
     let active = active.ok_or(BrokerError::NoLeader)?;
     let at = BrokerEndpoint::new(
         &active.address,
-        active.probe_port(CONTROLLER).unwrap_or_default(),
+        active.port_for_probes(CONTROLLER).unwrap_or_default(),
     );
     let metadata = client_of_service(driver_request)
         .send_to_endpoint(&at, &versions_request(), i16::MAX)

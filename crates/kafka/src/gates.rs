@@ -70,7 +70,7 @@ pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<P
     };
     let advertised = BrokerEndpoint::new(&broker.host, broker.port);
     let is_expected =
-        member.address == broker.host && member.probe_port(CLIENT) == Some(broker.port);
+        member.address == broker.host && member.port_for_probes(CLIENT) == Some(broker.port);
     if is_expected || is_broker_at(driver_request, id, &advertised).await {
         return Ok(ProbeAnswer::Yes(None));
     }

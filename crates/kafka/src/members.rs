@@ -36,7 +36,7 @@ pub(super) fn brokers_of(driver_request: DriverRequest<'_>) -> impl Iterator<Ite
 
 /// Whether a member is a broker, which is known by its client port.
 pub(super) fn is_broker(member: &InstanceView) -> bool {
-    member.probe_port(CLIENT).is_some()
+    member.port_for_probes(CLIENT).is_some()
 }
 
 /// Creates a client that has only the request's broker as a bootstrap server.
@@ -49,7 +49,8 @@ pub(super) fn client_of_brokers<'a>(
     driver_request: DriverRequest<'_>,
     brokers: impl Iterator<Item = &'a InstanceView>,
 ) -> KafkaClient {
-    let endpoint = |m: &InstanceView| Some(BrokerEndpoint::new(&m.address, m.probe_port(CLIENT)?));
+    let endpoint =
+        |m: &InstanceView| Some(BrokerEndpoint::new(&m.address, m.port_for_probes(CLIENT)?));
     let bootstrap = brokers.filter_map(endpoint).collect();
     // If sdtd has no certificate, the dialer says why.
     let identity = driver_request.credentials.identity().unwrap_or_default();

@@ -375,7 +375,7 @@ fn controller_listeners(member: &InstanceView) -> impl Iterator<Item = (&'static
 
 /// Returns the controller port of a member; 0 if it has none.
 fn controller_port(member: &InstanceView) -> u16 {
-    member.probe_port(CONTROLLER).unwrap_or_default()
+    member.port_for_probes(CONTROLLER).unwrap_or_default()
 }
 
 /// Converts a time limit to milliseconds, as requests have it.

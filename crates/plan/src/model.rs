@@ -605,7 +605,7 @@ pub struct InstanceView {
 impl InstanceView {
     /// Returns the port to which probes and drivers connect for a name: the TLS port that replaces it, else itself.
     #[must_use]
-    pub fn probe_port(&self, name: &str) -> Option<u16> {
+    pub fn port_for_probes(&self, name: &str) -> Option<u16> {
         self.tls_ports
             .get(name)
             .or_else(|| self.ports.get(name))

@@ -66,12 +66,12 @@ impl RenderContext<'_> {
             key_file: paths.key,
             trust_file: paths.trust,
             trust_pem: state.trust_pem(),
-            plaintext_dependents: self.plaintext_dependents(),
+            plaintext_dependents: self.find_dependents_without_tls(),
         }
     }
 
     /// Returns for each service those that need it but can't use TLS; nothing without security.
-    fn plaintext_dependents(&self) -> BTreeMap<String, Vec<String>> {
+    fn find_dependents_without_tls(&self) -> BTreeMap<String, Vec<String>> {
         let mut dependents: BTreeMap<String, Vec<String>> = BTreeMap::new();
         if self.cluster.security.state.is_plain() {
             return dependents;

@@ -1,6 +1,6 @@
 //! The certificate authority. All keys are P-256 in unencrypted PKCS #8, which Java and OpenSSL both read from PEM.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -8,20 +8,13 @@ use rcgen::{
 };
 use serde::{Deserialize, Serialize};
 
+use sdtd_host::unix_time;
 use sdtd_model::security::{AuthorityCertificate, CertificateSpec, DAY};
 
 /// The life of an authority in seconds. sdtd has no daemon, so it must outlast a cluster that nobody touches.
 const AUTHORITY_LIFE: u64 = 7305 * DAY;
 /// For how many seconds certificates are valid before they were issued, for clocks that are behind.
 const BACKDATING: u64 = DAY;
-
-/// Returns the time of this machine in seconds since 1970.
-#[must_use]
-pub fn now_seconds() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_secs())
-}
 
 /// A certificate authority with its private key.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,7 +38,7 @@ impl CertificateAuthority {
     pub fn generate() -> Result<Self, rcgen::Error> {
         let id = format!("ca-{:08x}", uuid::Uuid::new_v4().as_fields().0);
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-        let (mut params, now) = (authority_params(&id), now_seconds());
+        let (mut params, now) = (authority_params(&id), unix_time());
         let expires_at = now + AUTHORITY_LIFE;
         set_validity(&mut params, now, expires_at);
         let pem = params.self_signed(&key)?.pem();

@@ -14,11 +14,11 @@ use rustls::{CertificateError, ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::TlsConnector;
 
-use sdtd_host::{BoxedStream, Dialer};
+use sdtd_host::{BoxedStream, Dialer, unix_time};
 use sdtd_model::event::Problem;
 use sdtd_model::security::{CertificateSpec, DAY, SecurityState, TUNNEL_NAME};
 
-use crate::authority::{IssuedCertificate, now_seconds};
+use crate::authority::IssuedCertificate;
 use crate::secrets::ClusterSecrets;
 
 /// The life of sdtd's own certificate in seconds; commands such as `top` may run for weeks.
@@ -143,7 +143,7 @@ impl Credentials {
                 subject: "sdtd".to_owned(),
                 names: BTreeSet::new(),
                 issuer: state.issuer_id().to_owned(),
-                issued_at: now_seconds(),
+                issued_at: unix_time(),
                 life: IDENTITY_LIFE,
             };
             Ok(ClientIdentity {

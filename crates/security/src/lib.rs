@@ -9,7 +9,7 @@ mod secrets;
 #[cfg(test)]
 mod tests;
 
-pub use authority::{IssuedCertificate, now_seconds};
+pub use authority::IssuedCertificate;
 pub use credentials::{ClientIdentity, Credentials, TlsDialer};
 pub use secret_store::{SecretStore, forbid_core_files};
 pub use secrets::ClusterSecrets;

@@ -103,7 +103,7 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
             check_file_is_private(source, path)?;
             std::fs::read_to_string(path)
         }
-        SecretsSource::Command { read, folder, .. } => run_command(read, folder, ""),
+        SecretsSource::Command { read, folder, .. } => run_shell_command(read, folder, ""),
     };
     let text =
         text.map_err(|error| secrets_problem(source, error, "check `secrets:` in the inventory"))?;
@@ -175,7 +175,7 @@ fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result
             save: Some(save),
             folder,
             ..
-        } => run_command(save, folder, &text).map(drop),
+        } => run_shell_command(save, folder, &text).map(drop),
         SecretsSource::Command { save: None, .. } => Err(io::Error::other(
             "sdtd must add or remove a key or password, and there is no `save` command",
         )),
@@ -183,7 +183,7 @@ fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result
 }
 
 /// Runs a shell command in a folder with this input, and returns its output. Its errors go to the terminal.
-fn run_command(command: &str, folder: &Path, input: &str) -> io::Result<String> {
+fn run_shell_command(command: &str, folder: &Path, input: &str) -> io::Result<String> {
     let mut child = Command::new("sh")
         .args(["-c", command])
         .current_dir(folder)

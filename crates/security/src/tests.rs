@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use sdtd_host::unix_time;
 use sdtd_inventory::SecretsSource;
 use sdtd_model::security::{CertificateSpec, DAY, SecurityPhase, SecurityState, TUNNEL_NAME};
 
@@ -48,7 +49,7 @@ async fn handshake_error(client: &Credentials, issuer: &ClusterSecrets, issued_a
 
 #[tokio::test]
 async fn only_valid_certificates_of_the_cluster_are_accepted() {
-    let (own, foreign, now) = (generated_secrets(), generated_secrets(), now_seconds());
+    let (own, foreign, now) = (generated_secrets(), generated_secrets(), unix_time());
     let state = SecurityState {
         phase: SecurityPhase::Closed,
         authorities: vec![own.newest_authority().unwrap().clone()],

@@ -53,7 +53,7 @@ impl FakeDriver {
         let missing: Vec<String> = call
             .view
             .instances_of_service(call.service)
-            .filter(|member| member.probe_port(port).is_some())
+            .filter(|member| member.port_for_probes(port).is_some())
             .filter(|member| self.health(member) != Health::Up)
             .map(|member| member.id.to_string())
             .collect();

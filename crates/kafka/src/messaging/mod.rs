@@ -68,7 +68,7 @@ fn broker_address(instance: &InstanceView) -> Option<BrokerAddress> {
         id: instance.number?.try_into().ok()?,
         instance: instance.id.clone(),
         address: instance.address.clone(),
-        port: instance.probe_port(CLIENT)?,
+        port: instance.port_for_probes(CLIENT)?,
     })
 }
 

@@ -55,7 +55,7 @@ impl Users for KafkaDriver {
             let deletion = ScramCredentialDeletion::default()
                 .with_name(to_str_bytes(login))
                 .with_mechanism(SHA_512);
-            alter_passwords(
+            send_password_changes(
                 &client,
                 &AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]),
             )
@@ -86,7 +86,7 @@ impl Users for KafkaDriver {
             broker.port = request
                 .view
                 .find_instance(&broker.instance)
-                .and_then(|instance| instance.probe_port(SECURE))
+                .and_then(|instance| instance.port_for_probes(SECURE))
                 .unwrap_or_default();
         }
         Ok(self.create_client(Arc::new(dialer), &brokers))
@@ -129,7 +129,7 @@ pub(super) async fn apply_login(
                     .into(),
             )
             .with_salt(salt.into());
-        alter_passwords(
+        send_password_changes(
             &client,
             &AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]),
         )
@@ -231,7 +231,7 @@ async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -
         match dialer
             .log_in(
                 &broker.address,
-                broker.probe_port(SECURE).unwrap_or_default(),
+                broker.port_for_probes(SECURE).unwrap_or_default(),
             )
             .await
         {
@@ -266,7 +266,7 @@ async fn fetch_logins(client: &KafkaClient) -> Result<BTreeSet<String>> {
 }
 
 /// Sends the controller a request that sets or deletes passwords.
-async fn alter_passwords(
+async fn send_password_changes(
     client: &KafkaClient,
     request: &AlterUserScramCredentialsRequest,
 ) -> Result<()> {

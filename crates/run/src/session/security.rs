@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::{LoginComparison, ProbeAnswer};
+use sdtd_host::unix_time;
 use sdtd_inventory::SecuritySwitch;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
@@ -20,7 +21,6 @@ use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::security_notes::pending_security_notes;
 use sdtd_plan::security_steps::{final_security_state, recorded_security, security_change_refusal};
 use sdtd_plan::{InstanceView, PlanError, ResourceChange, ServiceChange};
-use sdtd_security::now_seconds;
 
 use crate::verify::Prober;
 
@@ -112,7 +112,7 @@ impl Session {
         }
         // Both stay the same for all plans of a run.
         if security.now == 0 {
-            security.now = now_seconds();
+            security.now = unix_time();
         }
         if security.new_authority.is_none() {
             security.new_authority = match (
@@ -151,7 +151,7 @@ impl Session {
         certificate_checks(
             self.plan_input(facts),
             &self.cluster_view(facts),
-            now_seconds(),
+            unix_time(),
         )
     }
 

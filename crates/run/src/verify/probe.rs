@@ -270,7 +270,7 @@ impl Prober {
     /// Opens a stream to a named port of an instance, through the instance's host.
     async fn open_port(&self, member: &InstanceView, port: &str) -> Result<BoxedStream, String> {
         let number = member
-            .probe_port(port)
+            .port_for_probes(port)
             .ok_or_else(|| format!("there is no port `{port}`"))?;
         let remote = self
             .connected_hosts

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use sdtd_host::unix_time;
 use sdtd_model::security::{CertificateSpec, DAY};
-use sdtd_security::{ClusterSecrets, now_seconds};
+use sdtd_security::ClusterSecrets;
 
 use crate::lab::chance::Chance;
 use crate::lab::hosts::{HOSTS, Lab, address};
@@ -192,7 +193,7 @@ pub fn forge_certificate() -> String {
         subject: "sdtd".to_owned(),
         names: ["localhost".to_owned()].into(),
         issuer: secrets.add_authority().expect("an authority").id,
-        issued_at: now_seconds(),
+        issued_at: unix_time(),
         life: DAY,
     };
     let issued = secrets.issue_certificate(&spec).expect("a certificate");
