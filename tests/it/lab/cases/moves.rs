@@ -44,9 +44,11 @@ pub fn moves(lab: &mut Lab) -> Done {
         .expect(0)
         .says(&["cancel the reassignment of 6 partitions"]);
     assert_eq!(copies(&laptop, &inventory), [1; 6]);
-    run(&laptop, &inventory, &["rebalance"])
-        .expect(0)
-        .says(&["fewer than 3 replicas: orders (1)", "`--replicas 3`"]);
+    run(&laptop, &inventory, &["rebalance"]).expect(0).says(&[
+        "SDTD-TOPIC-07",
+        "orders (1)",
+        "rebalance --replicas 3",
+    ]);
     run(
         &laptop,
         &inventory,
