@@ -156,6 +156,10 @@ fn on_host(bench: &mut Bench, words: &[&str], given: &str) -> String {
         ["crash", unit, host] => bench.on(host, |state| {
             state.units.get_mut(unit).expect("there").active = false;
         }),
+        ["stopping", unit, host] => bench.on(host, |state| {
+            let unit = state.units.get_mut(unit).expect("there");
+            (unit.active, unit.state) = (false, "deactivating".to_owned());
+        }),
         ["edit", host, path] => edit(bench, host, path, given),
         ["folder", host, path] => bench.on(host, |state| make_folder(state, path)),
         ["wipe", host, folder] => bench.on(host, |state| {

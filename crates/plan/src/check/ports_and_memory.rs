@@ -20,7 +20,7 @@ pub(super) fn port_checks(
 ) -> Vec<HostCheck> {
     let here = desired.iter().filter(|d| d.member.id.host == host.name);
     let taken = here
-        .filter(|one| !facts.is_unit_running(&one.member.unit))
+        .filter(|one| !may_hold_ports(facts, &one.member.unit))
         .flat_map(|one| taken_port_checks(context, (host, facts), one));
     let taken: Vec<HostCheck> = taken.collect();
     if taken.is_empty() && !context.placement.instances_on(&host.name).any(|_| true) {
@@ -30,6 +30,12 @@ pub(super) fn port_checks(
         return vec![HostCheck::pass("ports", &host.name, "free")];
     }
     taken
+}
+
+/// Whether a unit runs or is still stopping, as it may be right after an interrupted restart.
+fn may_hold_ports(facts: &HostFacts, unit: &str) -> bool {
+    let unit = facts.units.get(unit);
+    unit.is_some_and(|unit| unit.active || unit.state == "deactivating")
 }
 
 /// Returns a failed check for each port of an instance on which another program listens.
