@@ -1,7 +1,9 @@
 //! The templates' own filters: each writes values into one file format, and escapes them for it.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
+use std::sync::Arc;
 
 use minijinja::value::{Rest, Value, ValueKind, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State};
@@ -230,17 +232,27 @@ fn value_error(key: &str, cause: impl Display) -> Error {
 
 /// Implements `a | overlay(b)`: merges two maps; the values of `b` win.
 fn overlay(below: Value, above: Value) -> Result<Value, Error> {
-    let mut merged = std::collections::BTreeMap::new();
-    for map in [&below, &above] {
-        if map.kind() != ValueKind::Map {
-            return Err(filter_error("overlay needs two maps"));
-        }
-        for key in map.try_iter()? {
-            let value = map.get_item(&key)?;
-            merged.insert(key.to_string(), value);
-        }
+    if below.kind() != ValueKind::Map || above.kind() != ValueKind::Map {
+        return Err(filter_error("overlay needs two maps"));
     }
-    Ok(Value::from(merged))
+    // Templates chain many overlays, most of them empty, for each of hundreds of instances.
+    let mut merged = match below.downcast_object_ref::<BTreeMap<Arc<str>, Value>>() {
+        Some(_) if above.len() == Some(0) => return Ok(below),
+        Some(earlier) => earlier.clone(),
+        None => entries_by_name(&below)?,
+    };
+    merged.extend(entries_by_name(&above)?);
+    Ok(Value::from_object(merged))
+}
+
+/// Returns the entries of a map, with each key as text.
+fn entries_by_name(map: &Value) -> Result<BTreeMap<Arc<str>, Value>, Error> {
+    let mut entries = BTreeMap::new();
+    for key in map.try_iter()? {
+        let name = key.to_str().unwrap_or_else(|| key.to_string().into());
+        entries.insert(name, map.get_item(&key)?);
+    }
+    Ok(entries)
 }
 
 /// Implements `map | properties`: writes a map as `key=value` lines of a Java properties file.

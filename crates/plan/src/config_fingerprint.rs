@@ -40,13 +40,16 @@ fn hash_files<'a>(
     let mut sum = Sha256::new();
     for file in files.filter(|f| f.on_change == action) {
         let lists: Vec<&str> = file.member_list_lines().collect();
-        let is_left_out = |line: &str| left_out(&file.dynamic_keys, line);
-        let counts = |line: &&str| !lists.contains(&line.trim_end()) && !is_left_out(line);
-        let lines = || file.text.split_inclusive('\n').filter(counts);
-        sum.update(file.path.len().to_le_bytes());
-        sum.update(&file.path);
-        sum.update(lines().map(str::len).sum::<usize>().to_le_bytes());
-        lines().for_each(|line| sum.update(line));
+        let mut text = String::with_capacity(file.text.len());
+        for line in file.text.split_inclusive('\n') {
+            if !lists.contains(&line.trim_end()) && !left_out(&file.dynamic_keys, line) {
+                text.push_str(line);
+            }
+        }
+        for part in [&file.path, &text] {
+            sum.update(part.len().to_le_bytes());
+            sum.update(part);
+        }
     }
     to_hex(&sum.finalize())[..16].to_owned()
 }

@@ -120,9 +120,22 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
         renderer: TemplateRenderer::new(),
         shared: RenderCache::default(),
     };
-    for member in context.planned_instances() {
-        let role = input.catalog.role_spec(&member.id.service, &member.id.role);
-        for name in role.into_iter().flat_map(|role| &role.stored_addresses) {
+    for (id, _) in &placement.instances {
+        let role = input.catalog.role_spec(&id.service, &id.role);
+        let Some((role, service)) = role.zip(input.cluster.services.get(&id.service)) else {
+            continue;
+        };
+        let settings = &service.settings;
+        let mut steps = role.init.iter();
+        let formats_folders = steps.any(|step| step.each_folder && step.when.holds_with(settings));
+        let has_fixed_values = formats_folders || !role.stored_addresses.is_empty();
+        if !has_fixed_values || !input.cluster.is_listed(&id.host) {
+            continue;
+        }
+        let Some(member) = context.view_of_id(id) else {
+            continue;
+        };
+        for name in &role.stored_addresses {
             let Some(port) = member.ports.get(name) else {
                 continue;
             };
@@ -130,12 +143,7 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
             all.insert(format!("{} {name}", member.id), at);
         }
         // What was written into the first folder is looked for there.
-        let settings = &input.cluster.services[&member.id.service].settings;
-        let steps = role.into_iter().flat_map(|role| &role.init);
-        if steps
-            .filter(|step| step.when.holds_with(settings))
-            .any(|step| step.each_folder)
-        {
+        if formats_folders {
             let first = member
                 .env
                 .get(hook_environment::DATA)

@@ -15,6 +15,7 @@ use crate::extra_files::ExtraFiles;
 use crate::heaps::{HeapInput, HeapSize, HeapSizes};
 use crate::host_paths::HostPaths;
 use crate::model::{InstanceView, RoleRef};
+use crate::parallel::parallel_map;
 use crate::placement::Placement;
 use crate::render_cache::RenderCache;
 
@@ -251,10 +252,8 @@ impl<'a> RenderContext<'a> {
     /// Returns the views of all placed instances, including those on hosts that the inventory no longer lists.
     pub(super) fn placed_instances(&self) -> &[InstanceView] {
         self.shared.instances.get_or_init(|| {
-            let placed = self.placement.instances.iter();
-            placed
-                .filter_map(|instance| self.view_of_id(instance))
-                .collect()
+            let views = parallel_map(&self.placement.instances, |(id, _)| self.view_of_id(id));
+            views.into_iter().flatten().collect()
         })
     }
 
@@ -264,11 +263,11 @@ impl<'a> RenderContext<'a> {
         let goes = |(id, _): &&(InstanceId, Option<u32>)| !self.cluster.is_listed(&id.host);
         let there = self.placement.instances.iter().filter(goes);
         let leaving = there.chain(&self.placement.leaving);
-        leaving.filter_map(|one| self.view_of_id(one)).collect()
+        leaving.filter_map(|(id, _)| self.view_of_id(id)).collect()
     }
 
     /// Returns the view of an instance; `None` if its service, role or host no longer exists.
-    fn view_of_id(&self, (id, _): &(InstanceId, Option<u32>)) -> Option<InstanceView> {
+    pub(super) fn view_of_id(&self, id: &InstanceId) -> Option<InstanceView> {
         let (name, _) = self.cluster.services.get_key_value(&id.service)?;
         let service_context = self.service_context(name)?;
         let role = service_context.folder.descriptor.roles.get(&id.role)?;
