@@ -239,7 +239,7 @@ fn parse_yaml_value(text: &str) -> Option<YamlValue> {
     serde_yaml::from_str_with_options(text, options).ok()
 }
 
-/// Renames and moves a descriptor's outdated keys and values in place; returns hints of the form "new instead of old".
+/// Renames, moves or drops a descriptor's outdated keys and values; returns hints of the form "new instead of old".
 fn rename_earlier_keys(root: &mut YamlValue) -> Vec<String> {
     let mut replacements = Vec::new();
     rename_probe_keys(root, &mut replacements);
@@ -258,6 +258,8 @@ fn rename_earlier_keys(root: &mut YamlValue) -> Vec<String> {
         for map in maps_at(root, place) {
             if map.get(key) == Some(&YamlValue::Text(earlier.to_owned())) {
                 map.insert(key.to_owned(), YamlValue::Text(present.to_owned()));
+                let [earlier, present] = [earlier, present].map(|value| format!("{key}: {value}"));
+                add_replacement(&mut replacements, &earlier, &present);
             }
         }
     }
@@ -426,6 +428,16 @@ mod tests {
         let present: ServiceDescriptor = serde_yaml::from_str(PRESENT).unwrap();
         let earlier = read_earlier_descriptor(EARLIER).unwrap();
         assert_eq!(to_text(&earlier.descriptor), to_text(&present));
+    }
+
+    #[test]
+    fn an_earlier_value_alone_is_converted() {
+        let text = PRESENT.replace("balance: sticky", "balance: same");
+        let earlier = read_earlier_descriptor(&text).unwrap();
+        assert_eq!(
+            earlier.replacements,
+            ["`balance: sticky` instead of `balance: same`"]
+        );
     }
 
     #[test]
