@@ -86,7 +86,7 @@ pub fn run(global: &GlobalArgs, command: &ServiceCommand) -> Result<(), CommandF
     match command {
         ServiceCommand::New(args) => create_service(global, args),
         ServiceCommand::Check { dir } => check_services(global, dir),
-        ServiceCommand::Render(args) => render_services(global, args),
+        ServiceCommand::Render(args) => print_service_files(global, args),
     }
 }
 
@@ -307,8 +307,11 @@ fn print_findings(global: &GlobalArgs, results: &[(&Path, Vec<Findings>)]) -> st
     Ok(())
 }
 
-/// Prints the files that the instances of the services in a folder would get on empty hosts. Fails if there are none.
-fn render_services(global: &GlobalArgs, args: &RenderServiceArgs) -> Result<(), CommandFailure> {
+/// Prints the files that the inventory's instances of a folder's services get on empty hosts; fails without instances.
+fn print_service_files(
+    global: &GlobalArgs,
+    args: &RenderServiceArgs,
+) -> Result<(), CommandFailure> {
     let folders = require_service_folders(&args.dir)?;
     let services: Vec<ServiceName> = folders
         .iter()

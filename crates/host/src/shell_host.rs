@@ -252,7 +252,7 @@ impl ShellHost {
         Ok(())
     }
 
-    /// Uploads a package, continuing an earlier upload if there is one, and returns how many bytes were sent.
+    /// Uploads the bytes of a package that the host still lacks, without checking its hash; returns how many it sent.
     ///
     /// # Errors
     /// When the file can't be read or the connection is lost.

@@ -50,12 +50,12 @@ pub struct MessageInput {
 }
 
 impl MessageInput {
-    /// Sends invented messages until the number is reached or the producer ends.
+    /// Sends invented messages at the set rate, until the number is reached or the producer ends.
     pub fn feed_samples(mut self, kind: SampleKind) {
         let mut random = fastrand::Rng::new();
         while self.wants_more() {
             self.feeder.wait_until_due();
-            self.send(ParsedMessage {
+            self.queue_message(ParsedMessage {
                 partition: None,
                 content: kind.generate(&mut random),
             });
@@ -63,7 +63,7 @@ impl MessageInput {
         self.feeder.flush();
     }
 
-    /// Sends a message for each line of the sources, up to the first malformed line.
+    /// Sends a message for each line of the sources at the set rate, up to the first malformed line.
     ///
     /// # Errors
     /// When a line is malformed or can't be read; the problem names its source and number.
@@ -75,7 +75,7 @@ impl MessageInput {
         result
     }
 
-    /// Sends a message for each line of one source; fails with the number of the first malformed line.
+    /// Sends a message for each line of one source at the set rate; fails with the number of the first malformed line.
     fn feed_source(&mut self, source: LineSource) -> Result<(), Problem> {
         let mut reader = BufReader::with_capacity(64 << 10, source.reader);
         let (mut line, mut number) = (Vec::new(), 0_u64);
@@ -95,7 +95,7 @@ impl MessageInput {
                 Ok(length) if length as u64 == LINE_LIMIT => {
                     Err("it is longer than 100 MiB".to_owned())
                 }
-                Ok(_) => self.send_line(&line),
+                Ok(_) => self.queue_line_when_due(&line),
                 Err(error) => Err(error.to_string()),
             };
             sent.map_err(|cause| {
@@ -106,8 +106,9 @@ impl MessageInput {
         Ok(())
     }
 
-    /// Parses a line and sends its message; skips an empty line of JSON. The error says why the line is malformed.
-    fn send_line(&mut self, line: &[u8]) -> Result<(), String> {
+    /// Sleeps until the next message is due, then parses and queues a line; skips an empty line of JSON.
+    /// The error says why the line is malformed.
+    fn queue_line_when_due(&mut self, line: &[u8]) -> Result<(), String> {
         let line = line
             .strip_suffix(b"\r\n")
             .or(line.strip_suffix(b"\n"))
@@ -125,12 +126,12 @@ impl MessageInput {
         {
             return Err(format!("the topic has no partition {partition}"));
         }
-        self.send(message);
+        self.queue_message(message);
         Ok(())
     }
 
     /// Counts a message and hands it to the feeder with its chosen partition.
-    fn send(&mut self, message: ParsedMessage) {
+    fn queue_message(&mut self, message: ParsedMessage) {
         let partition = match self.partition {
             PartitionChoice::ByKey => None,
             PartitionChoice::Fixed(partition) => Some(partition),

@@ -283,7 +283,7 @@ impl FakeHost {
         })
     }
 
-    /// Applies steps to the fake host in order, with the test's faults, and passes each result to `report`.
+    /// Applies steps with the test's faults until one fails, which is no error; passes each result to `report`.
     ///
     /// # Errors
     /// When the host is off or a fault breaks the connection.

@@ -47,7 +47,8 @@ impl Users for KafkaDriver {
         Ok(compare_at_brokers(request, &reachable_brokers(request), wanted).await?)
     }
 
-    /// Deletes a login's permissions, which also stops its open connections, and then its password.
+    /// Deletes a login's permissions and then its password, and waits until the reachable brokers know it.
+    /// Without permissions, its open connections can do nothing.
     async fn delete_login(&self, request: DriverRequest<'_>, login: &str) -> Result<(), Problem> {
         let client = client_of_service(request);
         acls::set_entries(&client, login, &BTreeSet::new()).await?;

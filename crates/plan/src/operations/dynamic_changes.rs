@@ -66,8 +66,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Returns the change that a driver makes to an instance's dynamic configuration; `None` if there is none.
-    /// A running instance gets the new values; before a restart, values are removed that would override its file.
+    /// Returns the change that sets a running instance's dynamic values, or removes them before it starts; else `None`.
+    /// After a start, they would override its file.
     pub(super) fn dynamic_config_change(
         &self,
         desired: &DesiredInstance,
