@@ -103,7 +103,10 @@ pub const FULL: &[&str] = &[
     "security-4-apart",
     "security-renewal",
     "security-4-renewal",
+    "security-expired",
     "security-others",
+    "security-operations",
+    "security-stack",
 ];
 
 /// All of them.
@@ -157,7 +160,10 @@ pub const ALL: &[Case] = &[
     ("security-closed", security::closed::closed),
     ("security-renewal", security::renewal::with_zookeeper),
     ("security-4-renewal", security::renewal::combined),
+    ("security-expired", security::renewal::expired),
     ("security-others", security::other_services::other_services),
+    ("security-operations", security::operations::operations),
+    ("security-stack", security::stack::stack),
     ("cassandra", cassandra::cassandra),
     ("flink-faults", jobs::flink::faults),
     ("flink-changes", jobs::flink::changes),

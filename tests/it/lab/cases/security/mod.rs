@@ -3,7 +3,9 @@
 pub mod closed;
 mod cluster;
 mod leaks;
+pub mod operations;
 pub mod other_services;
 pub mod phases;
 mod programs;
 pub mod renewal;
+pub mod stack;

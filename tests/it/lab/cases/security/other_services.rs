@@ -14,10 +14,10 @@ const SERVICES: &str = "services:
   kafka: { brokers: [pi1] }
   postgresql: { servers: [pi1, pi2] }
   cassandra:
-    servers: [pi1, pi3, pi4]
+    servers: [pi1, pi2, pi3]
     heap: 256M
     jvm: [-Dcassandra.ring_delay_ms=5000, -Dcassandra.skip_wait_for_gossip_to_settle=0]
-  hdfs: { namenodes: [pi2], datanodes: [pi2], heap: 256M }
+  hdfs: { namenodes: [pi5], datanodes: [pi5], heap: 256M }
   haproxy: {}
 ";
 

@@ -4,6 +4,7 @@ use crate::lab::Done;
 use crate::lab::hosts::{HOSTS, Lab};
 
 use super::cluster::{SecuredCluster, USERS};
+use super::leaks::{ProcessWatch, expect_no_leaks};
 use super::programs::{PLAINTEXT, ShopProgram, expect_printed_settings_work};
 
 /// The codes of the notes on a step that waits, and on clients in plaintext.
@@ -49,6 +50,7 @@ pub fn combined_4(lab: &mut Lab) -> Done {
 
 fn switch_on_and_off(lab: &mut Lab, services: &str) -> Done {
     let cluster = SecuredCluster::new(lab, &format!("services: {services}\n"));
+    let processes = ProcessWatch::start();
     cluster.change("deploy");
     // Otherwise it would mean nothing that the stranger fails later.
     let tried = cluster.try_all_ports(lab);
@@ -67,6 +69,7 @@ fn switch_on_and_off(lab: &mut Lab, services: &str) -> Done {
     cluster.run("verify");
     expect_printed_settings_work(&cluster, lab);
     cluster.expect_ports_as_promised(lab);
+    expect_no_leaks(&cluster, lab, processes);
 
     cluster.change_with_kills(lab, "security off", &["moved", "open"]);
     program.reconnect(PLAINTEXT);

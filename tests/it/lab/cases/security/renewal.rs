@@ -7,6 +7,7 @@ use crate::lab::hosts::Lab;
 use crate::lab::laptop::run_for;
 
 use super::cluster::{SECRETS, SecuredCluster, USERS, forge_certificate};
+use super::leaks::{ProcessWatch, expect_no_leaks};
 use super::programs::{ShopProgram, run_kcat};
 
 /// The life of the first certificates. It must outlast two deploys on a busy machine.
@@ -25,6 +26,36 @@ pub fn combined(lab: &mut Lab) -> Done {
     )
 }
 
+/// Nobody renews the certificates: commands name the cause, and their advice brings the cluster back.
+pub fn expired(lab: &mut Lab) -> Done {
+    let life = "certificate_life: 60s\n";
+    let services = "services: { zookeeper: { servers: 1 }, kafka: { brokers: 1 } }";
+    let cluster = SecuredCluster::new(lab, &format!("security: on\n{life}{services}\n{USERS}"));
+    cluster.run("bundle --out bundle.tar");
+    let processes = ProcessWatch::start();
+    cluster.run("deploy");
+    cluster.run("produce shop-orders two-bikes");
+    std::thread::sleep(Duration::from_secs(60));
+
+    cluster.edit("inventory.yaml", life, "");
+    cluster
+        .try_run("consume shop-orders")
+        .expect(1)
+        .says(&["certificate has expired", "sdtd deploy"]);
+    for command in ["status", "deploy"] {
+        let ran = cluster.try_run(command);
+        assert_ne!(ran.code, Some(0), "{command}");
+        ran.says(&["SDTD-SECURITY-06", "sdtd stop"]);
+    }
+    cluster.run("stop");
+    cluster.change("deploy");
+    cluster
+        .run("consume shop-orders --user shop")
+        .says(&["two-bikes"]);
+    expect_no_leaks(&cluster, lab, processes);
+    Done::Passed
+}
+
 fn renew_and_replace(lab: &mut Lab, services: &str) -> Done {
     let life = format!("certificate_life: {}s\n", LIFE.as_secs());
     let cluster = SecuredCluster::new(
@@ -33,6 +64,7 @@ fn renew_and_replace(lab: &mut Lab, services: &str) -> Done {
     );
     // It fetches the packages before the life of the certificates begins.
     cluster.run("bundle --out bundle.tar");
+    let processes = ProcessWatch::start();
     let began = Instant::now();
     cluster.run("deploy");
     let settings = cluster.client_settings("shop", "python");
@@ -67,6 +99,7 @@ fn renew_and_replace(lab: &mut Lab, services: &str) -> Done {
             .contains(&cluster.read("old.ca.pem"))
     );
 
+    expect_no_leaks(&cluster, lab, processes);
     repair_foreign_certificate(&cluster, lab);
     recover_from_lost_key(&cluster);
     Done::Passed
