@@ -63,7 +63,11 @@ pub async fn apply_planned_change(client: &KafkaClient, change: &TopicChange) ->
 async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Result<()> {
     match change {
         TopicChange::Create(spec) => {
-            client.create_topics(&[new_topic(spec)], false).await?;
+            match client.create_topics(&[new_topic(spec)], false).await {
+                // A busy controller goes on creating it.
+                Err(error) if error.is_refused_only_with(&[ResponseError::RequestTimedOut]) => {}
+                created => created?,
+            }
             wait_for_topic(client, &spec.name, spec.partitions).await
         }
         TopicChange::Ensure(spec) => ensure_topic(client, spec).await,
