@@ -103,7 +103,7 @@ struct LoadCheckArgs {
     within: u64,
 }
 
-/// Runs the chosen subcommand of `sdtd drill`.
+/// Runs `sdtd drill`: causes faults under load and judges the result, runs or checks a load alone, or lists drills.
 ///
 /// # Errors
 /// As the exit codes tell: 4 when the verdict is not good, 6 on a cluster that drills are not allowed on.

@@ -77,7 +77,7 @@ pub struct ResetArgs {
     dry_run: bool,
 }
 
-/// Runs a subcommand of `sdtd groups`, and notes on standard error which brokers do not answer.
+/// Runs `sdtd groups`: lists or describes groups, resets their offsets, or deletes them; notes silent brokers.
 ///
 /// # Errors
 /// When the group does not exist, has members and is to be changed, or a broker that is needed does not answer.

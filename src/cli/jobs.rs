@@ -59,7 +59,7 @@ pub struct JobArg {
     inventory: InventoryArg,
 }
 
-/// Runs a subcommand of `sdtd jobs`.
+/// Runs `sdtd jobs`: lists the jobs, prints the logs of one, stops or starts it, or writes a savepoint.
 ///
 /// # Errors
 /// When the job is unknown, its engine does not answer, or the change fails.

@@ -54,7 +54,7 @@ pub struct SecurityStepArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd security`.
+/// Runs `sdtd security`: shows what is closed, switches TLS and logins on or off, or replaces or exports the authority.
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless the user agrees.

@@ -78,7 +78,7 @@ pub struct RenderServiceArgs {
     only: Vec<HostName>,
 }
 
-/// Runs a subcommand of `sdtd service`.
+/// Runs `sdtd service`: creates the folder of a user's own service, checks it, or prints its rendered files.
 ///
 /// # Errors
 /// 2 when an argument or a service's folder is wrong.

@@ -1,7 +1,6 @@
 //! `sdtd support`: collects everything for a support request in one file, with secrets masked.
 
 use std::path::PathBuf;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::Context;
 use clap::Args;
@@ -45,8 +44,7 @@ pub async fn run(global: &GlobalArgs, args: &SupportArgs) -> Result<(), CommandF
         UnreachablePolicy::Ignore,
     )
     .await?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now = now.map_or(0, |time| time.as_secs());
+    let now = sdtd_model::unix_time_seconds();
     let given = SupportInput {
         inventory: &text,
         variables: &env,

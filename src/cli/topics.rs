@@ -137,7 +137,7 @@ impl TopicsCommand {
     }
 }
 
-/// Runs the chosen subcommand of `sdtd topics`.
+/// Runs `sdtd topics`: lists or describes topics, or creates, alters or deletes them, or elects leaders, after asking.
 ///
 /// # Errors
 /// As the exit codes tell.
@@ -160,7 +160,7 @@ pub async fn run(global: &GlobalArgs, args: &TopicsArgs) -> Result<(), CommandFa
     result
 }
 
-/// Runs a subcommand of `sdtd topics` on the connected cluster. `elect` is handled elsewhere.
+/// Runs a subcommand of `sdtd topics` other than `elect`. Changes ask the user first, and take the cluster's lock.
 async fn run_topics_command(
     global: &GlobalArgs,
     what: &TopicsCommand,

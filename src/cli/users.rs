@@ -54,7 +54,7 @@ pub struct ShowUserArgs {
     inventory: InventoryOption,
 }
 
-/// Runs `sdtd users`.
+/// Runs `sdtd users`: lists the logins, shows the client settings of one, or deletes one from the cluster.
 ///
 /// # Errors
 /// When the cluster has no security or no such login, or does not answer.

@@ -239,14 +239,14 @@ fn overlay(below: Value, above: Value) -> Result<Value, Error> {
     let mut merged = match below.downcast_object_ref::<BTreeMap<Arc<str>, Value>>() {
         Some(_) if above.len() == Some(0) => return Ok(below),
         Some(earlier) => earlier.clone(),
-        None => entries_by_name(&below)?,
+        None => collect_map_entries(&below)?,
     };
-    merged.extend(entries_by_name(&above)?);
+    merged.extend(collect_map_entries(&above)?);
     Ok(Value::from_object(merged))
 }
 
 /// Returns the entries of a map, with each key as text.
-fn entries_by_name(map: &Value) -> Result<BTreeMap<Arc<str>, Value>, Error> {
+fn collect_map_entries(map: &Value) -> Result<BTreeMap<Arc<str>, Value>, Error> {
     let mut entries = BTreeMap::new();
     for key in map.try_iter()? {
         let name = key.to_str().unwrap_or_else(|| key.to_string().into());
@@ -313,14 +313,12 @@ fn require_plain(text: String, key: String) -> Result<String, Error> {
 /// Returns the entries of a map as text, sorted by key; fails if a value is null.
 fn key_value_pairs(map: &Value) -> Result<Vec<(String, String)>, Error> {
     let mut pairs = Vec::new();
-    for key in map.try_iter()? {
-        let value = map.get_item(&key)?;
+    for (key, value) in collect_map_entries(map)? {
         if value.is_undefined() || value.is_none() {
             return Err(filter_error(format!("the value of `{key}` is null")));
         }
         pairs.push((key.to_string(), value.to_string()));
     }
-    pairs.sort();
     Ok(pairs)
 }
 

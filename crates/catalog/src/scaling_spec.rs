@@ -7,7 +7,7 @@ use sdtd_model::id::RoleName;
 
 use super::probe::Probe;
 
-/// How members are added to a running role, and removed from it.
+/// Lets a role scale: its option of `sdtd scale`, its smallest size, and the probes and notices before a removal.
 /// Without it the members of a role with data can't change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -121,7 +121,7 @@ async fn find_leader_of_most<'a>(
     best.max_by_key(|m| count(m)).copied()
 }
 
-/// Returns the first member whose probe answer matches an `Is` or `IsNot` selector; `None` for other selectors.
+/// Returns the first member whose probe answers yes (`Is`) or anything else (`IsNot`) in time; else `None`.
 pub async fn find_by_probe<'a>(
     prober: &Prober,
     all: &[&'a InstanceView],

@@ -54,7 +54,7 @@ impl InteractiveScript {
         self.stdin.flush().await.map_err(lost)
     }
 
-    /// Waits for the script's next line; `None` when the script has ended.
+    /// Waits for the script's next line, without a timeout; `None` once the script has ended or was killed.
     ///
     /// # Errors
     /// When the connection is lost.

@@ -42,7 +42,7 @@ pub use fake::FakeHost;
 pub use host_error::{DISK_FULL, HostError, host_problem, host_problems, remedy_for_message};
 pub use interactive_script::InteractiveScript;
 pub use local_machine::LocalMachine;
-pub use lock_request::unix_time;
+pub use lock_request::LEASE;
 pub use package_upload::PackageUpload;
 pub use peer_keys::PEER_KEYS;
 pub use persistent_connections::PersistentConnections;

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use sdtd_model::unix_time_seconds;
+
 use super::peer_keys::PEER_KEYS;
 use super::step_script::{HostStatePaths, LEDGER};
 
@@ -34,7 +36,7 @@ impl LockOwner {
                 .unwrap_or_default(),
             machine: machine_name(),
             pid: std::process::id(),
-            since: unix_time(),
+            since: unix_time_seconds(),
         }
     }
 
@@ -57,18 +59,11 @@ impl LockOwner {
             ..
         } = self;
         let user = if user.is_empty() { "somebody" } else { user };
-        let held_s = unix_time().saturating_sub(self.since);
+        let held_s = unix_time_seconds().saturating_sub(self.since);
         format!(
             "{user} on {machine} (process {pid}, run {run}) for {held_s} s, last renewed {age_s} s ago"
         )
     }
-}
-
-/// Returns the current time in seconds since 1970.
-#[must_use]
-pub fn unix_time() -> u64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |t| t.as_secs())
 }
 
 /// Returns this machine's host name with the first 8 characters of its machine ID, if it has one.

@@ -34,13 +34,15 @@ impl UpstreamKeys<'_> {
     /// Whether a key matches the list of known keys. Without a list, every key is known.
     fn is_known(&self, key: &str) -> bool {
         self.patterns().next().is_none()
-            || self.patterns().any(|pattern| matches_pattern(pattern, key))
+            || self
+                .patterns()
+                .any(|pattern| matches_key_pattern(pattern, key))
     }
 
     /// Returns the rule for a key that can't be set because sdtd sets it; `None` for other keys.
     fn reserved_key(&self, key: &str) -> Option<&ReservedKey> {
         let reserved = self.reserved?.iter();
-        let mut found = reserved.filter(|(pattern, _)| matches_pattern(pattern, key));
+        let mut found = reserved.filter(|(pattern, _)| matches_key_pattern(pattern, key));
         found.next().map(|(_, reserved)| reserved)
     }
 
@@ -61,7 +63,7 @@ impl UpstreamKeys<'_> {
 }
 
 /// Whether a key matches a pattern, which may end in `*` for one or more characters.
-pub(super) fn matches_pattern(pattern: &str, key: &str) -> bool {
+pub(super) fn matches_key_pattern(pattern: &str, key: &str) -> bool {
     match pattern.strip_suffix('*') {
         Some(prefix) => key.len() > prefix.len() && key.starts_with(prefix),
         None => pattern == key,
@@ -161,15 +163,15 @@ fn read_config_value(
 
 #[cfg(test)]
 mod tests {
-    use super::matches_pattern;
+    use super::matches_key_pattern;
 
     #[test]
     fn a_family_of_keys_matches_by_its_beginning() {
-        assert!(matches_pattern(
+        assert!(matches_key_pattern(
             "listener.name.*",
             "listener.name.internal.x"
         ));
-        assert!(!matches_pattern("listener.name.*", "listener.name."));
-        assert!(!matches_pattern("a.b", "a.b.c"));
+        assert!(!matches_key_pattern("listener.name.*", "listener.name."));
+        assert!(!matches_key_pattern("a.b", "a.b.c"));
     }
 }

@@ -4,7 +4,7 @@ use sdtd_catalog::descriptor::ServiceSecuritySpec;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::security::DAY;
 
-use super::config::matches_pattern;
+use super::config::matches_key_pattern;
 use super::finding::Finding;
 use super::inventory_keys;
 use super::model::Service;
@@ -113,7 +113,7 @@ fn report_conflicts(
         if spec
             .reserved_keys
             .iter()
-            .any(|reserved| matches_pattern(reserved, key))
+            .any(|reserved| matches_key_pattern(reserved, key))
         {
             let span = root.span_to_show(&["services", name, "config", key]);
             reader.add_finding(

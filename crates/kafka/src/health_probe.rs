@@ -101,8 +101,8 @@ async fn probe_is_registered(
     })
 }
 
-/// Returns the member's role, such as `controller 1` (the active one), `broker 2`, or `voter 3` (another controller).
-/// The answer for a broker that is not registered is `NotYet`.
+/// Returns the member's role, such as `broker 2`; `NotYet` for a broker that is not registered.
+/// The active controller is `controller 1`, and another one `voter 3`.
 async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(request) else {
         return Ok(missing_number());

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::hash::{BuildHasher, RandomState};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 
@@ -180,7 +180,7 @@ async fn delete_old_probe_topics(
     client: &KafkaClient,
     metadata: &ClusterMetadata,
 ) -> (Vec<String>, Option<BrokerError>) {
-    let old: Vec<&str> = old_probe_topics(metadata, unix_time(), LEFTOVER_AGE);
+    let old: Vec<&str> = old_probe_topics(metadata, sdtd_model::unix_time_seconds(), LEFTOVER_AGE);
     for group in &old {
         let _ = client.delete_group(group).await;
     }
@@ -235,19 +235,11 @@ fn probe_topic(name: &str, brokers: &[i32]) -> NewTopic {
 
 /// Returns a unique name for a probe's topic, which contains the current time.
 fn new_topic_name() -> String {
-    let creation_time = unix_time() & 0xffff_ffff;
+    let creation_time = sdtd_model::unix_time_seconds() & 0xffff_ffff;
     format!(
         "{PREFIX}{creation_time:08x}{:08x}",
         random_number(PREFIX) & 0xffff_ffff
     )
-}
-
-/// Returns the current time in seconds since 1970.
-pub(crate) fn unix_time() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_secs()
 }
 
 /// Returns a random number.

@@ -1,7 +1,5 @@
 //! SHA-256 of texts, bytes as hexadecimal digits, and identifiers made of texts.
 
-use std::fmt::Write as _;
-
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest, Sha256};
@@ -9,10 +7,7 @@ use sha2::{Digest, Sha256};
 /// Returns the bytes as lower-case hexadecimal digits.
 #[must_use]
 pub fn to_hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    hex::encode(bytes)
 }
 
 /// Returns the SHA-256 of a text in hexadecimal.

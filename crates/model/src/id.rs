@@ -153,10 +153,15 @@ impl fmt::Display for InstanceId {
             host,
             copy,
         } = self;
-        match copy {
-            0 | 1 => write!(f, "{service}.{role}@{host}"),
-            n => write!(f, "{service}.{role}.{n}@{host}"),
+        // Without `write!` for the names: each of 200 records lists all instances.
+        f.write_str(service.as_str())?;
+        f.write_str(".")?;
+        f.write_str(role.as_str())?;
+        if *copy > 1 {
+            write!(f, ".{copy}")?;
         }
+        f.write_str("@")?;
+        f.write_str(host.as_str())
     }
 }
 

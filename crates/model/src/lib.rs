@@ -1,5 +1,6 @@
 //! What all other crates share: names, events, errors, and the writers of file formats.
 
+mod clock;
 pub mod digest;
 pub mod error;
 pub mod error_code;
@@ -13,5 +14,6 @@ pub mod security;
 mod stop;
 pub mod text_for_people;
 
+pub use clock::unix_time_seconds;
 pub use outside_address::OutsideAddress;
 pub use stop::StopSignal;

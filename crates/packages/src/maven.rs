@@ -120,8 +120,7 @@ impl MavenClient {
     }
 }
 
-/// Reads Maven's output, reports progress with each jar, and returns the error lines.
-///
+/// Reads Maven's output, reports each jar as progress, and returns the error lines; fails after five silent minutes.
 /// Fails if Maven writes nothing for five minutes.
 async fn read_output(
     stdout: ChildStdout,

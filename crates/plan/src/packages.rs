@@ -308,18 +308,16 @@ pub fn apt_packages(
         .descriptor
         .package
         .as_ref()?;
-    let values = package_template_values(catalog, service, arch);
-    let render = |text: &str| {
-        TemplateRenderer::new()
-            .render("package", text, &values)
-            .ok()
-    };
     allowed_sources(package, service).find_map(|source| match source {
         descriptor::PackageSourceSpec::Distribution { packages, home, .. } => {
-            let names = packages.iter().map(|name| render(name));
+            let values = package_template_values(catalog, service, arch);
+            let renderer = TemplateRenderer::new();
+            let names = packages
+                .iter()
+                .map(|name| renderer.render("package", name, &values).ok());
             Some(AptPackages {
                 names: names.collect::<Option<_>>()?,
-                home: render(home)?,
+                home: renderer.render("package", home, &values).ok()?,
             })
         }
         _ => None,

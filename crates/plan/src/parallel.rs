@@ -8,11 +8,11 @@ const MANY: usize = 32;
 
 /// Applies `make` to all items and returns the results in order; uses several threads from 32 items on.
 pub(super) fn parallel_map<T: Sync, R: Send>(all: &[T], make: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let workers = match all.len() {
-        ..MANY => 1,
-        _ => thread::available_parallelism().map_or(1, NonZero::get),
-    };
-    let part = all.len().div_ceil(workers).max(1);
+    if all.len() < MANY {
+        return all.iter().map(make).collect();
+    }
+    let workers = thread::available_parallelism().map_or(1, NonZero::get);
+    let part = all.len().div_ceil(workers);
     let make = &make;
     thread::scope(|scope| {
         let parts = all.chunks(part);

@@ -157,8 +157,8 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
     }
 }
 
-/// Adds a migration phase's waves to a plan; returns its warnings and, unless it is the last, the predicted facts.
-/// Fails if a change is not safe.
+/// Adds a migration phase's waves to a plan, or refuses an unsafe change; returns its warnings and predicted facts.
+/// The last phase has no predicted facts.
 fn add_phase(
     input: PlanInput<'_>,
     is_last_phase: bool,

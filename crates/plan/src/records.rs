@@ -155,13 +155,12 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
     all
 }
 
-/// Returns the record that each host gets at the start or at the end of a stage.
-/// `hosts_to_record` are the hosts whose addresses all records contain.
+/// Returns each listed host's record for a stage's start or end; all contain the addresses of the given hosts.
 pub(super) fn new_records<'a>(
     input: PlanInput<'_>,
     placement: &Placement,
     desired: &[&DesiredInstance],
-    (hosts_to_record, is_stage_end): (impl Iterator<Item = (&'a HostName, &'a Host)>, bool),
+    (hosts_with_addresses, is_stage_end): (impl Iterator<Item = (&'a HostName, &'a Host)>, bool),
 ) -> BTreeMap<HostName, HostRecord> {
     let mut records = BTreeMap::new();
     let mut fixed = current_fixed_values(input, placement);
@@ -189,7 +188,7 @@ pub(super) fn new_records<'a>(
     };
     let there = placement.instances.iter().chain(&placement.leaving);
     let reach = |(name, host): (&HostName, &Host)| (name.clone(), host_access(host));
-    let mut hosts: BTreeMap<HostName, HostAccess> = hosts_to_record.map(reach).collect();
+    let mut hosts: BTreeMap<HostName, HostAccess> = hosts_with_addresses.map(reach).collect();
     let replaced = host_replacement::replacements_to_record(input, &mut hosts, is_stage_end);
     // The same on every host, and as large as the cluster.
     let (hosts, fixed) = (Arc::new(hosts), Arc::new(fixed));

@@ -71,8 +71,8 @@ fn steps_from(
     }
     let mut state = first.state.clone();
     let mut steps = Vec::from_iter(first.previous.is_some().then_some(first));
-    while let Some(next) = next_authority_state(&state, wanted, action)
-        .or_else(|| next_phase_state(&state, wanted, goal))
+    while let Some(next) = state_after_authority_step(&state, wanted, action)
+        .or_else(|| state_after_phase_step(&state, wanted, goal))
     {
         let previous = Some(std::mem::replace(&mut state, next.clone()));
         steps.push(SecurityRecord {
@@ -106,7 +106,7 @@ fn goal_phase(
 }
 
 /// Returns the state in the next phase towards `goal`; `None` at the goal.
-fn next_phase_state(
+fn state_after_phase_step(
     state: &SecurityState,
     wanted: &ClusterSecurity,
     goal: SecurityPhase,
@@ -126,7 +126,7 @@ fn next_phase_state(
 }
 
 /// Returns the state after the next step that replaces the authority; `None` if no such step is due.
-fn next_authority_state(
+fn state_after_authority_step(
     state: &SecurityState,
     wanted: &ClusterSecurity,
     action: SecurityAction,

@@ -8,8 +8,8 @@ use rcgen::{
 };
 use serde::{Deserialize, Serialize};
 
-use sdtd_host::unix_time;
 use sdtd_model::security::{AuthorityCertificate, CertificateSpec, DAY};
+use sdtd_model::unix_time_seconds;
 
 /// The life of an authority in seconds. sdtd has no daemon, so it must outlast a cluster that nobody touches.
 const AUTHORITY_LIFE: u64 = 7305 * DAY;
@@ -38,7 +38,7 @@ impl CertificateAuthority {
     pub fn generate() -> Result<Self, rcgen::Error> {
         let id = format!("ca-{:08x}", uuid::Uuid::new_v4().as_fields().0);
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-        let (mut params, now) = (authority_params(&id), unix_time());
+        let (mut params, now) = (authority_params(&id), unix_time_seconds());
         let expires_at = now + AUTHORITY_LIFE;
         set_validity(&mut params, now, expires_at);
         let pem = params.self_signed(&key)?.pem();

@@ -14,9 +14,10 @@ use rustls::{CertificateError, ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::TlsConnector;
 
-use sdtd_host::{BoxedStream, Dialer, unix_time};
+use sdtd_host::{BoxedStream, Dialer};
 use sdtd_model::event::Problem;
 use sdtd_model::security::{CertificateSpec, DAY, SecurityState, TUNNEL_NAME};
+use sdtd_model::unix_time_seconds;
 
 use crate::authority::IssuedCertificate;
 use crate::secrets::ClusterSecrets;
@@ -143,7 +144,7 @@ impl Credentials {
                 subject: "sdtd".to_owned(),
                 names: BTreeSet::new(),
                 issuer: state.issuer_id().to_owned(),
-                issued_at: unix_time(),
+                issued_at: unix_time_seconds(),
                 life: IDENTITY_LIFE,
             };
             Ok(ClientIdentity {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use sdtd_host::unix_time;
 use sdtd_inventory::SecretsSource;
 use sdtd_model::security::{CertificateSpec, DAY, SecurityPhase, SecurityState, TUNNEL_NAME};
+use sdtd_model::unix_time_seconds;
 
 use super::*;
 
@@ -49,7 +49,11 @@ async fn handshake_error(client: &Credentials, issuer: &ClusterSecrets, issued_a
 
 #[tokio::test]
 async fn only_valid_certificates_of_the_cluster_are_accepted() {
-    let (own, foreign, now) = (generated_secrets(), generated_secrets(), unix_time());
+    let (own, foreign, now) = (
+        generated_secrets(),
+        generated_secrets(),
+        unix_time_seconds(),
+    );
     let state = SecurityState {
         phase: SecurityPhase::Closed,
         authorities: vec![own.newest_authority().unwrap().clone()],

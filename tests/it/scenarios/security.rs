@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use sdtd_host::fake::StepFaultKind;
-use sdtd_host::unix_time;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::security::{CertificateSpec, DAY, SecurityPhase};
+use sdtd_model::unix_time_seconds;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_security::ClusterSecrets;
 
@@ -27,7 +27,7 @@ const DESCRIPTION: &str = "/var/lib/sdtd/usual/units/kafka-broker/certificate.js
 async fn deployed(switch: &str) -> Bench {
     let mut bench = Bench::new();
     for host in HOSTS {
-        bench.on(host, |state| state.time = unix_time().cast_signed());
+        bench.on(host, |state| state.time = unix_time_seconds().cast_signed());
     }
     request(&mut bench, switch, SecurityAction::FollowInventory);
     deploy(&mut bench).await;
@@ -184,7 +184,7 @@ fn age_certificate(bench: &Bench, days: u64) {
             .expect("a certificate")
             .text;
         let mut spec: CertificateSpec = serde_json::from_str(text).expect("a description");
-        spec.issued_at = unix_time() - days * DAY;
+        spec.issued_at = unix_time_seconds() - days * DAY;
         *text = serde_json::to_string(&spec).expect("JSON") + "\n";
     });
 }

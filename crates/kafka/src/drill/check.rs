@@ -23,8 +23,8 @@ const LOOK: Duration = Duration::from_secs(10);
 /// How long to wait for a healthy cluster after the original leaders were restored.
 const PUT_BACK: Duration = Duration::from_secs(30);
 
-/// Returns the verdict on a load, after reading its topic with each replica made leader (once only, if unhealthy).
-/// Waits for a healthy cluster first, and restores the preferred leaders afterwards.
+/// Waits for a healthy cluster, reads a load's topic with each replica made leader, and returns the verdict.
+/// It restores the preferred leaders afterwards. An unhealthy cluster is read only once.
 ///
 /// # Errors
 /// When the record can't be read, or brokers of a healthy cluster can't be reached from this machine.

@@ -153,7 +153,7 @@ pub async fn take_snapshot(
     let mut state = ClusterSnapshot {
         expected: expected_broker_ids(driver_request),
         moves: client.list_reassignments().await?,
-        now: message_probe::unix_time(),
+        now: sdtd_model::unix_time_seconds(),
         ..ClusterSnapshot::default()
     };
     for broker in &metadata.brokers {

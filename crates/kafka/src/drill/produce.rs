@@ -125,8 +125,8 @@ fn create_producer(
     })
 }
 
-/// Sends messages at a steady rate until the load ends, and returns when sending ended, in milliseconds since 1970.
-/// Waits for outstanding acknowledgements before it returns.
+/// Sends messages at a steady rate until the load ends, awaits their acknowledgements, and returns when sending ended.
+/// The time is in milliseconds since 1970.
 ///
 /// # Errors
 /// When no producer can be created. Messages that fail are no error: they are recorded.

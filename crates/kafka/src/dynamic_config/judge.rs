@@ -102,14 +102,14 @@ pub fn decide_changes(
     for key in dynamic_config.keys.iter().map(DynamicKey::dynamic_name) {
         if !seen.contains(&key) {
             seen.push(key);
-            SettingSynonyms::for_key(broker_settings, dynamic_config, key).decide(&mut judged);
+            SettingComparison::for_key(broker_settings, dynamic_config, key).decide(&mut judged);
         }
     }
     judged
 }
 
-/// All values of one setting, which may be configured by several keys, such as one in hours and one in ms.
-struct SettingSynonyms<'a> {
+/// A broker setting's current and wanted values, and who set them; decides between a live change and a restart.
+struct SettingComparison<'a> {
     /// The key by which the setting is changed on a running broker.
     key: &'a str,
     /// Whether it can be changed without a restart.
@@ -130,7 +130,7 @@ struct SettingSynonyms<'a> {
     ours: bool,
 }
 
-impl<'a> SettingSynonyms<'a> {
+impl<'a> SettingComparison<'a> {
     /// Collects the values of a setting from all its keys and sources.
     fn for_key(
         broker_settings: &BTreeMap<String, BrokerSetting>,

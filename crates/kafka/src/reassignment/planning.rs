@@ -344,8 +344,7 @@ pub(super) fn obstacles_problem(obstacles: &[MoveObstacle]) -> Problem {
     Problem::new(code, causes.join("; ")).with_help(help.join("; "))
 }
 
-/// Returns the changes of `min.insync.replicas` for topics whose replica count changes: (before the moves, after them).
-/// Fails if a topic would have fewer replicas than its `min.insync.replicas` requires.
+/// Returns the changes of `min.insync.replicas` before and after replica counts change; fails if replicas are too few.
 async fn min_isr_changes(
     client: &KafkaClient,
     (metadata, wanted): (&ClusterMetadata, &ReplicaPlacementGoal),

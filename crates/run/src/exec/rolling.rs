@@ -94,8 +94,8 @@ impl Executor {
         failed + self.wait_until_batches_ready(rolling, &begun).await
     }
 
-    /// Changes the next instance and those that may be down with it; returns their batches and how many failed.
-    ///
+    /// Changes the next instance and those that may be down with it, and waits until they are ready; counts the failures.
+    /// It returns their batches too. An instance that needs no change any more is skipped.
     /// It waits until they are ready. An instance that needs no change any more is skipped.
     async fn run_next_turn<'a>(
         &self,

@@ -232,8 +232,8 @@ impl Session {
         }
     }
 
-    /// Waits until a host answers again, with `must` until it has rebooted; returns whether it rebooted.
-    ///
+    /// Waits until a host answers again, with `must` after a reboot; returns whether it rebooted, or fails when time is up.
+    /// The time is `task.back_within`.
     /// Fails if that takes longer than `task.back_within`.
     async fn wait_for_return(
         &self,

@@ -6,7 +6,6 @@ use futures_util::future::join_all;
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::{LoginComparison, ProbeAnswer};
-use sdtd_host::unix_time;
 use sdtd_inventory::SecuritySwitch;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
@@ -14,6 +13,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::ServiceName;
 use sdtd_model::security::{SecurityPhase, SecurityRecord};
+use sdtd_model::unix_time_seconds;
 use sdtd_plan::certificates::certificate_paths;
 use sdtd_plan::check::certificate_validity::certificate_checks;
 use sdtd_plan::check::{CheckVerdict, HostCheck, problems_with_verdict};
@@ -112,7 +112,7 @@ impl Session {
         }
         // Both stay the same for all plans of a run.
         if security.now == 0 {
-            security.now = unix_time();
+            security.now = unix_time_seconds();
         }
         if security.new_authority.is_none() {
             security.new_authority = match (
@@ -151,7 +151,7 @@ impl Session {
         certificate_checks(
             self.plan_input(facts),
             &self.cluster_view(facts),
-            unix_time(),
+            unix_time_seconds(),
         )
     }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use sdtd_host::unix_time;
 use sdtd_model::security::{CertificateSpec, DAY};
+use sdtd_model::unix_time_seconds;
 use sdtd_security::ClusterSecrets;
 
 use crate::lab::chance::Chance;
@@ -193,7 +193,7 @@ pub fn forge_certificate() -> String {
         subject: "sdtd".to_owned(),
         names: ["localhost".to_owned()].into(),
         issuer: secrets.add_authority().expect("an authority").id,
-        issued_at: unix_time(),
+        issued_at: unix_time_seconds(),
         life: DAY,
     };
     let issued = secrets.issue_certificate(&spec).expect("a certificate");
