@@ -11,6 +11,7 @@
 
 pub mod authoring;
 pub mod cli;
+pub mod dashboard;
 pub mod diagram;
 pub mod report;
 pub mod support;

@@ -200,8 +200,17 @@ fn find_mistake_in_value(
                 "put the number in parentheses, as in `clients:(\\d+)`",
             )
         }
+        "MetricsSpec.export"
+            if Regex::new(text).is_ok_and(|pattern| pattern.captures_len() < 3) =>
+        {
+            (
+                "does not capture a name and a number",
+                "put both in parentheses, as in `(db_\\w+) (\\d+)`",
+            )
+        }
         "MetricsSpec.gauges"
         | "MetricsSpec.counters"
+        | "MetricsSpec.export"
         | "Probe.http.pattern"
         | "Probe.send.pattern"
         | "RoleSpec.hidden_log_lines" => {

@@ -296,6 +296,7 @@ fn has_allowed_type(entry: &DescriptorEntry<'_>, schema: &Json) -> bool {
                 .text
                 .parse::<u64>()
                 .is_ok_and(|number| number <= largest),
+            ("number", YamlValue::Scalar(scalar)) => scalar.text.parse::<f64>().is_ok(),
             ("boolean", YamlValue::Scalar(scalar)) => scalar.text.parse::<bool>().is_ok(),
             ("string", YamlValue::Scalar(_))
             | ("array", YamlValue::Seq(_))
@@ -314,6 +315,7 @@ fn describe_type(schema: &Json) -> String {
     ) {
         (Some("integer"), Some(largest)) => format!("a whole number up to {largest}"),
         (Some("integer"), None) => "a whole number without a unit".to_owned(),
+        (Some("number"), _) => "a number without a unit".to_owned(),
         (Some("boolean"), _) => "`true` or `false`".to_owned(),
         (Some("array"), _) => "a list, such as `[a, b]`".to_owned(),
         (Some("object"), _) if keys.is_empty() => "a map, such as `{ name: value }`".to_owned(),

@@ -345,7 +345,7 @@ async fn ask_and_lock(
     run.acquire_lock(global).await
 }
 
-/// Ends a run whose plan is empty. With `VerifyAndPlan`, it first verifies the cluster if that is still pending.
+/// Ends a run whose plan is empty; fails if hosts were skipped. `VerifyAndPlan` first runs a pending verification.
 async fn finish_unchanged(
     run: CommandRun,
     plan: Plan,
@@ -384,7 +384,7 @@ async fn warn_or_refuse_outage(
     if FollowUpAction::of_request(request) == FollowUpAction::Nothing {
         return Ok(Vec::new());
     }
-    let is_asked = !global.yes && report::can_ask();
+    let is_asked = !global.yes && report::can_confirm();
     let policy = match request.accepts_outage || is_asked {
         true => OutagePolicy::Warn,
         false => OutagePolicy::Refuse,
@@ -553,7 +553,7 @@ pub async fn ask_to_continue(global: &GlobalArgs, run: &CommandRun) -> Result<()
         return Ok(());
     }
     run.events.flush().await;
-    if !report::can_ask() {
+    if !report::can_confirm() {
         let problem = Problem::new(
             ErrorCode::NotConfirmed,
             "the plan needs your confirmation, and there is no terminal to ask on",
@@ -592,7 +592,7 @@ pub(super) async fn confirm_by_name(
         return Ok(());
     }
     run.events.flush().await;
-    if !report::can_ask() {
+    if !report::can_confirm() {
         let problem = Problem::new(ErrorCode::NotConfirmed, no_terminal_error)
             .with_help("add `--yes` to confirm it in advance");
         return Err(CommandFailure::new(FailureKind::Usage, problem));

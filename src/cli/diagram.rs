@@ -38,6 +38,6 @@ pub fn run(global: &GlobalArgs, args: &DiagramArgs) -> Result<(), CommandFailure
     let diagram = Diagram::new(&opened.loaded.cluster, &opened.catalog, &planned.view);
     print_text(&match args.format {
         DiagramFormat::Mermaid => to_mermaid(&diagram),
-        DiagramFormat::Svg => to_svg(&diagram),
+        DiagramFormat::Svg => to_svg(&diagram, None),
     })
 }

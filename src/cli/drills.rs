@@ -1,7 +1,6 @@
 //! `sdtd drill list`, `run` and `all`: faults under a load, and the verdict on each.
 
-use std::ffi::OsString;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -10,20 +9,23 @@ use serde::Serialize;
 
 use sdtd_catalog::Catalog;
 use sdtd_drill::drill_context::DrillContext;
-use sdtd_drill::drill_run::{DrillOutcome, DrillReport, SelfInvocation, run_drill};
+use sdtd_drill::drill_run::{DrillOutcome, DrillReport, run_drill};
 use sdtd_drill::drill_spec::{DrillSpec, FaultSpec};
 use sdtd_inventory::HostConnection;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
+use sdtd_model::text_for_people::group_digits;
 use sdtd_plan::host_paths::HostPaths;
 
-use crate::report::{StatusMark, count_noun, format_duration, standard_output};
+use crate::report::{
+    StatusMark, count_noun, format_duration, is_answered_by_program, standard_output,
+};
 
 use super::drill_event::print_event;
 use super::drill_setup::{find_drill_service, open_for_drills};
 use super::setup::{self, CommandRun, OpenedInventory, UnreachablePolicy};
-use super::{GlobalArgs, InventoryArg, output_error};
+use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
 /// The folder in which a host records an active fault. A reboot removes it, as it does the fault.
 const KEPT: &str = "/run/sdtd-drill";
@@ -208,7 +210,11 @@ async fn run_drills(
     }
     let cluster = opened.loaded.cluster.name.to_string();
     let mut run = setup::begin_run(global, opened, "drill", UnreachablePolicy::Fatal).await?;
-    let context = match drill_context(global, &mut run).await {
+    let context = match confirm_drills(global, &run, &drills).await {
+        Ok(()) => drill_context(global, &mut run).await,
+        Err(failure) => Err(failure),
+    };
+    let context = match context {
         Ok(context) => DrillContext { slack, ..context },
         Err(failure) => {
             return Err(run
@@ -261,6 +267,30 @@ async fn run_drills(
     kind.map_or(Ok(()), |kind| Err(failed(kind)))
 }
 
+/// Describes drills and asks whether to start them, if a program such as the dashboard started this run.
+/// On the command line, naming a drill is the confirmation.
+async fn confirm_drills(
+    global: &GlobalArgs,
+    run: &CommandRun,
+    drills: &[DrillSpec],
+) -> Result<(), CommandFailure> {
+    if !is_answered_by_program() {
+        return Ok(());
+    }
+    run.events.flush().await;
+    for drill in drills {
+        let roles = Vec::from_iter(drill.target.roles.iter().map(|role| role.0.to_string()));
+        print_text(&format!(
+            "  1. Write numbered messages to a new topic, and record each acknowledgement.\n  \
+         2. {} (one member of {}).\n  \
+         3. Wait until the cluster is healthy, and look for every acknowledged message.",
+            drill.title,
+            roles.join(" or ")
+        ))?;
+    }
+    super::deploy::ask_to_continue(global, run).await
+}
+
 /// Returns the kind of error for the results; `None` if a drill ran, none failed, and the run was not interrupted.
 fn failure_kind(reports: &[DrillReport], interrupted: bool) -> Option<FailureKind> {
     let bad = reports.iter().any(|r| r.ended == DrillOutcome::Bad);
@@ -275,6 +305,7 @@ fn failure_kind(reports: &[DrillReport], interrupted: bool) -> Option<FailureKin
 }
 
 /// Sums up the results of `all` requested drills in a line, such as `3 drills: 1 passed, 1 failed, 1 not started`.
+/// For a single drill it adds how many messages were acknowledged and lost, and how long writes paused.
 fn headline(reports: &[DrillReport], all: usize) -> String {
     let of = |ended: DrillOutcome| reports.iter().filter(|r| r.ended == ended).count();
     let (passed, bad, not_here) = (
@@ -293,6 +324,21 @@ fn headline(reports: &[DrillReport], all: usize) -> String {
     if rest > 0 {
         text = format!("{text}, {rest} not started");
     }
+    if let [report] = reports
+        && let (Some(verdict), Some(pause_ms)) = (&report.verdict, report.pause_ms)
+    {
+        let lost = verdict
+            .rounds
+            .iter()
+            .map(|pass| pass.lost.len() + pass.other.len());
+        text = format!(
+            "{text}; acknowledged {}, lost {}, writes paused {:.1} s",
+            group_digits(verdict.acked, ","),
+            lost.max()
+                .map_or("unknown".to_owned(), |lost| lost.to_string()),
+            (pause_ms / 100) as f64 / 10.0
+        );
+    }
     text
 }
 
@@ -302,13 +348,6 @@ async fn drill_context(
     run: &mut CommandRun,
 ) -> Result<DrillContext, CommandFailure> {
     let handle = find_drill_service(run).await?;
-    let program = std::env::current_exe().map_err(|e| {
-        CommandFailure::from_cause(
-            FailureKind::Failed,
-            ErrorCode::LocalProgramFailed,
-            e.to_string(),
-        )
-    })?;
     let cluster = &run.session.cluster;
     let folder = run
         .dirs
@@ -336,7 +375,7 @@ async fn drill_context(
         places: run.session.host_state_paths(),
         fault_folders,
         ssh_ports,
-        self_invocation: self_invocation(global, program, &run.path),
+        self_invocation: setup::self_invocation(global, &run.path)?,
         folder,
         run_id: run.id.clone(),
         lock_wait: Duration::from_secs(global.lock_wait.max(10)),
@@ -344,24 +383,6 @@ async fn drill_context(
         stop: run.session.stop.clone(),
         events: run.events.clone(),
     })
-}
-
-/// Returns the program, inventory and options with which drills start sdtd again.
-fn self_invocation(global: &GlobalArgs, program: PathBuf, inventory: &Path) -> SelfInvocation {
-    let option = |option: &str, value: &Path| [OsString::from(option), value.into()];
-    let templates = global
-        .templates
-        .iter()
-        .flat_map(|dir| option("--templates", dir));
-    let packages = global
-        .packages
-        .iter()
-        .flat_map(|place| option("--packages", place));
-    SelfInvocation {
-        program,
-        inventory: inventory.to_owned(),
-        options: templates.chain(packages).collect(),
-    }
 }
 
 /// Prints the results as a table, followed by the evidence and errors of each drill.

@@ -17,6 +17,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
+use sdtd_monitor::instance_logs::{READ_FACTOR, log_choice_script, log_tail_script};
 use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan::{ClusterView, InstanceView};
 use sdtd_run::exec::log_excerpt::compile_patterns;
@@ -88,9 +89,6 @@ struct LineFilter {
     /// Show only this many lines, the last ones, when the script has ended; `None` shows all as they come.
     last: Option<usize>,
 }
-
-/// How many times more lines of a log are read than are shown: most of them may be left by probes.
-const READ_MORE: usize = 20;
 
 /// The keep-alive line that the script for following a log prints regularly.
 /// Once nobody reads it, the script ends, and `tail` and `journalctl` with it.
@@ -182,30 +180,24 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
         last: (!args.follow).then_some(args.lines),
     };
     let hides_lines = !shown.without.is_empty() && !args.follow;
-    let more = if hides_lines { READ_MORE } else { 1 };
+    let more = if hides_lines { READ_FACTOR } else { 1 };
     let n = args.lines.saturating_mul(more);
     let (log, unit) = ("\"$log\"", quote(&member.unit));
-    // A local host has no journal: the standard output is in a file beside the log.
-    let choose_log = format!(
-        "log={}; [ -e {log} ] || log=${{log%.log}}.out",
-        quote(&member.log)
-    );
+    let choose_log = log_choice_script(member);
     let script = if args.follow {
         format!(
-            "(while echo {ALIVE}; do sleep 10; done) & alive=$!\n\
+            "{choose_log}\n(while echo {ALIVE}; do sleep 10; done) & alive=$!\n\
              if [ -e {log} ]; then tail -n {n} -F --pid=$alive {log} </dev/null 2>/dev/null\n\
              else journalctl --no-pager -q -o cat -n {n} -f -u {unit} </dev/null 2>&1 & of=$!\n\
              while kill -0 $alive 2>/dev/null; do sleep 1; done; kill $of; fi"
         )
     } else {
-        format!(
-            "if [ -e {log} ]; then tail -n {n} {log}; else journalctl --no-pager -q -o cat -n {n} -u {unit}; fi </dev/null 2>&1"
-        )
+        log_tail_script(member, n)
     };
     ScriptJob {
         who: member.id.to_string(),
         host: member.id.host.clone(),
-        script: format!("{choose_log}\n{script}"),
+        script,
         within: if args.follow { A_DAY } else { HALF_A_MINUTE },
         shown,
     }

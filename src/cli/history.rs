@@ -1,18 +1,16 @@
 //! `sdtd history`: lists earlier runs from this machine, and replays their output from their logs.
 
-use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::path::Path;
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
-use serde::Serialize;
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{Event, EventKind, Problem, SCHEMA};
+use sdtd_model::event::{Event, Problem, SCHEMA};
 
 use crate::report;
-use crate::report::{PlainReporter, format_duration, phase_timings, standard_output};
+use crate::report::{PastRun, PlainReporter, format_duration, phase_timings, standard_output};
 
 use super::user_folders::UserFolders;
 use super::{GlobalArgs, output_error};
@@ -41,23 +39,6 @@ enum HistoryCommand {
         #[arg(long)]
         timings: bool,
     },
-}
-
-/// An earlier run, as the list of runs shows it.
-#[derive(Debug, Serialize)]
-struct PastRun {
-    run: String,
-    cluster: String,
-    command: String,
-    /// Unix time in seconds.
-    time: u64,
-    /// Duration in milliseconds; for an interrupted run, until its last event.
-    took_ms: u64,
-    /// The exit code; `None` if the run was killed or has not ended.
-    exit: Option<u8>,
-    result: String,
-    #[serde(skip)]
-    log: PathBuf,
 }
 
 /// Runs `sdtd history`: lists earlier runs, or prints the output or the timings of one again.
@@ -90,46 +71,11 @@ fn list_runs(state: &Path, cluster: Option<&str>) -> anyhow::Result<Vec<PastRun>
     for entry in clusters {
         let dir = entry.with_context(context)?.path();
         let logs = report::list_logs(&dir).unwrap_or_default();
-        all.extend(logs.into_iter().filter_map(|log| {
-            let events = report::read_log(&log).ok()?;
-            summarize_run(&events, log)
-        }));
+        all.extend(logs.into_iter().filter_map(report::summarize_run));
     }
-    // `sdtd plan` only reads, and a successful one logs no summary.
-    all.retain(|run| run.command != "plan" && cluster.is_none_or(|name| run.cluster == name));
+    all.retain(|run| cluster.is_none_or(|name| run.cluster == name));
     all.sort_by(|a, b| (a.time, &a.run).cmp(&(b.time, &b.run)));
     Ok(all)
-}
-
-/// Summarizes the log of a run; `None` if it does not begin with the start of a run.
-fn summarize_run(events: &[Event], log: PathBuf) -> Option<PastRun> {
-    let EventKind::RunStarted {
-        command,
-        cluster,
-        run,
-        time,
-        ..
-    } = &events.first()?.kind
-    else {
-        return None;
-    };
-    let last = events.last()?;
-    let end = events.iter().rev().find_map(|event| match &event.kind {
-        EventKind::RunFinished(sum) => Some(sum),
-        _ => None,
-    });
-    Some(PastRun {
-        run: run.clone(),
-        cluster: cluster.clone(),
-        command: command.clone(),
-        time: *time,
-        took_ms: end.map_or(last.at_ms, |sum| sum.took_ms),
-        exit: end.map(|sum| sum.exit),
-        result: end
-            .map_or("killed, or still running", |sum| &sum.headline)
-            .to_owned(),
-        log,
-    })
 }
 
 /// Finds the latest run whose id begins with `id`. Without an id, it returns the latest run.
@@ -153,9 +99,7 @@ fn find_run<'a>(past: &'a [PastRun], id: Option<&str>) -> Result<&'a PastRun, Co
 /// Prints runs as a table or as JSON.
 fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailure> {
     let mut out = standard_output();
-    let now = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |t| t.as_secs());
+    let now = sdtd_model::unix_time_seconds();
     let row = |run: &PastRun| {
         vec![
             run.run.clone(),

@@ -10,9 +10,10 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
 use sdtd_monitor::Collector;
 use sdtd_run::session::Facts;
+use sdtd_run::verify::Prober;
 
 use super::service_handle::ServiceHandle;
-use super::setup::{self, CommandRun};
+use super::setup::{self, CommandRun, OpenedInventory};
 use super::topic_lookup::take_topic;
 use super::{GlobalArgs, InventoryArg};
 
@@ -23,16 +24,8 @@ pub async fn with_reachable_hosts(
     command: &str,
     work: impl AsyncFnOnce(&CommandRun, &Facts) -> Result<(), CommandFailure>,
 ) -> Result<(), CommandFailure> {
-    let mut opened = setup::open_inventory(global, inventory)?;
-    // Standard output is for messages and documents alone; `plan` shows these warnings.
-    opened.loaded.warnings.findings.clear();
-    let mut run = setup::begin_run(
-        &global.without_screen(),
-        opened,
-        command,
-        setup::UnreachablePolicy::Ignore,
-    )
-    .await?;
+    let opened = setup::open_inventory(global, inventory)?;
+    let mut run = begin_silent_run(global, opened, command).await?;
     let (facts, failed) = run.session.fetch_reachable_facts().await;
     let result = if facts.is_empty() {
         setup::fail_if_unreachable(&global.without_screen(), &failed)
@@ -41,6 +34,42 @@ pub async fn with_reachable_hosts(
     };
     run.close().await;
     result
+}
+
+/// Connects to the reachable hosts for a run that prints no events and no warnings, and writes no log.
+pub async fn begin_silent_run(
+    global: &GlobalArgs,
+    mut opened: OpenedInventory,
+    command: &str,
+) -> Result<CommandRun, CommandFailure> {
+    // Standard output is for messages and documents alone; `plan` shows these warnings.
+    opened.loaded.warnings.findings.clear();
+    let policy = setup::UnreachablePolicy::Ignore;
+    setup::begin_run(&global.without_screen(), opened, command, policy).await
+}
+
+/// Creates a prober without the instances that the inventory adds to a role, and that no deploy has created yet.
+pub fn create_deployed_prober(run: &CommandRun, facts: &Facts) -> Prober {
+    let (mut view, joining) = (
+        run.session.cluster_view(facts),
+        run.session.planned_placement(facts).joining,
+    );
+    view.members.retain(|member| !joining.contains(&member.id));
+    run.session.create_prober(view)
+}
+
+/// Starts to sample all hosts, instances and brokers, also those that do not answer now, with roles and health.
+pub fn start_full_collector(run: &CommandRun, facts: &Facts) -> Collector {
+    let (mut collector, prober) = (Collector::default(), create_deployed_prober(run, facts));
+    if let Ok(mut service) = MessageService::find(run, facts) {
+        service
+            .brokers
+            .retain(|broker| prober.view.find_instance(&broker.instance).is_some());
+        collector = service.start_collector();
+    }
+    collector.watch_hosts(&run.session, &prober);
+    collector.watch_statuses(&prober);
+    collector
 }
 
 /// The cluster's service with topics, its brokers, and a client that reaches them through the hosts.

@@ -4,6 +4,7 @@ mod bench;
 mod bundle;
 mod check;
 mod consume;
+mod dashboard;
 mod deploy;
 mod destroy;
 mod diagram;
@@ -51,6 +52,7 @@ mod user_folders;
 mod users;
 mod verification_state;
 pub mod verify;
+mod watch;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -130,6 +132,14 @@ impl GlobalArgs {
         }
     }
 
+    /// Returns these arguments with `--yes`, for commands that run unattended and change nothing.
+    fn without_questions(&self) -> Self {
+        Self {
+            yes: true,
+            ..self.clone()
+        }
+    }
+
     /// Returns whether hosts pass packages on to each other: always, never, or if it saves time.
     fn relay_policy(&self) -> RelayPolicy {
         match (self.fan_out, self.no_fan_out) {
@@ -189,6 +199,10 @@ enum Command {
     Jobs(jobs::JobsCommand),
     /// Watch hosts, instances, topics and groups live; changes nothing.
     Top(top::TopArgs),
+    /// Serve a live web page of the cluster, with actions, and metrics for Prometheus.
+    Dashboard(dashboard::DashboardArgs),
+    /// Check the cluster every few minutes, and send alerts to a webhook or a command.
+    Watch(watch::WatchArgs),
     /// Measure throughput and latency under load, and name what limits the cluster.
     Bench(bench::BenchArgs),
     /// Generate the load of a benchmark; `sdtd bench` starts this.
@@ -342,6 +356,8 @@ async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
         Command::Groups(command) => groups::run(global, command).await,
         Command::Jobs(command) => jobs::run(global, command).await,
         Command::Top(args) => top::run(global, args).await,
+        Command::Dashboard(args) => dashboard::run(global, args).await,
+        Command::Watch(args) => watch::run(global, args).await,
         Command::Bench(args) => bench::run(global, args).await,
         Command::BenchWorker => bench::run_worker().await,
         Command::Start(args) => start_stop::run_start(global, args).await,

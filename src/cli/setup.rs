@@ -1,6 +1,7 @@
 //! What every command needs first: the catalog, the inventory, connections.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
@@ -11,6 +12,7 @@ use super::last_inventory::find_inventory;
 pub use super::last_inventory::remember_inventory;
 use super::user_folders::UserFolders;
 use sdtd_catalog::Catalog;
+use sdtd_drill::drill_run::SelfInvocation;
 use sdtd_driver::DriverRegistry;
 use sdtd_host::HostError;
 use sdtd_host::host_problems;
@@ -258,8 +260,7 @@ pub fn start_reporting(
     password: Option<&str>,
 ) -> RunReporters {
     let began = std::time::Instant::now();
-    let time = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let time = time.map_or(0, |t| t.as_secs());
+    let time = sdtd_model::unix_time_seconds();
     let id = format!("{time:010}-{}", std::process::id());
     let logs = (unreachable_policy != UnreachablePolicy::Ignore).then(|| opened.dirs.state.clone());
     let loaded = &opened.loaded;
@@ -283,8 +284,8 @@ pub fn start_reporting(
     }
 }
 
-/// Starts a run: asks for the sudo password if needed, starts the reporters, and connects to all hosts at once.
-/// Fails if a host can't be reached, unless `unreachable_policy` allows that.
+/// Starts a run and its reporters, and connects to all hosts; fails for an unreachable one unless the policy allows it.
+/// It asks for the sudo password first if needed.
 ///
 /// # Errors
 /// When a host can't be reached and `unreachable_policy` says that this is fatal.
@@ -453,6 +454,29 @@ pub fn package_cache(global: &GlobalArgs, dirs: &UserFolders) -> PackageCache {
         Some(place) => cache.with_user_packages(place),
         None => cache,
     }
+}
+
+/// Returns the program, inventory and options with which sdtd starts itself again.
+///
+/// # Errors
+/// When the path of this program is unknown.
+pub fn self_invocation(global: &GlobalArgs, inventory: &Path) -> Result<SelfInvocation, Problem> {
+    let mut options: Vec<OsString> = Vec::new();
+    for folder in &global.templates {
+        options.extend(["--templates".into(), folder.into()]);
+    }
+    if let Some(place) = &global.packages {
+        options.extend(["--packages".into(), place.into()]);
+    }
+    if global.patience > 1 {
+        options.push(format!("--patience={}", global.patience).into());
+    }
+    Ok(SelfInvocation {
+        program: std::env::current_exe()
+            .map_err(|error| Problem::new(ErrorCode::LocalProgramFailed, error.to_string()))?,
+        inventory: inventory.to_owned(),
+        options,
+    })
 }
 
 /// Creates the registry of all drivers for services' own protocols.

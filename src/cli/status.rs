@@ -6,18 +6,15 @@ use clap::Args;
 use futures_util::future::join_all;
 use serde::Serialize;
 
-use sdtd_catalog::Probe;
-use sdtd_catalog::descriptor::StatusProbes;
-use sdtd_driver::ProbeAnswer;
 use sdtd_facts::UnitFact;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{InstanceSummary, Problem};
 use sdtd_plan::{InstanceView, migrations, versions};
 use sdtd_run::session::Facts;
-use sdtd_run::verify::Prober;
+use sdtd_run::verify::{InstanceStatus, Prober};
 
 use crate::report::job_table::{JobRow, job_rows, write_job_table};
-use crate::report::{count_noun, format_duration, standard_output};
+use crate::report::{format_duration, standard_output};
 
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error};
@@ -32,8 +29,6 @@ pub struct StatusArgs {
     watch: bool,
 }
 
-/// The longest that all questions to one instance may take.
-const DEADLINE: Duration = Duration::from_secs(10);
 /// How long `--watch` waits before it shows the status again.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -213,15 +208,10 @@ async fn instance_row(
         Some(None) => "absent".to_owned(),
         Some(Some(unit)) => unit.state.clone(),
     };
-    let asked = async {
-        if unit.active {
-            ask_instance(prober, member).await
-        } else {
-            StatusAnswers::unavailable(&state)
-        }
+    let asked = match unit.active {
+        true => prober.probe_status(member).await,
+        false => InstanceStatus::unavailable(&state),
     };
-    let late = StatusAnswers::unavailable("no answer in time");
-    let asked = tokio::time::timeout(DEADLINE, asked).await.unwrap_or(late);
     InstanceRow {
         instance: member.id.to_string(),
         state,
@@ -232,92 +222,9 @@ async fn instance_row(
         restarts: unit.restarts,
         address: client_address(member),
         ports: member.ports.clone(),
-        healthy: asked.healthy,
+        healthy: asked.is_healthy,
         health: asked.health,
         leaving: false,
-    }
-}
-
-/// Role, version and health of an instance, as its probes report them.
-struct StatusAnswers {
-    role: String,
-    version: Option<String>,
-    healthy: bool,
-    health: String,
-}
-
-impl StatusAnswers {
-    /// Creates the answers for an instance that can't be probed, with the reason as its health.
-    fn unavailable(why: &str) -> Self {
-        Self {
-            role: String::new(),
-            version: None,
-            healthy: false,
-            health: why.to_owned(),
-        }
-    }
-}
-
-/// Probes an instance for its role, version and health.
-async fn ask_instance(prober: &Prober, member: &InstanceView) -> StatusAnswers {
-    let Some(role) = prober.view.role_view(&member.id) else {
-        return StatusAnswers::unavailable("unknown role");
-    };
-    let mut asked = StatusAnswers {
-        role: String::new(),
-        version: None,
-        healthy: true,
-        health: String::new(),
-    };
-    if let Some(probe) = &role.status.role {
-        let answer = prober.probe_instance(probe, member).await;
-        let said = answer.value().unwrap_or("-");
-        let name = role.status.role_names.get(said);
-        asked.role = name.map_or(said, String::as_str).to_owned();
-    }
-    if let Some(probe) = &role.status.version {
-        asked.version = prober
-            .probe_instance(probe, member)
-            .await
-            .value()
-            .map(str::to_owned);
-    }
-    for probe in &role.status.health {
-        match prober.probe_instance(probe, member).await {
-            ProbeAnswer::Yes(value) => asked.health = describe_health(probe, value, &role.status),
-            ProbeAnswer::NotYet(why) | ProbeAnswer::Broken(why) => {
-                asked.healthy = false;
-                asked.health = why;
-                break;
-            }
-        }
-    }
-    asked
-}
-
-/// Describes a healthy instance: by a count such as `12 regions`, by the probe's answer, or as `ok`.
-fn describe_health(probe: &Probe, value: Option<String>, status: &StatusProbes) -> String {
-    let number = value.as_deref().and_then(|value| value.parse().ok());
-    if let (Some(noun), Some(number)) = (&status.counted, number) {
-        return count_noun(number, noun);
-    }
-    value
-        .filter(|_| !reads_raw_answer(probe))
-        .unwrap_or_else(|| "ok".to_owned())
-}
-
-/// Whether a probe is or contains an `Http` or `Send` probe, whose raw answer is not shown as an instance's health.
-fn reads_raw_answer(probe: &Probe) -> bool {
-    match probe {
-        Probe::Http { .. } | Probe::Send { .. } => true,
-        Probe::Others(probe) | Probe::AnyOfRole { probe, .. } => reads_raw_answer(probe),
-        Probe::AnyOf(probes) => probes.iter().any(reads_raw_answer),
-        Probe::Tcp(_)
-        | Probe::Exec { .. }
-        | Probe::Quorum
-        | Probe::QuorumOfOthers
-        | Probe::QuorumLeader
-        | Probe::Driver(_) => false,
     }
 }
 
@@ -349,9 +256,8 @@ pub async fn instance_summaries(prober: &Prober) -> (Vec<InstanceSummary>, bool)
 
 /// Probes an instance for 10 seconds at most; returns its address, version and state, and whether it is healthy.
 async fn instance_summary(prober: &Prober, member: &InstanceView) -> (InstanceSummary, bool) {
-    let asked = tokio::time::timeout(DEADLINE, ask_instance(prober, member)).await;
-    let asked = asked.unwrap_or_else(|_| StatusAnswers::unavailable("no answer in time"));
-    let state = if asked.healthy && !asked.role.is_empty() {
+    let asked = prober.probe_status(member).await;
+    let state = if asked.is_healthy && !asked.role.is_empty() {
         asked.role
     } else {
         asked.health
@@ -362,50 +268,5 @@ async fn instance_summary(prober: &Prober, member: &InstanceView) -> (InstanceSu
         state,
         version: asked.version.unwrap_or_else(|| member.version.clone()),
     };
-    (summary, asked.healthy)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use sdtd_catalog::Catalog;
-    use sdtd_model::id::RoleName;
-
-    /// What `status` shows of an instance that answers its last question with this value.
-    fn shown(catalog: &Catalog, (service, role): (&str, &str), value: &str) -> String {
-        let mut folders = catalog.iter();
-        let folder = folders.find(|(name, _)| name.as_str() == service);
-        let (_, folder) = folder.expect("the service");
-        let role = &folder.descriptor.roles[&role.parse::<RoleName>().expect("a name")];
-        let probe = role.status.health.last().expect("a question");
-        describe_health(probe, Some(value.to_owned()), &role.status)
-    }
-
-    #[test]
-    fn a_word_of_a_protocol_is_not_shown_as_health() {
-        let catalog = Catalog::load(&[]).unwrap();
-        let mut asked = 0;
-        for (service, folder) in catalog.iter() {
-            for (role, words) in &folder.descriptor.roles {
-                let status = &words.status;
-                if status.health.last().is_some_and(reads_raw_answer) && status.counted.is_none() {
-                    let place = (service.as_str(), role.as_str());
-                    assert_eq!(shown(&catalog, place, "true"), "ok", "{place:?}");
-                    asked += 1;
-                }
-            }
-        }
-        assert!(asked > 3);
-    }
-
-    #[test]
-    fn a_number_is_shown_with_what_it_counts() {
-        let status = StatusProbes {
-            counted: Some("region".to_owned()),
-            ..StatusProbes::default()
-        };
-        let probe = Probe::Tcp("region".to_owned());
-        let shown = |value: &str| describe_health(&probe, Some(value.to_owned()), &status);
-        assert_eq!([shown("1"), shown("2")], ["1 region", "2 regions"]);
-    }
+    (summary, asked.is_healthy)
 }

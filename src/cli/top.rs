@@ -26,11 +26,7 @@ pub struct TopArgs {
 /// When no host can be reached.
 pub async fn run(global: &GlobalArgs, args: &TopArgs) -> Result<(), CommandFailure> {
     // A host that comes back must not cause a question about its key on the full screen.
-    let without_questions = GlobalArgs {
-        yes: true,
-        ..global.clone()
-    };
-    with_reachable_hosts(&without_questions, &args.inventory, "top", async |run, facts| {
+    with_reachable_hosts(&global.without_questions(), &args.inventory, "top", async |run, facts| {
         let session = &run.session;
         let mut collector = MessageService::find(run, facts).map(|service| service.start_collector()).unwrap_or_default();
         collector.watch_hosts(session, &session.create_prober(session.cluster_view(facts)));

@@ -13,7 +13,7 @@ pub fn to_mermaid(diagram: &Diagram) -> String {
     }
     for (n, service) in diagram.services.iter().enumerate() {
         for link in &service.talks_to {
-            let label = match link.label.as_str() {
+            let label = match link.ports.join(", ").as_str() {
                 "" => String::new(),
                 label => format!("|{label}|"),
             };
@@ -22,9 +22,10 @@ pub fn to_mermaid(diagram: &Diagram) -> String {
     }
     for (h, host) in diagram.hosts.iter().enumerate() {
         let _ = writeln!(out, "  subgraph h{h}[\"{} ({})\"]", host.name, host.address);
-        for (i, (service, line)) in host.instances.iter().enumerate() {
-            let name = &diagram.services[*service].name;
-            let _ = writeln!(out, "    h{h}i{i}[\"{name} {line}\"]");
+        for (i, instance) in host.instances.iter().enumerate() {
+            let (role, ports) = (instance.role_label(), instance.ports.join(", "));
+            let label = format!("{} {role} {ports}", instance.id.service);
+            let _ = writeln!(out, "    h{h}i{i}[\"{}\"]", label.trim_end());
         }
         out.push_str("  end\n");
     }

@@ -6,11 +6,11 @@ mod svg;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use mermaid::to_mermaid;
-pub use svg::to_svg;
+pub use svg::{DiagramOverlay, InstanceBadge, to_svg};
 
 use sdtd_catalog::Catalog;
 use sdtd_inventory::Cluster;
-use sdtd_model::id::ServiceName;
+use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan::{ClusterView, InstanceView};
 
 /// The contents of a cluster diagram: services with their connections, and hosts with their instances.
@@ -41,7 +41,7 @@ pub struct DiagramLink {
     /// The other service, as its index in [`Diagram::services`].
     pub to: usize,
     /// The client port, if all instances share one; for a load balancer, each of its ports with the backend's port.
-    pub label: String,
+    pub ports: Vec<String>,
 }
 
 /// A host in a diagram, with its instances.
@@ -51,8 +51,24 @@ pub struct DiagramHost {
     pub name: String,
     /// The address at which others reach it.
     pub address: String,
-    /// The instances: each as the index of its service in [`Diagram::services`], and its role with ports.
-    pub instances: Vec<(usize, String)>,
+    /// Its instances.
+    pub instances: Vec<DiagramInstance>,
+}
+
+/// An instance in a diagram, with its ports.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DiagramInstance {
+    /// Its ID.
+    pub id: InstanceId,
+    /// Its ports.
+    pub ports: Vec<String>,
+}
+
+impl DiagramInstance {
+    /// Returns its role, with a number if the host has several of it.
+    fn role_label(&self) -> String {
+        format!("{}{}", self.id.role, self.id.name_suffix())
+    }
 }
 
 impl Diagram {
@@ -60,14 +76,11 @@ impl Diagram {
     #[must_use]
     pub fn new(cluster: &Cluster, catalog: &Catalog, view: &ClusterView) -> Self {
         let services = diagram_services(cluster, catalog, view);
-        let place = |name: &ServiceName| services.iter().position(|s| s.name == name.as_str());
         let hosts = cluster.listed_hosts().map(|(name, host)| {
             let here = view.members.iter().filter(|m| &m.id.host == name);
-            let instances = here.filter_map(|member| {
-                let ports: Vec<String> = member.ports.values().map(u16::to_string).collect();
-                let copy = member.id.name_suffix();
-                let line = format!("{}{copy} {}", member.id.role, ports.join(", "));
-                Some((place(&member.id.service)?, line.trim_end().to_owned()))
+            let instances = here.map(|member| DiagramInstance {
+                id: member.id.clone(),
+                ports: member.ports.values().map(u16::to_string).collect(),
             });
             let address = host.address.clone();
             let (name, instances) = (name.to_string(), instances.collect());
@@ -127,9 +140,9 @@ fn dependency_links(
         let ports: BTreeSet<u16> = ports.flatten().collect();
         Some(DiagramLink {
             to: names.iter().position(|name| *name == need)?,
-            label: match ports.first() {
-                Some(port) if ports.len() == 1 => port.to_string(),
-                _ => String::new(),
+            ports: match ports.first() {
+                Some(port) if ports.len() == 1 => vec![port.to_string()],
+                _ => Vec::new(),
             },
         })
     };
@@ -154,16 +167,43 @@ fn load_balancer_links(
             .or_default()
             .push(format!("{} to {port}", endpoint.listen_port()));
     }
-    let link = |(to, ports): (usize, Vec<String>)| DiagramLink {
-        to,
-        label: ports.join(", "),
-    };
-    ports.into_iter().map(link).collect()
+    let links = ports.into_iter();
+    links.map(|(to, ports)| DiagramLink { to, ports }).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn instance(id: &str, ports: &[&str]) -> DiagramInstance {
+        DiagramInstance {
+            id: id.parse().unwrap(),
+            ports: ports.iter().map(ToString::to_string).collect(),
+        }
+    }
+
+    #[test]
+    fn many_hosts_with_the_same_instances_share_a_column() {
+        let mut diagram = diagram();
+        diagram.hosts.extend((1..200).map(|n| DiagramHost {
+            name: format!("b{n}"),
+            address: String::new(),
+            instances: vec![instance(&format!("web.page@b{n}"), &[])],
+        }));
+        let mut overlay = DiagramOverlay::default();
+        for (id, is_faulty) in [("web.page@b1", false), ("web.page@b77", true)] {
+            let text = id.to_owned();
+            overlay
+                .badges
+                .insert(id.parse().unwrap(), InstanceBadge { text, is_faulty });
+        }
+        let text = to_svg(&diagram, Some(&overlay));
+        assert_eq!(text.matches("class=\"host\"").count(), 2);
+        assert!(
+            text.contains("b1 … b199") && text.contains("web.page@b77"),
+            "{text}"
+        );
+    }
 
     fn diagram() -> Diagram {
         let service = |name: &str, talks_to: &[(usize, &str)]| DiagramService {
@@ -173,7 +213,7 @@ mod tests {
                 .iter()
                 .map(|(to, label)| DiagramLink {
                     to: *to,
-                    label: (*label).to_owned(),
+                    ports: vec![(*label).to_owned()],
                 })
                 .collect(),
         };
@@ -187,7 +227,10 @@ mod tests {
             hosts: vec![DiagramHost {
                 name: "a-1".to_owned(),
                 address: "10.0.0.1".to_owned(),
-                instances: vec![(0, "node 7000, 7001".to_owned()), (1, "page".to_owned())],
+                instances: vec![
+                    instance("db.node@a-1", &["7000", "7001"]),
+                    instance("web.page@a-1", &[]),
+                ],
             }],
         }
     }
@@ -199,14 +242,14 @@ mod tests {
 
     #[test]
     fn as_svg_it_is_well_formed_and_says_the_same() {
-        let text = to_svg(&diagram());
+        let text = to_svg(&diagram(), None);
         for word in [
             "two &amp; more",
             "a-1",
             "10.0.0.1",
-            "node 7000, 7001",
+            "7000, 7001",
             "page",
-            "web 1",
+            "web",
             "7000",
             "80 to 8080",
         ] {

@@ -1,143 +1,416 @@
-//! A picture that any browser shows: services above with arrows to those that they talk to, hosts below.
+//! Draws a diagram as a grid: a row for each service, a column for each host, and the instances where they cross.
+//!
+//! Left of the services is a strip for the labels of arrows, and left of that a lane for each service that others talk
+//! to. Arrows run vertically only in their lane, so none crosses a label or a box.
+//! Colors are attributes, for a file by itself; a page overrides them by class.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use sdtd_model::format::xml::escape;
+use sdtd_model::id::InstanceId;
 
-use super::{Diagram, DiagramHost};
+use super::{Diagram, DiagramHost, DiagramInstance, DiagramService};
 
-/// Sizes in pixels.
-const WIDE: usize = 190;
-const GAP: usize = 24;
-const LINE: usize = 20;
-const TOP: usize = 60;
-/// The number of hosts in a row.
-const ROW: usize = 5;
-/// The services' colors, reused if there are more services. Color-blind readers can distinguish them.
-const COLOURS: [&str; 6] = [
-    "#4477aa", "#ee6677", "#228833", "#ccbb44", "#66ccee", "#aa3377",
+/// The space around the picture in pixels, as all sizes.
+const MARGIN: usize = 16;
+/// The space between boxes.
+const GAP: usize = 8;
+/// The height of a line of small text.
+const LINE: usize = 15;
+/// The height of a host's name with its address, and the least height of a service.
+const HEADING: usize = 46;
+/// The distance between two lanes.
+const LANE: usize = 14;
+/// The ports in one line of an instance.
+const PORTS_PER_LINE: usize = 3;
+/// The number of hosts above which those with the same instances share a column.
+const MAX_COLUMNS: usize = 8;
+/// The services' colors, reused if there are more services: Paul Tol's "vibrant" scheme for color-blind readers.
+const COLORS: [&str; 6] = [
+    "#0077bb", "#ee7733", "#009988", "#ee3377", "#33bbee", "#9977dd",
 ];
 
-/// Returns the color of a service, by its index.
-fn service_color(service: usize) -> &'static str {
-    COLOURS[service % COLOURS.len()]
+/// The attributes of a name.
+const STRONG: &str = r##"class="strong" fill="#1c2330" font-size="13" font-weight="600""##;
+/// The attributes of ports, addresses and versions.
+const FAINT: &str = r##"class="faint" fill="#556070" font-size="11""##;
+
+/// The live states that a page shows in a diagram.
+#[derive(Debug, Default)]
+pub struct DiagramOverlay {
+    /// The role or the fault of each instance.
+    pub badges: BTreeMap<InstanceId, InstanceBadge>,
+    /// The rate of requests or messages to each service, by its name.
+    pub rates: BTreeMap<String, String>,
 }
 
-/// Returns the left edge of a column in pixels.
-fn left_edge(n: usize) -> usize {
-    GAP + n * (WIDE + GAP)
+/// A word on an instance: its role, or what is wrong with it.
+#[derive(Debug)]
+pub struct InstanceBadge {
+    /// The word.
+    pub text: String,
+    /// Whether it names a fault.
+    pub is_faulty: bool,
 }
 
-/// Appends a text element to the SVG. `more` is added to its attributes.
-fn write_text(out: &mut String, (x, y): (usize, usize), content: &str, more: &str) {
-    let _ = writeln!(
-        out,
-        "<text x=\"{x}\" y=\"{y}\" {more}>{}</text>",
-        escape(content)
-    );
+/// The place and the size of a box.
+#[derive(Debug, Clone, Copy)]
+struct Rectangle {
+    x: usize,
+    y: usize,
+    width: usize,
+    height: usize,
 }
 
-/// Appends a rounded rectangle to the SVG.
-fn write_frame(out: &mut String, (x, y): (usize, usize), (wide, high): (usize, usize), fill: &str) {
-    let _ = writeln!(
-        out,
-        "<rect x=\"{x}\" y=\"{y}\" width=\"{wide}\" height=\"{high}\" rx=\"6\" fill=\"{fill}\" stroke=\"#888\"/>"
-    );
+/// The places of all boxes of a diagram.
+struct GridLayout<'a> {
+    /// The box of each service.
+    rows: Vec<Rectangle>,
+    /// The hosts of each column, with its box.
+    columns: Vec<(Vec<&'a DiagramHost>, Rectangle)>,
+    /// The horizontal position of the lane of each service that others talk to, by its index.
+    lanes: BTreeMap<usize, usize>,
+    /// The left edge of the arrows' labels.
+    label_x: usize,
+    width: usize,
+    height: usize,
 }
 
-/// Formats a diagram as an SVG picture: services at the top, hosts below.
+/// Formats a diagram as an SVG picture; with an overlay as part of a page, without title and background.
 #[must_use]
-pub fn to_svg(diagram: &Diagram) -> String {
-    let columns = diagram
-        .services
-        .len()
-        .max(diagram.hosts.len().min(ROW))
-        .max(1);
-    let arrows: usize = diagram.services.iter().map(|s| s.talks_to.len()).sum();
-    let below = TOP + LINE * 2 + GAP * (arrows + 2);
-    let mut body = String::new();
-    let mut high = below;
-    for row in diagram.hosts.chunks(ROW) {
-        let most = row
-            .iter()
-            .map(|host| host.instances.len())
-            .max()
-            .unwrap_or(0);
-        let tall = LINE * (most + 3);
-        for (n, host) in row.iter().enumerate() {
-            write_host(&mut body, host, (left_edge(n), high), tall);
-        }
-        high += tall + GAP;
+pub fn to_svg(diagram: &Diagram, overlay: Option<&DiagramOverlay>) -> String {
+    let layout = compute_layout(diagram, overlay.is_some());
+    let (width, height) = (layout.width, layout.height);
+    let mut svg = format!(
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" \
+         font-family=\"system-ui, sans-serif\">\n"
+    );
+    if overlay.is_none() {
+        svg.push_str("<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n");
+        let attributes = r##"fill="#1c2330" font-size="18" font-weight="700""##;
+        write_text(&mut svg, (MARGIN, MARGIN + 26), attributes, &diagram.title);
     }
-    let wide = left_edge(columns);
-    let mut out = format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{wide}\" height=\"{high}\" viewBox=\"0 0 {wide} {high}\" \
-         font-family=\"sans-serif\" font-size=\"13\">\n<rect width=\"100%\" height=\"100%\" fill=\"#fff\"/>\n\
-         <defs><marker id=\"to\" markerWidth=\"9\" markerHeight=\"9\" refX=\"8\" refY=\"4\" orient=\"auto\">\
-         <path d=\"M0,0 L9,4 L0,8 z\" fill=\"#555\"/></marker></defs>\n"
-    );
-    write_text(
-        &mut out,
-        (GAP, GAP + 8),
-        &diagram.title,
-        "font-size=\"18\" font-weight=\"bold\"",
-    );
-    write_services(&mut out, diagram);
-    out.push_str(&body);
-    out.push_str("</svg>\n");
-    out
-}
-
-/// Appends the services side by side, with an arrow for each connection.
-fn write_services(out: &mut String, diagram: &Diagram) {
-    out.push_str("<g>\n");
-    let mut depth = TOP + LINE * 2;
-    for (n, service) in diagram.services.iter().enumerate() {
-        write_frame(out, (left_edge(n), TOP), (WIDE, LINE * 2), service_color(n));
-        let label = format!("{} {}", service.name, service.version);
-        let style = "fill=\"#fff\" font-weight=\"bold\"";
-        write_text(out, (left_edge(n) + 10, TOP + LINE + 4), &label, style);
-        for link in &service.talks_to {
-            let m = link.to;
-            depth += GAP;
-            let (from, to) = (
-                left_edge(n) + WIDE / 2 + 8 * (m + 1),
-                left_edge(m) + WIDE / 2 - 8 * (n + 1),
-            );
-            let (start, line) = (TOP + LINE * 2, service_color(n));
-            let _ = writeln!(
-                out,
-                "<path d=\"M{from},{start} V{depth} H{to} V{}\" fill=\"none\" stroke=\"{line}\" marker-end=\"url(#to)\"/>",
-                start + 2
-            );
-            let place = (to.min(from) + 6, depth - 4);
-            write_text(out, place, &link.label, "font-size=\"11\" fill=\"#555\"");
-        }
-    }
-    out.push_str("</g>\n");
-}
-
-/// Appends a host with its instances.
-fn write_host(out: &mut String, host: &DiagramHost, (x, y): (usize, usize), tall: usize) {
-    out.push_str("<g>\n");
-    write_frame(out, (x, y), (WIDE, tall), "#f4f4f4");
-    write_text(out, (x + 10, y + LINE), &host.name, "font-weight=\"bold\"");
-    write_text(
-        out,
-        (x + 10, y + LINE * 2 - 4),
-        &host.address,
-        "font-size=\"11\" fill=\"#555\"",
-    );
-    for (n, (service, line)) in host.instances.iter().enumerate() {
-        let at = y + LINE * (n + 3) - 6;
-        let fill = service_color(*service);
-        let _ = writeln!(
-            out,
-            "<rect x=\"{}\" y=\"{}\" width=\"6\" height=\"12\" fill=\"{fill}\"/>",
-            x + 10,
-            at - 11
+    for (hosts, column) in &layout.columns {
+        let (name, address) = column_heading(hosts);
+        write_box(&mut svg, *column, r##"class="host" fill="#f1f3f7""##);
+        write_text(&mut svg, (column.x + 2 * GAP, column.y + 21), STRONG, &name);
+        write_text(
+            &mut svg,
+            (column.x + 2 * GAP, column.y + 36),
+            FAINT,
+            &address,
         );
-        write_text(out, (x + 22, at), line, "font-size=\"12\"");
     }
-    out.push_str("</g>\n");
+    let no_overlay = DiagramOverlay::default();
+    let overlay = overlay.unwrap_or(&no_overlay);
+    for (index, service) in diagram.services.iter().enumerate() {
+        write_service(&mut svg, &layout, index, service);
+        write_instances(&mut svg, &layout, (index, service), overlay);
+        if let Some(rate) = overlay.rates.get(&service.name) {
+            write_rate(&mut svg, &layout, index, rate);
+        }
+    }
+    svg + "</svg>\n"
+}
+
+/// Computes the places of all boxes. A live diagram gets room for states and rates.
+fn compute_layout(diagram: &Diagram, is_live: bool) -> GridLayout<'_> {
+    let links = || {
+        diagram
+            .services
+            .iter()
+            .flat_map(|service| &service.talks_to)
+    };
+    let mut lanes: BTreeMap<usize, usize> = links().map(|link| (link.to, 0)).collect();
+    for (number, x) in lanes.values_mut().enumerate() {
+        *x = MARGIN + number * LANE;
+    }
+    let label_x = MARGIN + lanes.len() * LANE;
+    let labels = links()
+        .flat_map(|link| &link.ports)
+        .map(|port| text_width(port) + 2 * GAP);
+    let x = label_x + labels.fold(if is_live { 130 } else { 0 }, usize::max);
+    let names = diagram
+        .services
+        .iter()
+        .flat_map(|service| [&service.name, &service.version]);
+    let width = names
+        .map(|name| text_width(name) + 4 * GAP)
+        .fold(100, usize::max);
+    let (mut rows, mut y) = (Vec::new(), MARGIN + HEADING);
+    for service in &diagram.services {
+        let stacks = diagram.hosts.iter().map(|host| {
+            instances_of(host, service)
+                .map(|instance| instance_height(instance) + GAP / 2)
+                .sum::<usize>()
+        });
+        let arrows: usize = service
+            .talks_to
+            .iter()
+            .map(|link| arrow_height(&link.ports))
+            .sum();
+        let height =
+            stacks.fold(HEADING.max(arrows + HEADING / 2 + 12) + GAP / 2, usize::max) - GAP / 2;
+        rows.push(Rectangle {
+            x,
+            y,
+            width,
+            height,
+        });
+        y += height + 2 * GAP;
+    }
+    let groups = group_hosts(&diagram.hosts);
+    let headings = groups
+        .iter()
+        .map(|hosts| column_heading(hosts))
+        .flat_map(<[String; 2]>::from);
+    let instances = diagram.hosts.iter().flat_map(|host| &host.instances);
+    let badge_width = if is_live { 92 } else { 0 };
+    let texts = instances.flat_map(|instance| {
+        let ports = port_lines(instance).map(|line| text_width(&line) * 9 / 10);
+        ports.chain([text_width(&instance.role_label()) + badge_width])
+    });
+    let column_width = texts
+        .chain(headings.map(|text| text_width(&text)))
+        .fold(80, usize::max)
+        + 4 * GAP;
+    let (mut columns, mut x) = (Vec::new(), x + width + 2 * GAP);
+    for hosts in groups {
+        columns.push((
+            hosts,
+            Rectangle {
+                x,
+                y: MARGIN,
+                width: column_width,
+                height: y - GAP - MARGIN,
+            },
+        ));
+        x += column_width + GAP;
+    }
+    GridLayout {
+        rows,
+        columns,
+        lanes,
+        label_x,
+        width: x - GAP + MARGIN,
+        height: y - GAP + MARGIN,
+    }
+}
+
+/// Returns the hosts of each column: one, or in a large cluster all that have the same roles and ports.
+fn group_hosts(hosts: &[DiagramHost]) -> Vec<Vec<&DiagramHost>> {
+    let mut groups: indexmap::IndexMap<String, Vec<&DiagramHost>> = indexmap::IndexMap::new();
+    for host in hosts {
+        let roles = host.instances.iter();
+        let roles = roles.map(|instance| {
+            format!(
+                "{} {} {:?}",
+                instance.id.service,
+                instance.role_label(),
+                instance.ports
+            )
+        });
+        let key = if hosts.len() > MAX_COLUMNS {
+            roles.collect()
+        } else {
+            host.name.clone()
+        };
+        groups.entry(key).or_default().push(host);
+    }
+    groups.into_values().collect()
+}
+
+/// Returns the two lines above a column: the name and address of its host, or the range and number of its hosts.
+fn column_heading(hosts: &[&DiagramHost]) -> (String, String) {
+    match hosts {
+        [first, .., last] => (
+            format!("{} … {}", first.name, last.name),
+            format!("× {}", hosts.len()),
+        ),
+        [host] => (host.name.clone(), host.address.clone()),
+        [] => Default::default(),
+    }
+}
+
+/// Returns the instances of a service on a host.
+fn instances_of<'a>(
+    host: &'a DiagramHost,
+    service: &'a DiagramService,
+) -> impl Iterator<Item = &'a DiagramInstance> {
+    host.instances
+        .iter()
+        .filter(|instance| instance.id.service.as_str() == service.name)
+}
+
+/// Returns the ports of an instance, a few in each line.
+fn port_lines(instance: &DiagramInstance) -> impl Iterator<Item = String> {
+    instance
+        .ports
+        .chunks(PORTS_PER_LINE)
+        .map(|ports| ports.join(", "))
+}
+
+/// Estimates the width of a text in pixels, generously enough for wide fonts.
+fn text_width(text: &str) -> usize {
+    text.chars().count() * 15 / 2
+}
+
+/// Returns the height of an instance's box.
+fn instance_height(instance: &DiagramInstance) -> usize {
+    28 + LINE * port_lines(instance).count()
+}
+
+/// Returns the height of an arrow with its label.
+fn arrow_height(ports: &[String]) -> usize {
+    ports.len().max(1) * LINE + GAP
+}
+
+/// Returns the color of a service, by its index.
+fn service_color(index: usize) -> &'static str {
+    COLORS[index % COLORS.len()]
+}
+
+/// Appends the box of a service, and an arrow with its ports to each service that it talks to.
+fn write_service(
+    svg: &mut String,
+    layout: &GridLayout<'_>,
+    index: usize,
+    service: &DiagramService,
+) {
+    let (row, color) = (layout.rows[index], service_color(index));
+    write_box(
+        svg,
+        row,
+        &format!(r#"fill="{color}" fill-opacity="0.14" stroke="{color}""#),
+    );
+    write_text(svg, (row.x + 12, row.y + 20), STRONG, &service.name);
+    write_text(svg, (row.x + 12, row.y + 35), FAINT, &service.version);
+    let mut y = row.y + HEADING / 2;
+    for link in &service.talks_to {
+        for (line, port) in link.ports.iter().enumerate() {
+            write_text(
+                svg,
+                (row.x - GAP, y + (line + 1) * LINE + 3),
+                &format!(r#"{FAINT} text-anchor="end""#),
+                port,
+            );
+        }
+        y += arrow_height(&link.ports);
+        let (lane, end) = (layout.lanes[&link.to], layout.rows[link.to].y + HEADING / 2);
+        let (bend, turn, straighten) = match end < y {
+            true => (lane + GAP, y - GAP, end + GAP),
+            false => (lane + GAP, y + GAP, end - GAP),
+        };
+        let path = format!(
+            "M{},{y} H{bend} Q{lane},{y} {lane},{turn} V{straighten} Q{lane},{end} {bend},{end}",
+            row.x
+        );
+        write_arrow(svg, layout, link.to, &path);
+    }
+}
+
+/// Appends the rate of requests to a service above the arrow that ends there; adds that arrow if there is none.
+fn write_rate(svg: &mut String, layout: &GridLayout<'_>, index: usize, rate: &str) {
+    let (x, y) = (layout.rows[index].x, layout.rows[index].y + HEADING / 2);
+    if !layout.lanes.contains_key(&index) {
+        write_arrow(svg, layout, index, &format!("M{},{y}", layout.label_x));
+    }
+    write_text(
+        svg,
+        (x - 12, y - 6),
+        r#"class="strong" font-size="11" font-weight="600" text-anchor="end""#,
+        rate,
+    );
+}
+
+/// Appends an arrow in a service's color that follows `path`, and then runs straight to the service's box.
+fn write_arrow(svg: &mut String, layout: &GridLayout<'_>, target: usize, path: &str) {
+    let (row, color) = (layout.rows[target], service_color(target));
+    let (x, y) = (row.x - GAP, row.y + HEADING / 2);
+    let _ = writeln!(
+        svg,
+        r#"<path d="{path} H{x}" fill="none" stroke="{color}" stroke-width="1.5"/>"#
+    );
+    let _ = writeln!(
+        svg,
+        r#"<path d="M{x},{y} v-4 l8,4 l-8,4 z" fill="{color}"/>"#
+    );
+}
+
+/// Appends the instances of a service in each column. A shared column shows a fault of any of its hosts.
+fn write_instances(
+    svg: &mut String,
+    layout: &GridLayout<'_>,
+    (index, service): (usize, &DiagramService),
+    overlay: &DiagramOverlay,
+) {
+    for (hosts, column) in &layout.columns {
+        let (x, mut y, width) = (column.x + GAP, layout.rows[index].y, column.width - 2 * GAP);
+        for (number, instance) in instances_of(hosts[0], service).enumerate() {
+            let alike = hosts
+                .iter()
+                .filter_map(|host| instances_of(host, service).nth(number));
+            let mut badges = alike.filter_map(|instance| overlay.badges.get(&instance.id));
+            let badge = badges.find(|badge| badge.is_faulty || hosts.len() == 1);
+            let class = if badge.is_some_and(|badge| badge.is_faulty) {
+                "instance faulty"
+            } else {
+                "instance"
+            };
+            let _ = writeln!(svg, r#"<g class="{class}">"#);
+            let height = instance_height(instance);
+            let attributes = format!(r##"fill="#fff" stroke="{}""##, service_color(index));
+            write_box(
+                svg,
+                Rectangle {
+                    x,
+                    y,
+                    width,
+                    height,
+                },
+                &attributes,
+            );
+            write_text(svg, (x + GAP, y + 18), STRONG, &instance.role_label());
+            for (line, ports) in port_lines(instance).enumerate() {
+                write_text(svg, (x + GAP, y + 19 + (line + 1) * LINE), FAINT, &ports);
+            }
+            if let Some(badge) = badge {
+                write_text(
+                    svg,
+                    (x + width - GAP, y + 18),
+                    &format!(r#"{FAINT} text-anchor="end""#),
+                    &badge.text,
+                );
+            }
+            svg.push_str("</g>\n");
+            y += height + GAP / 2;
+        }
+    }
+}
+
+/// Appends a text element with these attributes.
+fn write_text(svg: &mut String, (x, y): (usize, usize), attributes: &str, text: &str) {
+    let _ = writeln!(
+        svg,
+        r#"<text x="{x}" y="{y}" {attributes}>{}</text>"#,
+        escape(text)
+    );
+}
+
+/// Appends a rounded rectangle with these attributes.
+fn write_box(
+    svg: &mut String,
+    Rectangle {
+        x,
+        y,
+        width,
+        height,
+    }: Rectangle,
+    attributes: &str,
+) {
+    let _ = writeln!(
+        svg,
+        r#"<rect x="{x}" y="{y}" width="{width}" height="{height}" rx="7" {attributes}/>"#
+    );
 }

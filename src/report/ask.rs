@@ -10,6 +10,23 @@ use sdtd_model::event::SCHEMA;
 use super::error_text::failure_text;
 use super::secret_mask::SecretMask;
 
+/// The environment variable by which a program, such as the dashboard, says that it answers on standard input.
+pub const ANSWERS_VARIABLE: &str = "SDTD_ANSWERS_ON_STDIN";
+/// The end of a yes-or-no question.
+pub const YES_NO_HINT: &str = " [y/N] ";
+
+/// Whether a program shows the output to the user, and passes their confirmations to standard input.
+#[must_use]
+pub fn is_answered_by_program() -> bool {
+    std::env::var_os(ANSWERS_VARIABLE).is_some()
+}
+
+/// Whether the user can confirm a plan: at a terminal, or through a program.
+#[must_use]
+pub fn can_confirm() -> bool {
+    can_ask() || is_answered_by_program()
+}
+
 /// Whether the user can answer questions: standard input and standard error are terminals.
 #[must_use]
 pub fn can_ask() -> bool {
@@ -66,7 +83,7 @@ pub fn ask_until_valid<T>(
 /// # Errors
 /// When nobody is there to answer.
 pub fn ask_yes(question: &str) -> io::Result<bool> {
-    let answer = match ask_line(&format!("{question} [y/N] ")) {
+    let answer = match ask_line(&format!("{question}{YES_NO_HINT}")) {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
         answer => answer?,
     };

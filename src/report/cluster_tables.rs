@@ -112,6 +112,7 @@ pub(super) fn build_instances_table<'a>(
         id,
         process,
         metrics,
+        ..
     } in instances
     {
         let metrics: Vec<String> = metrics

@@ -17,7 +17,9 @@ pub mod job_table;
 mod json;
 mod lines;
 mod message_printer;
+pub mod notification;
 mod output;
+mod past_run;
 mod plain;
 mod progress;
 mod reporters;
@@ -36,13 +38,17 @@ mod top_view;
 
 use std::io;
 
-pub use ask::{ask_line, ask_secret, ask_until_valid, ask_yes, can_ask, print_failure, print_note};
+pub use ask::{
+    ANSWERS_VARIABLE, YES_NO_HINT, ask_line, ask_secret, ask_until_valid, ask_yes, can_ask,
+    can_confirm, is_answered_by_program, print_failure, print_note,
+};
 pub use drive::report_events;
 pub use error_text::{error_explanation, error_reference};
 pub use event_formatter::Verbosity;
 pub use json::JsonReporter;
 pub use message_printer::{MessagePrinter, PrinterOptions};
 pub use output::{CapturedOutput, Output, standard_output};
+pub use past_run::{PastRun, summarize_run};
 pub use plain::PlainReporter;
 pub use reporters::{OutputFormat, OutputOptions, Reporters};
 pub use run_log::{RunLog, RunLogError, list_logs, read_log, replay};

@@ -4,6 +4,8 @@
 
 use owo_colors::OwoColorize;
 
+pub use sdtd_model::text_for_people::count_noun;
+
 /// The mark at the beginning of a line that shows a result, such as `✓`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatusMark {
@@ -74,17 +76,6 @@ pub fn format_bytes(count: u64) -> String {
         _ => (0x4000_0000_u64, "GiB"),
     };
     format!("{}.{} {name}", count / unit, count % unit * 10 / unit)
-}
-
-/// Formats a number with its noun in singular or plural: `1 host`, `3 hosts`, `2 batches`.
-#[must_use]
-pub fn count_noun(number: usize, noun: &str) -> String {
-    let plural = match noun {
-        _ if number == 1 => "",
-        _ if noun.ends_with("ch") => "es",
-        _ => "s",
-    };
-    format!("{number} {noun}{plural}")
 }
 
 /// Pads a text with spaces to a width in characters.

@@ -201,6 +201,7 @@ roles:
           blocks: '"BlocksTotal" ?: ?(\d+)'
           missing_blocks: '"MissingBlocks" ?: ?(\d+)'
           under_replicated: '"UnderReplicatedBlocks" ?: ?(\d+)'
+        limits: { missing_blocks: 0 }
     verify: [*state]
   # Watches the NameNode beside it, and makes it the active one once no other is (through ZooKeeper).
   failover:
@@ -249,6 +250,7 @@ roles:
         counters:
           written_bytes: '"BytesWritten" ?: ?(\d+)'
           read_bytes: '"BytesRead" ?: ?(\d+)'
+        limits: { failed_volumes: 0 }
     verify: [{ tcp: blocks }, *registered, *open]
 verify:
   - { exec: { hook: hooks/smoke.sh, within: 120 } }

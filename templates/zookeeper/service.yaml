@@ -150,6 +150,9 @@ roles:
           latency_ms: 'zk_avg_latency\s([\d.]+)'
         counters:
           requests: 'zk_packets_received\s(\d+)'
+        limits: { latency_ms: 100 }
+        # The numbers that `mntr` has had since 3.4; later versions add hundreds.
+        export: '(?m)^(zk_(?:(?:avg|min|max)_latency|packets_(?:sent|received)|num_alive_connections|outstanding_requests|(?:znode|watch|ephemerals|open_file_descriptor|max_file_descriptor)_count|approximate_data_size|synced_followers|pending_syncs))\s([\d.]+)$'
     status:
       role: { send: { port: client, text: srvr, pattern: '(?m)^Mode: (\w+)' } }
       version: { send: { port: client, text: srvr, pattern: 'Zookeeper version: (\d+\.\d+\.\d+)' } }

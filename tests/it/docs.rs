@@ -109,6 +109,7 @@ fn commands_of_the_documents_exist() {
         "examples/tp3/README.md",
         "examples/streams/README.md",
         "docs/jobs.md",
+        "docs/dashboard.md",
         "docs/security.md",
     ];
     for document in documents {
@@ -190,6 +191,7 @@ fn links_of_the_documents_lead_somewhere() {
         "CONTRIBUTING.md",
         "CHANGELOG.md",
         "lab/README.md",
+        "docs/dashboard.md",
         "docs/security.md",
         "docs/extend/add-a-service.md",
         "docs/extend/core-keys.md",

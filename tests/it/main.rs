@@ -15,6 +15,7 @@ mod bundle;
 mod catalog;
 mod conformance;
 mod connections;
+mod dashboard;
 mod dial;
 mod docs;
 mod fan_out;

@@ -543,4 +543,11 @@ pub struct MetricsSpec {
     /// Numbers that only grow, and are shown per second; written like `gauges`.
     #[serde(default)]
     pub counters: IndexMap<String, String>,
+    /// The highest normal value of gauges, by name. A gauge that stays above it raises an alert.
+    #[serde(default)]
+    pub limits: IndexMap<String, f64>,
+    /// A regular expression for numbers that `/metrics` shows under their own names: the first group is the name, the
+    /// second the number. For services whose metrics have well-known names in Prometheus.
+    #[serde(default)]
+    pub export: Option<String>,
 }

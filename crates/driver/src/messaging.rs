@@ -262,6 +262,8 @@ pub enum PartitionSelection {
     All,
     /// The partitions with these indexes. No offsets are committed.
     Given(Vec<i32>),
+    /// These partitions, each from its offset on if it has one. No offsets are committed.
+    Resumed(BTreeMap<i32, Option<i64>>),
     /// The partitions that the group with this name assigns, from its committed offsets on.
     Group(String),
 }

@@ -81,6 +81,7 @@ pub const AREAS: &[(&str, &str)] = &[
     ("TOPIC", "Topics"),
     ("GROUP", "Consumer groups"),
     ("BENCH", "Benchmarks"),
+    ("WATCH", "Dashboard and alerts"),
     ("JOB", "Jobs"),
     ("SECURITY", "Security"),
     ("MOVE", "Data that moves between instances"),
@@ -771,6 +772,22 @@ error_codes! {
         title: "The load of a benchmark can't be generated",
         cause: "No host can run this build of sdtd and this machine can't connect to the brokers, or the brokers stopped answering.",
         remedy: "Run sdtd inside the cluster's network, or check the cluster with `sdtd status`.",
+    }
+
+    DashboardCannotListen "SDTD-WATCH-01" {
+        title: "The dashboard can't listen on its address",
+        cause: "Another program uses the port, or this machine does not have the address.",
+        remedy: "Choose another one with `--listen`; port 0 takes any free port.",
+    }
+    DashboardNeedsPassword "SDTD-WATCH-02" {
+        title: "The dashboard needs a password",
+        cause: "Other machines could reach it, and it has no password of at least 12 characters.",
+        remedy: "Set `DASHBOARD_PASSWORD` under `variables:` in the secrets file, or in the environment.",
+    }
+    AlertNotDelivered "SDTD-WATCH-03" {
+        title: "An alert was not delivered",
+        cause: "The webhook did not accept it, or the command failed or took too long.",
+        remedy: "Try them with `sdtd watch --test`. If neither accepted it, the next check sends the alert again.",
     }
 
     JobDoesNotRun "SDTD-JOB-01" {

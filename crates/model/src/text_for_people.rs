@@ -11,6 +11,29 @@ pub fn join_first(items: impl IntoIterator<Item = String>, most: usize, between:
     }
 }
 
+/// Formats a number with its noun in singular or plural: `1 host`, `3 hosts`, `2 batches`.
+#[must_use]
+pub fn count_noun(number: usize, noun: &str) -> String {
+    let plural = match noun {
+        _ if number == 1 => "",
+        _ if noun.ends_with("ch") => "es",
+        _ => "s",
+    };
+    format!("{number} {noun}{plural}")
+}
+
+/// Formats an integer with a separator between groups of three digits: `184,213`.
+#[must_use]
+pub fn group_digits(number: u64, separator: &str) -> String {
+    match (number / 1000, number % 1000) {
+        (0, units) => units.to_string(),
+        (thousands, units) => format!(
+            "{}{separator}{units:03}",
+            group_digits(thousands, separator)
+        ),
+    }
+}
+
 /// Returns a message without its digits, to compare messages that differ only in numbers.
 pub fn without_digits(text: &str) -> String {
     text.chars().filter(|c| !c.is_ascii_digit()).collect()

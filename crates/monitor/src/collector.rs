@@ -10,13 +10,15 @@ use tokio::task::JoinSet;
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_run::session::Session;
-use sdtd_run::verify::Prober;
+use sdtd_run::verify::{InstanceStatus, Prober};
 
 use crate::broker_sampler::BrokerSampler;
 use crate::host_sampler::HostSampler;
-use crate::host_usage::{HostUsage, ProcessUsage};
+use crate::host_usage::{HostUsage, ProcessState, ProcessUsage};
 use crate::sample_history::MissingSource;
-use crate::topic_snapshots::{BrokerWindows, GroupSnapshot, TopicSnapshot};
+use crate::service_metrics::MetricsSampler;
+use crate::status_sampler::StatusSampler;
+use crate::topic_snapshots::{BrokerWindows, GroupSnapshot, PartitionSnapshot, TopicSnapshot};
 
 /// The hosts, instances, topics and groups of a cluster as last sampled, and the sources that do not answer.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -29,11 +31,33 @@ pub struct ClusterSnapshot {
     pub topics: Vec<TopicSnapshot>,
     /// The consumer groups, sorted by name.
     pub groups: Vec<GroupSnapshot>,
+    /// The brokers, whether they answer or not.
+    #[serde(skip)]
+    pub brokers: Vec<BrokerAddress>,
     /// The hosts, brokers and instances that do not answer.
     pub missing: Vec<MissingSource>,
 }
 
 impl ClusterSnapshot {
+    /// Whether a run of sdtd, from whatever machine, holds the cluster's lock.
+    #[must_use]
+    pub fn has_active_run(&self) -> bool {
+        let mut usages = self.hosts.iter().flat_map(|host| &host.usage);
+        usages.any(|usage| usage.is_locked)
+    }
+
+    /// Returns why a host or an instance does not answer; `None` if it does.
+    #[must_use]
+    pub fn find_silence_cause(&self, source: &str) -> Option<&str> {
+        let missing = self.missing.iter().find(|missing| missing.source == source);
+        missing.map(|missing| missing.cause.as_str())
+    }
+
+    /// Returns the partitions of all topics, including internal ones.
+    pub fn all_partitions(&self) -> impl Iterator<Item = &PartitionSnapshot> {
+        self.topics.iter().flat_map(|topic| &topic.partitions)
+    }
+
     /// Whether no group can be missing: all sources answer, or at least the leaders of the topics that store groups.
     #[must_use]
     pub fn has_all_groups(&self) -> bool {
@@ -53,6 +77,20 @@ pub struct HostSnapshot {
     /// The busy fraction of its CPU in each of the last 60 samples, the oldest first.
     #[serde(skip)]
     pub cpu_history: Vec<f64>,
+    /// The age of `usage`; zero without one.
+    #[serde(skip)]
+    pub usage_age: Duration,
+}
+
+impl HostSnapshot {
+    /// Returns the mean busy fraction of its CPU in the last minute; `None` if it does not answer.
+    #[must_use]
+    pub fn mean_cpu(&self) -> Option<f64> {
+        let sum: f64 = self.cpu_history.iter().sum();
+        self.usage
+            .as_ref()
+            .map(|_| sum / self.cpu_history.len().max(1) as f64)
+    }
 }
 
 /// An instance with the usage of its processes and the metrics that its descriptor defines.
@@ -64,6 +102,24 @@ pub struct InstanceSnapshot {
     pub process: Option<ProcessUsage>,
     /// Its gauges, and the rates of its counters as `NAME/s`.
     pub metrics: IndexMap<String, f64>,
+    /// The highest normal values of its gauges.
+    #[serde(skip)]
+    pub limits: IndexMap<String, f64>,
+    /// Its numbers that Prometheus gets under their own names.
+    #[serde(skip)]
+    pub exported: IndexMap<String, f64>,
+    /// Its role and health; `None` unless they are sampled and its processes run.
+    #[serde(skip)]
+    pub status: Option<InstanceStatus>,
+}
+
+impl InstanceSnapshot {
+    /// Whether its host answers, and its processes run and are not frozen.
+    #[must_use]
+    pub fn is_running(&self) -> bool {
+        self.process
+            .is_some_and(|process| process.state == ProcessState::Running)
+    }
 }
 
 /// Samples hosts and brokers in background tasks, which end when it is dropped.
@@ -71,6 +127,7 @@ pub struct InstanceSnapshot {
 pub struct Collector {
     hosts: Vec<Arc<HostSampler>>,
     brokers: Vec<Arc<BrokerSampler>>,
+    statuses: Vec<Arc<StatusSampler>>,
     tasks: JoinSet<()>,
 }
 
@@ -83,6 +140,17 @@ impl Collector {
             self.hosts.push(Arc::clone(&sampler));
             self.tasks
                 .spawn(sampler.sample_forever(prober.clone(), session.host_connector.clone()));
+        }
+    }
+
+    /// Starts to sample the role and health of the instances on those hosts to which the prober is connected.
+    pub fn watch_statuses(&mut self, prober: &Prober) {
+        for instance in prober.view.members.iter().chain(&prober.view.leaving) {
+            if prober.connected_hosts.contains_key(&instance.id.host) {
+                let sampler = Arc::new(StatusSampler::new(instance));
+                self.statuses.push(Arc::clone(&sampler));
+                self.tasks.spawn(sampler.sample_forever(prober.clone()));
+            }
         }
     }
 
@@ -123,6 +191,10 @@ impl Collector {
                     .brokers
                     .iter()
                     .all(|broker| broker.history.has_samples_or_error(count))
+                && self
+                    .statuses
+                    .iter()
+                    .all(|status| status.history.has_samples_or_error(1))
             {
                 return self.snapshot();
             }
@@ -142,7 +214,20 @@ impl Collector {
         for host in &self.hosts {
             add_host(&mut snapshot, host);
         }
+        for sampler in &self.statuses {
+            let instance = snapshot
+                .instances
+                .iter_mut()
+                .find(|instance| instance.id == sampler.instance.id);
+            if let Some(instance) = instance.filter(|instance| instance.is_running()) {
+                instance.status = sampler
+                    .history
+                    .current_window()
+                    .map(|window| InstanceStatus::clone(&window.newest));
+            }
+        }
         for sampler in &self.brokers {
+            snapshot.brokers.push(sampler.broker.clone());
             snapshot
                 .missing
                 .extend(sampler.history.as_missing(&sampler.broker.instance));
@@ -172,9 +257,9 @@ impl Collector {
 
 /// Adds a host and its instances to a snapshot, and lists those of them as missing that do not answer.
 fn add_host(snapshot: &mut ClusterSnapshot, sampler: &HostSampler) {
-    let usage = sampler
-        .history
-        .current_window()
+    let window = sampler.history.current_window();
+    let usage = window
+        .as_ref()
         .map(|window| HostUsage::clone(&window.newest));
     snapshot
         .missing
@@ -194,6 +279,15 @@ fn add_host(snapshot: &mut ClusterSnapshot, sampler: &HostSampler) {
             process: usage
                 .as_ref()
                 .and_then(|usage| usage.units.get(&instance.unit).copied()),
+            limits: sources
+                .clone()
+                .flat_map(MetricsSampler::gauge_limits)
+                .collect(),
+            exported: sources
+                .clone()
+                .flat_map(MetricsSampler::exported_values)
+                .collect(),
+            status: None,
             metrics: sources
                 .flat_map(|metrics| metrics.current_values())
                 .collect(),
@@ -209,5 +303,6 @@ fn add_host(snapshot: &mut ClusterSnapshot, sampler: &HostSampler) {
         name: sampler.host.name.clone(),
         usage,
         cpu_history,
+        usage_age: window.map_or(Duration::ZERO, |window| window.newest_at.elapsed()),
     });
 }

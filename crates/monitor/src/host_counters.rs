@@ -24,6 +24,10 @@ pub(crate) struct HostCounters {
     pub temperature_c: Option<f64>,
     /// The free space of the data folder that has the least.
     pub disk_free: Option<f64>,
+    /// The size of that folder's file system.
+    pub disk_size: f64,
+    /// The seconds since a run renewed the cluster's lock; `None` if there is no lock.
+    pub lock_age: Option<f64>,
     /// The major and minor numbers of the devices under the data folders.
     pub data_devices: BTreeSet<(u64, u64)>,
     pub disks: BTreeMap<(u64, u64), DiskCounters>,
@@ -100,11 +104,13 @@ impl HostCounters {
                 .data_devices
                 .extend(number.parse().map(split_device_number)),
             (["free"], _) => {
-                self.disk_free = Some(
-                    (fields.number_at(0) * fields.number_at(1))
-                        .min(self.disk_free.unwrap_or(f64::MAX)),
-                )
+                let free = fields.number_at(0) * fields.number_at(1);
+                if self.disk_free.is_none_or(|least| free < least) {
+                    self.disk_free = Some(free);
+                    self.disk_size = fields.number_at(2) * fields.number_at(1);
+                }
             }
+            (["lock"], _) => self.lock_age = Some(fields.number_at(0)),
             (["unit"], unit) => {
                 _ = self.units.insert(
                     unit.to_owned(),
@@ -210,6 +216,7 @@ mod tests {
             let own_pid = std::process::id().to_string();
             test.write("units/live/pid", &format!("{own_pid} 1\n"));
             test.write("units/dead/pid", "99999999 1\n");
+            test.write("lock/owner", "{}\n");
             let script = format!(
                 "units='live absent dead' state={} has_pid_files=yes; set -- / '/no such folder'\n{}",
                 test.path_text(""),
@@ -223,7 +230,10 @@ mod tests {
             assert!(
                 counters.cpu_total > 0.0
                     && counters.memory_total > 0.0
-                    && counters.disk_free.is_some(),
+                    && counters
+                        .disk_free
+                        .is_some_and(|free| free <= counters.disk_size)
+                    && counters.lock_age.is_some_and(|age| age < 60.0),
                 "{output}"
             );
             assert_eq!(Vec::from_iter(counters.processes.keys()), [&own_pid]);

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use sdtd_host::LEASE;
+
 use crate::host_counters::{DiskCounters, HostCounters};
 
 /// How busy a host's CPU, memory, data disk and network were between two samples. Fractions go from 0 to 1.
@@ -23,6 +25,9 @@ pub struct HostUsage {
     pub disk_write_bytes_per_s: f64,
     /// The free space of the data folder that has the least.
     pub disk_free_bytes: Option<u64>,
+    /// The size of that folder's file system.
+    #[serde(default)]
+    pub disk_size_bytes: u64,
     /// What the network interface with the most traffic received.
     pub received_bytes_per_s: f64,
     /// What that interface sent.
@@ -31,6 +36,9 @@ pub struct HostUsage {
     pub link_bytes_per_s: Option<f64>,
     /// The temperature in degrees Celsius, if the host has a sensor.
     pub temperature_c: Option<f64>,
+    /// Whether a run of sdtd holds the cluster's lock on this host.
+    #[serde(skip)]
+    pub is_locked: bool,
     /// The processes of each unit.
     #[serde(skip)]
     pub units: BTreeMap<String, ProcessUsage>,
@@ -71,6 +79,8 @@ impl HostUsage {
             memory_used_bytes: (after.memory_total - after.memory_available) as u64,
             memory_total_bytes: after.memory_total as u64,
             disk_free_bytes: after.disk_free.map(|bytes| bytes as u64),
+            disk_size_bytes: after.disk_size as u64,
+            is_locked: after.lock_age.is_some_and(|age| age <= LEASE as f64),
             temperature_c: after.temperature_c,
             ..Self::default()
         };

@@ -3,16 +3,25 @@
 //! 1. Each host, broker and source of metrics is sampled by itself with a deadline, so a dead one delays no other.
 //! 2. Samples go into ring buffers of fixed size.
 //! 3. [`Collector::snapshot`] reads only these buffers. What does not answer is listed as missing, never shown as zero.
+//! 4. Alerts, charts and Prometheus' metrics are computed from snapshots alone.
 //!
 //! See `docs/design/live-cluster.md`.
 
+pub mod alert_kind;
+pub mod alerts;
 mod broker_sampler;
 mod collector;
 mod host_counters;
 mod host_sampler;
 mod host_usage;
+pub mod instance_logs;
+pub mod prometheus;
 mod sample_history;
 mod service_metrics;
+mod status_sampler;
+#[cfg(test)]
+mod tests;
+pub mod timeline;
 mod topic_snapshots;
 
 pub use collector::{ClusterSnapshot, Collector, HostSnapshot, InstanceSnapshot};

@@ -21,7 +21,7 @@ find_processes() {
 # Prints what changes slowly: the devices and free space of the data folders, and the speeds of links.
 describe_devices() {
   stat -L -c 'device:%d' "$@"
-  stat -f -c 'free:%a %S' "$@"
+  stat -f -c 'free:%a %S %b' "$@"
   grep -H '' /sys/class/net/*/speed
   tc qdisc show
 }
@@ -31,6 +31,8 @@ while read -r _; do
   [ $((count % 10)) != 0 ] || devices=$(describe_devices "$@")
   count=$((count + 1))
   files='' lines=''
+  # Only while a run of sdtd has the cluster's lock: the seconds since it was renewed.
+  [ ! -e "$state/lock/owner" ] || lines="lock:$(($(date +%s) - $(stat -c %Y "$state/lock/owner" || echo 0)))"
   for unit in $units; do
     find_processes "$unit"
     lines="$lines

@@ -11,10 +11,18 @@ use sdtd_run::verify::Prober;
 
 use crate::sample_history::{SLOW_INTERVAL, SampleHistory, sampling_timer};
 
+/// The numbers in one answer of a probe.
+pub(crate) struct MetricsSample {
+    /// The gauges and counters.
+    values: IndexMap<String, f64>,
+    /// The numbers that the pattern `export` found.
+    exported: IndexMap<String, f64>,
+}
+
 /// One entry of a role's `metrics:` for one instance, with its last two samples.
 pub(crate) struct MetricsSampler {
     pub instance: InstanceView,
-    pub history: SampleHistory<IndexMap<String, f64>>,
+    pub history: SampleHistory<MetricsSample>,
     spec: MetricsSpec,
 }
 
@@ -51,6 +59,17 @@ impl MetricsSampler {
         }
     }
 
+    /// Returns the highest normal values of its gauges, by name.
+    pub fn gauge_limits(&self) -> IndexMap<String, f64> {
+        self.spec.limits.clone()
+    }
+
+    /// Returns the newest numbers that the pattern `export` found; nothing while the probe fails.
+    pub fn exported_values(&self) -> IndexMap<String, f64> {
+        let window = self.history.current_window();
+        window.map_or_else(IndexMap::new, |window| window.newest.exported.clone())
+    }
+
     /// Returns the newest gauges, and the rates of counters as `NAME/s`; nothing while the probe fails.
     pub fn current_values(&self) -> IndexMap<String, f64> {
         let Some(window) = self.history.current_window() else {
@@ -60,11 +79,11 @@ impl MetricsSampler {
             .spec
             .gauges
             .keys()
-            .filter_map(|name| Some((name.clone(), *window.newest.get(name)?)));
+            .filter_map(|name| Some((name.clone(), *window.newest.values.get(name)?)));
         let rates = self.spec.counters.keys().filter_map(|name| {
             Some((
                 format!("{name}/s"),
-                window.rate_of(|values| values.get(name).copied())?,
+                window.rate_of(|sample| sample.values.get(name).copied())?,
             ))
         });
         gauges.chain(rates).collect()
@@ -72,7 +91,7 @@ impl MetricsSampler {
 }
 
 /// Returns for each metric the sum of the numbers that its pattern captures; leaves out those without a match.
-fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<IndexMap<String, f64>, String> {
+fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<MetricsSample, String> {
     let mut values = IndexMap::new();
     for (name, pattern) in spec.gauges.iter().chain(&spec.counters) {
         let pattern = Regex::new(pattern)
@@ -84,5 +103,14 @@ fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<IndexMap<String, f6
             *values.entry(name.clone()).or_default() += number;
         }
     }
-    Ok(values)
+    let mut exported = IndexMap::new();
+    if let Some(pattern) = &spec.export {
+        let pattern = Regex::new(pattern)
+            .map_err(|error| format!("the pattern `export` is not valid: {error}"))?;
+        exported.extend(pattern.captures_iter(text).filter_map(|found| {
+            let number = found.get(2)?.as_str().parse::<f64>().ok()?;
+            Some((found.get(1)?.as_str().to_owned(), number))
+        }));
+    }
+    Ok(MetricsSample { values, exported })
 }

@@ -4,6 +4,8 @@ use sdtd_model::id::{HostName, InstanceId};
 
 use crate::heaps::usable_memory_mb;
 use crate::model::{MemoryBudget, MemoryDemand};
+use crate::plan_input::{PackageTrees, PlanInput};
+use crate::planning_context::{planned_placement, render_context};
 use crate::render_context::RenderContext;
 
 /// Returns the memory of a host, with how much of it each of these instances needs, and the sum.
@@ -41,4 +43,11 @@ pub fn memory_budgets(context: &RenderContext<'_>) -> Vec<MemoryBudget> {
     let hosts = context.cluster.listed_hosts().map(|(host, _)| host);
     let budget = |host| memory_budget(context, host, context.placement.instances_on(host));
     hosts.map(budget).collect()
+}
+
+/// Returns the memory budget of each listed host as a deploy would plan it, without making a plan.
+#[must_use]
+pub fn planned_memory_budgets(input: PlanInput<'_>) -> Vec<MemoryBudget> {
+    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    memory_budgets(&render_context(input, &placement, &PackageTrees::new()))
 }

@@ -43,13 +43,13 @@ impl FromStr for FieldCondition {
 pub struct MessageFilter {
     /// Show only messages with this key.
     #[arg(long)]
-    key: Option<String>,
+    pub key: Option<String>,
     /// Show only messages whose value contains this text.
     #[arg(long, value_name = "TEXT")]
-    contains: Option<String>,
+    pub contains: Option<String>,
     /// Show only JSON messages with this field, such as user.name=ada (may be repeated).
     #[arg(long = "where", value_name = "FIELD=VALUE")]
-    fields: Vec<FieldCondition>,
+    pub fields: Vec<FieldCondition>,
 }
 
 impl MessageFilter {

@@ -71,6 +71,10 @@ pub(super) async fn consume_topic(
             );
             consumer.read_assigned(None).await.map(drop)
         }
+        PartitionSelection::Resumed(offsets) => {
+            consumer.replace_assignment(offsets.clone());
+            consumer.read_assigned(None).await.map(drop)
+        }
         PartitionSelection::Group(group) => {
             let mut membership = GroupMembership::new(pool, group);
             let result = consumer.read_as_member(&mut membership).await;

@@ -2,5 +2,7 @@
 
 mod probe;
 mod quorum;
+mod status;
 
 pub use probe::Prober;
+pub use status::InstanceStatus;

@@ -1,11 +1,13 @@
 //! The cases, in the order in which they run: those that want bare hosts, then those that share a cluster.
 
 mod addresses;
+mod alerts;
 mod boards;
 mod bottlenecks;
 mod cassandra;
 mod clients;
 mod cuts;
+mod dashboard;
 mod disk;
 mod drills;
 mod end;
@@ -62,6 +64,8 @@ pub const LONG: &[(&str, u32)] = &[
     ("upgrade-kraft", 3),
     ("instead-voting", 5),
     ("instead", 5),
+    ("dashboard-outages", 3),
+    ("dashboard-actions", 3),
     ("lost", 1),
     ("replace", 3),
     ("maintain", 4),
@@ -95,6 +99,7 @@ pub const LONG: &[(&str, u32)] = &[
 /// Those that are run with all and by name only.
 pub const FULL: &[&str] = &[
     "boards",
+    "alerts",
     "way",
     "flink-changes",
     "spark-changes",
@@ -137,6 +142,9 @@ pub const ALL: &[Case] = &[
     ("laptop", ways::laptop),
     ("jump", ways::jump),
     ("kcat", clients::kcat),
+    ("dashboard-pages", dashboard::pages),
+    ("dashboard-outages", dashboard::outages),
+    ("dashboard-actions", dashboard::actions),
     ("roll", roll::roll),
     ("dies", faults::dies),
     ("lost", lost::lost),
@@ -150,6 +158,7 @@ pub const ALL: &[Case] = &[
     ("examples", examples::examples),
     ("upgrade", upgrade::upgrade),
     ("migrate", migrate::migrate),
+    ("alerts", alerts::alerts),
     ("way", way::way),
     ("guide", guide::guide),
     ("security-zookeeper", security::phases::with_zookeeper),

@@ -1,0 +1,146 @@
+//! The kinds of alerts: one table with their texts, delays and Prometheus expressions.
+//!
+//! The thresholds follow Strimzi's rules and those of the node exporter's mixin.
+
+use serde::{Deserialize, Serialize};
+
+/// The free fraction of a data disk below which it raises an alert.
+pub(crate) const LOW_DISK_FRACTION: f64 = 0.15;
+/// The free fraction below which a data disk raises an alert if it will be full within a day.
+pub(crate) const FORECAST_DISK_FRACTION: f64 = 0.4;
+/// The busy fraction of a CPU from which a host is overloaded.
+pub(crate) const BUSY_CPU_FRACTION: f64 = 0.85;
+
+/// A kind of thing that can be wrong with a cluster. Causes come before their symptoms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum AlertKind {
+    /// A host does not answer.
+    HostDown,
+    /// An instance has no process.
+    InstanceDown,
+    /// A process of an instance is stopped by a signal.
+    InstanceFrozen,
+    /// An instance runs, but fails its health probes or does not answer.
+    InstanceUnhealthy,
+    /// Partitions have no leader that answers.
+    PartitionsOffline,
+    /// Partitions have replicas that are not in sync.
+    ReplicasMissing,
+    /// A gauge of an instance is above the limit in its descriptor.
+    MetricAboveLimit,
+    /// A data disk is nearly full, or will be full within a day.
+    DiskFilling,
+    /// A consumer group has not read what was written a while ago, and its lag has grown.
+    GroupFallsBehind,
+    /// The CPU of a host is nearly always busy.
+    HostOverloaded,
+    /// A deploy would change something.
+    ClusterDrifted,
+}
+
+/// The texts and the delay of a kind of alert. In the texts, `{subject}` and `{value}` stand for those of the alert.
+#[derive(Debug, Clone, Copy)]
+pub struct AlertDefinition {
+    /// What is wrong.
+    pub sentence: &'static str,
+    /// What to do next.
+    pub help: &'static str,
+    /// The seconds for which the condition must hold before somebody is notified.
+    pub delay_s: u64,
+}
+
+impl AlertKind {
+    /// All kinds, causes first.
+    pub const ALL: [Self; 11] = [
+        Self::HostDown,
+        Self::InstanceDown,
+        Self::InstanceFrozen,
+        Self::InstanceUnhealthy,
+        Self::PartitionsOffline,
+        Self::ReplicasMissing,
+        Self::MetricAboveLimit,
+        Self::DiskFilling,
+        Self::GroupFallsBehind,
+        Self::HostOverloaded,
+        Self::ClusterDrifted,
+    ];
+
+    /// Returns the texts and the delay of this kind.
+    #[must_use]
+    pub fn definition(self) -> AlertDefinition {
+        let (delay_s, sentence, help) = match self {
+            Self::HostDown => (
+                60,
+                "Host {subject} does not answer",
+                "Check its power and network. If it is dead, run `sdtd replace {subject}`.",
+            ),
+            Self::InstanceDown => (
+                60,
+                "{subject} is down",
+                "If it does not come back, run `sdtd start --only {subject}`.",
+            ),
+            Self::InstanceFrozen => (
+                60,
+                "{subject} is frozen",
+                "Send it the signal CONT, or run `sdtd restart --only {subject}`.",
+            ),
+            Self::InstanceUnhealthy => (
+                60,
+                "{subject} is not healthy",
+                "Read its log with `sdtd logs --only {subject}`.",
+            ),
+            Self::PartitionsOffline => (
+                30,
+                "Partitions without a leader: {value}",
+                "Start their brokers with `sdtd start`.",
+            ),
+            Self::ReplicasMissing => (
+                300,
+                "Partitions with a replica out of sync: {value}",
+                "`sdtd status` shows which broker is behind.",
+            ),
+            Self::MetricAboveLimit => (
+                60,
+                "A metric of {subject} is above its limit",
+                "Read its log with `sdtd logs --only {subject}`.",
+            ),
+            Self::DiskFilling => (
+                60,
+                "The data disk of {subject} is filling up: {value}% is free",
+                "Keep messages for a shorter time with `sdtd topics alter`, or add hosts with `sdtd scale`.",
+            ),
+            Self::GroupFallsBehind => (
+                900,
+                "Group {subject} falls behind: its lag is {value}",
+                "Start more consumers. `sdtd groups describe {subject}` shows the partitions.",
+            ),
+            Self::HostOverloaded => (
+                300,
+                "The CPU of {subject} is {value}% busy",
+                "`sdtd top` shows which instance uses it.",
+            ),
+            Self::ClusterDrifted => (
+                0,
+                "The cluster differs from its inventory",
+                "`sdtd plan` shows the differences, and `sdtd deploy` removes them.",
+            ),
+        };
+        AlertDefinition {
+            sentence,
+            help,
+            delay_s,
+        }
+    }
+
+    /// Whether restarts, moves or drills can cause it for a while, so that nobody is notified during a run of sdtd.
+    #[must_use]
+    pub fn is_expected_during_runs(self) -> bool {
+        self != Self::DiskFilling
+    }
+
+    /// Whether it is about a host or an instance that does not work, rather than about a consequence or a trend.
+    #[must_use]
+    pub fn is_outage(self) -> bool {
+        self <= Self::InstanceUnhealthy
+    }
+}

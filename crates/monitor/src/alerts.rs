@@ -1,0 +1,351 @@
+//! Finds what is wrong in snapshots, and remembers since when.
+//!
+//! 1. A cause hides its symptoms: the instances of a dead host and the peers of a dead instance raise no alert.
+//! 2. An instance has one alert however it fails, so a restart loop is one alert.
+//! 3. An alert ends only in a snapshot that could have shown it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_model::format::shell::quote_if_needed;
+use sdtd_model::id::HostName;
+use sdtd_model::text_for_people::{group_digits, join_first};
+
+use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LOW_DISK_FRACTION};
+use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
+use crate::host_usage::ProcessState;
+use crate::topic_snapshots::{GroupSnapshot, PartitionSnapshot};
+
+/// The age of a host's last sample from which it counts as down. Samples come each second.
+const SILENCE: Duration = Duration::from_millis(2200);
+/// The seconds between two kept samples of a disk's free space.
+const DISK_SAMPLE_INTERVAL_S: u64 = 240;
+/// The seconds over which a disk's free space is extrapolated; half of them must be known.
+const DISK_WINDOW_S: u64 = 3600;
+
+/// Something that is wrong with the cluster.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Alert {
+    /// Its kind.
+    pub kind: AlertKind,
+    /// The name of the host, instance or group; empty if it is about the whole cluster.
+    pub subject: String,
+    /// The host that it is about.
+    pub host: Option<HostName>,
+    /// The number in its sentence.
+    pub value: u64,
+    /// Why, as the host or the service says it; may be empty.
+    pub cause: String,
+    /// Since when the condition holds, in seconds since 1970.
+    pub since: u64,
+}
+
+impl Alert {
+    /// Creates an alert about a subject, without host, value, cause and time.
+    #[must_use]
+    pub fn new(kind: AlertKind, subject: &str) -> Self {
+        Self {
+            kind,
+            subject: subject.to_owned(),
+            host: None,
+            value: 0,
+            cause: String::new(),
+            since: 0,
+        }
+    }
+
+    /// Returns the text by which the alert is recognized in later snapshots.
+    #[must_use]
+    pub fn key(&self) -> String {
+        match self.kind.is_outage() {
+            true => format!("Outage {}", self.subject),
+            false => format!("{:?} {}", self.kind, self.subject),
+        }
+    }
+
+    /// Says in English what is wrong.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let pattern = self.kind.definition().sentence;
+        let pattern = pattern.replace("{value}", &group_digits(self.value, ","));
+        pattern.replace("{subject}", &self.subject)
+    }
+
+    /// Says in English what to do next.
+    #[must_use]
+    pub fn help(&self) -> String {
+        let pattern = self.kind.definition().help;
+        pattern.replace("{subject}", &quote_if_needed(&self.subject))
+    }
+
+    /// Whether the condition has held for `delay_s` seconds at the time `now`.
+    #[must_use]
+    pub fn has_lasted(&self, delay_s: u64, now: u64) -> bool {
+        now >= self.since + delay_s
+    }
+
+    /// Whether a snapshot lacks the data to tell if the condition still holds.
+    #[must_use]
+    pub fn is_undecidable_in(&self, snapshot: &ClusterSnapshot) -> bool {
+        let instance = snapshot
+            .instances
+            .iter()
+            .find(|instance| instance.id.to_string() == self.subject);
+        let mut hosts = snapshot
+            .hosts
+            .iter()
+            .filter(|host| self.host.as_ref() == Some(&host.name));
+        match self.kind {
+            AlertKind::PartitionsOffline | AlertKind::ReplicasMissing => {
+                snapshot.topics.is_empty() && !snapshot.missing.is_empty()
+            }
+            AlertKind::GroupFallsBehind => !snapshot.missing.is_empty(),
+            AlertKind::MetricAboveLimit => {
+                instance.is_some_and(|instance| instance.metrics.is_empty())
+            }
+            // Its failed probes raise no alert while a peer is down.
+            _ => {
+                hosts.any(|host| host.usage.is_none())
+                    || instance.is_some_and(|instance| {
+                        instance
+                            .status
+                            .as_ref()
+                            .is_none_or(|status| !status.is_healthy)
+                    })
+            }
+        }
+    }
+}
+
+/// The moment from which a consumer group is expected to catch up.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+struct LagBaseline {
+    /// In seconds since 1970.
+    time: u64,
+    lag: i64,
+    /// The sum of the end offsets of its partitions at that time.
+    end: i64,
+    /// Whether the group has failed to get there within the delay of its alert.
+    has_fired: bool,
+}
+
+/// Remembers since when each alert's condition holds, and how the free space of disks changes.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct AlertTracker {
+    /// The alerts of the last snapshot.
+    alerts: Vec<Alert>,
+    /// The times and the free bytes of each host's data disk in the last hour.
+    free_space: BTreeMap<HostName, VecDeque<(u64, u64)>>,
+    /// The baseline of each group, by its name.
+    lag_baselines: BTreeMap<String, LagBaseline>,
+}
+
+impl AlertTracker {
+    /// Returns the alerts of the last snapshot, causes first.
+    #[must_use]
+    pub fn current_alerts(&self) -> &[Alert] {
+        &self.alerts
+    }
+
+    /// Replaces the alerts by those of a snapshot taken at `now`; those that continue keep their start.
+    pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, now: u64) {
+        let mut alerts = list_outages(snapshot);
+        alerts.extend(list_partition_alerts(snapshot));
+        alerts.extend(snapshot.instances.iter().filter_map(find_metric_alert));
+        for host in &snapshot.hosts {
+            alerts.extend(self.check_disk(host, now));
+            let cpu = host.mean_cpu().filter(|cpu| *cpu >= BUSY_CPU_FRACTION);
+            alerts.extend(cpu.map(|cpu| host_alert(AlertKind::HostOverloaded, host, cpu)));
+        }
+        for alert in &mut alerts {
+            let key = alert.key();
+            let earlier = self.alerts.iter().find(|earlier| earlier.key() == key);
+            alert.since = earlier.map_or(now, |earlier| earlier.since);
+        }
+        self.lag_baselines.retain(|name, _| {
+            !snapshot.has_all_groups() || snapshot.groups.iter().any(|group| group.name == *name)
+        });
+        alerts.extend(
+            snapshot
+                .groups
+                .iter()
+                .filter_map(|group| self.check_group(group, now)),
+        );
+        alerts.sort_by_key(|alert| alert.kind);
+        self.alerts = alerts;
+    }
+
+    /// Forgets the alerts that a run of sdtd can cause, so that their delays begin again.
+    pub fn forget_effects_of_run(&mut self) {
+        self.alerts
+            .retain(|alert| !alert.kind.is_expected_during_runs());
+        self.lag_baselines.clear();
+    }
+
+    /// Returns an alert if a group has not read what had been written at its baseline, and its lag has grown since.
+    /// Rates can't tell that: a group that commits every 30 seconds stands still most of the time.
+    fn check_group(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
+        let lag = group.lag?;
+        let partitions = group
+            .partitions
+            .iter()
+            .filter(|partition| partition.committed.is_some());
+        let end = partitions.filter_map(|partition| partition.end).sum();
+        let present = LagBaseline {
+            time: now,
+            lag,
+            end,
+            has_fired: false,
+        };
+        let baseline = self
+            .lag_baselines
+            .entry(group.name.clone())
+            .or_insert(present);
+        // An alert that has fired lasts as long as the lag is higher.
+        let has_fired = baseline.has_fired && lag > baseline.lag;
+        if end - lag >= baseline.end && !has_fired {
+            *baseline = present;
+        }
+        baseline.has_fired =
+            now >= baseline.time + AlertKind::GroupFallsBehind.definition().delay_s;
+        (lag > baseline.lag).then(|| Alert {
+            value: lag.unsigned_abs(),
+            since: baseline.time,
+            ..Alert::new(AlertKind::GroupFallsBehind, &group.name)
+        })
+    }
+
+    /// Records the free space of a host's data disk; returns an alert if it is low or will be gone within a day.
+    fn check_disk(&mut self, host: &HostSnapshot, now: u64) -> Option<Alert> {
+        let usage = host
+            .usage
+            .as_ref()
+            .filter(|usage| usage.disk_size_bytes > 0)?;
+        let free = usage.disk_free_bytes?;
+        let samples = self.free_space.entry(host.name.clone()).or_default();
+        samples.retain(|(time, _)| time + DISK_WINDOW_S >= now);
+        if samples
+            .back()
+            .is_none_or(|(time, _)| now >= time + DISK_SAMPLE_INTERVAL_S)
+        {
+            samples.push_back((now, free));
+        }
+        let (first_time, first_free) = *samples.front()?;
+        let (seconds, used) = (
+            now.saturating_sub(first_time),
+            first_free.saturating_sub(free),
+        );
+        let is_full_in_a_day = seconds >= DISK_WINDOW_S / 2 && used * 86_400 / seconds > free;
+        let fraction = free as f64 / usage.disk_size_bytes as f64;
+        (fraction < LOW_DISK_FRACTION || is_full_in_a_day && fraction < FORECAST_DISK_FRACTION)
+            .then(|| host_alert(AlertKind::DiskFilling, host, fraction))
+    }
+}
+
+/// Creates an alert about a host whose value is a fraction in percent.
+fn host_alert(kind: AlertKind, host: &HostSnapshot, fraction: f64) -> Alert {
+    Alert {
+        host: Some(host.name.clone()),
+        value: (fraction * 100.0) as u64,
+        ..Alert::new(kind, host.name.as_str())
+    }
+}
+
+/// Creates an alert about an instance.
+fn instance_alert(kind: AlertKind, instance: &InstanceSnapshot, cause: &str) -> Alert {
+    Alert {
+        host: Some(instance.id.host.clone()),
+        cause: cause.to_owned(),
+        ..Alert::new(kind, &instance.id.to_string())
+    }
+}
+
+/// Lists the hosts that do not answer, and the instances on other hosts that are down, frozen or unhealthy.
+fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
+    let (mut alerts, mut dead_hosts) = (Vec::new(), Vec::new());
+    for host in &snapshot.hosts {
+        let cause = snapshot.find_silence_cause(host.name.as_str());
+        if cause.is_some() || host.usage_age > SILENCE {
+            dead_hosts.push(&host.name);
+            alerts.push(Alert {
+                cause: cause.unwrap_or_default().to_owned(),
+                ..host_alert(AlertKind::HostDown, host, 0.0)
+            });
+        }
+    }
+    let (running, stopped): (Vec<_>, Vec<_>) = snapshot
+        .instances
+        .iter()
+        .partition(|instance| instance.is_running() && !dead_hosts.contains(&&instance.id.host));
+    for instance in stopped
+        .iter()
+        .filter(|instance| !dead_hosts.contains(&&instance.id.host))
+    {
+        let kind = match instance.process.map(|process| process.state) {
+            Some(ProcessState::Down) => AlertKind::InstanceDown,
+            Some(ProcessState::Frozen) => AlertKind::InstanceFrozen,
+            Some(ProcessState::Running) | None => continue,
+        };
+        alerts.push(instance_alert(kind, instance, ""));
+    }
+    for instance in running {
+        let has_stopped_peer = stopped
+            .iter()
+            .any(|peer| peer.id.service == instance.id.service && peer.id.role == instance.id.role);
+        let status = instance
+            .status
+            .as_ref()
+            .filter(|status| !status.is_healthy && !has_stopped_peer);
+        let cause = snapshot.find_silence_cause(&instance.id.to_string());
+        let cause = cause.or(status.map(|status| status.health.as_str()));
+        alerts.extend(
+            cause.map(|cause| instance_alert(AlertKind::InstanceUnhealthy, instance, cause)),
+        );
+    }
+    alerts
+}
+
+/// Returns an alert for the partitions without a leader and one for those that lack replicas, if there are any.
+fn list_partition_alerts(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Alert> {
+    let offline = find_partition_alert(snapshot, AlertKind::PartitionsOffline, |partition| {
+        partition.offsets.is_none()
+    });
+    let degraded = find_partition_alert(snapshot, AlertKind::ReplicasMissing, |partition| {
+        !partition.is_healthy
+    });
+    offline.into_iter().chain(degraded)
+}
+
+/// Returns an alert with the number and the topics of the affected partitions; `None` if there are none.
+fn find_partition_alert(
+    snapshot: &ClusterSnapshot,
+    kind: AlertKind,
+    is_affected: fn(&PartitionSnapshot) -> bool,
+) -> Option<Alert> {
+    let count = snapshot
+        .all_partitions()
+        .filter(|partition| is_affected(partition))
+        .count();
+    let topics = snapshot
+        .topics
+        .iter()
+        .filter(|topic| topic.partitions.iter().any(is_affected));
+    (count > 0).then(|| Alert {
+        value: count as u64,
+        cause: join_first(topics.map(|topic| topic.name.clone()), 5, ", "),
+        ..Alert::new(kind, "")
+    })
+}
+
+/// Returns an alert that names the gauges of an instance that are above their limits; `None` if there are none.
+fn find_metric_alert(instance: &InstanceSnapshot) -> Option<Alert> {
+    let mut excesses = Vec::new();
+    for (name, limit) in &instance.limits {
+        let value = instance.metrics.get(name).filter(|value| *value > limit);
+        excesses.extend(value.map(|value| format!("{name} {value} > {limit}")));
+    }
+    (!excesses.is_empty())
+        .then(|| instance_alert(AlertKind::MetricAboveLimit, instance, &excesses.join(", ")))
+}

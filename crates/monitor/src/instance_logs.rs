@@ -1,0 +1,115 @@
+//! Reads the end of an instance's log, and finds out why an instance is down.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use sdtd_model::format::shell::quote;
+use sdtd_plan::InstanceView;
+use sdtd_run::exec::log_excerpt::{compile_patterns, select_log_lines};
+use sdtd_run::verify::Prober;
+
+/// How many times more lines of a log are read than are shown: most of them may be left by probes.
+pub const READ_FACTOR: usize = 20;
+/// How long a host may take to answer.
+const DEADLINE: Duration = Duration::from_secs(3);
+
+/// The results that systemd records for a unit (`Result` in org.freedesktop.systemd1(5)), each with its sentence.
+pub const EXIT_CAUSES: [(&str, &str); 5] = [
+    ("oom-kill", "It ran out of memory."),
+    ("signal", "It was killed."),
+    ("core-dump", "It crashed."),
+    ("exit-code", "It ended with an error."),
+    ("success", "It was stopped."),
+];
+
+/// How the processes of an instance ended, and the lines of its log that may say why.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct ExitDiagnosis {
+    /// A sentence of [`EXIT_CAUSES`]; `None` if unknown, as on hosts without systemd.
+    pub cause: Option<&'static str>,
+    /// The last errors and warnings of its log, or else its last lines.
+    pub log: Vec<String>,
+}
+
+/// Returns a line of shell that sets `log` to the path of an instance's log.
+#[must_use]
+pub fn log_choice_script(instance: &InstanceView) -> String {
+    // A local host has no journal: the standard output is in a file beside the log.
+    let path = quote(&instance.log);
+    format!("log={path}; [ -e \"$log\" ] || log=${{log%.log}}.out")
+}
+
+/// Returns a script that prints the last lines of an instance's log file, or of its journal if it has no file.
+#[must_use]
+pub fn log_tail_script(instance: &InstanceView, lines: usize) -> String {
+    format!(
+        "{}\nif [ -e \"$log\" ]; then tail -n {lines} \"$log\"; \
+         else journalctl --no-pager -q -o cat -n {lines} -u {}; fi </dev/null 2>&1",
+        log_choice_script(instance),
+        quote(&instance.unit)
+    )
+}
+
+/// Fetches at most the last `count` lines of an instance's log, without those that sdtd's probes cause.
+///
+/// # Errors
+/// A sentence that says why the host did not answer within 3 seconds.
+pub async fn fetch_log_lines(
+    prober: &Prober,
+    instance: &InstanceView,
+    count: usize,
+) -> Result<Vec<String>, String> {
+    let role = prober.view.role_view(&instance.id);
+    let hidden = compile_patterns(role.map_or(&[], |role| &role.hidden_log_lines));
+    let factor = if hidden.is_empty() { 1 } else { READ_FACTOR };
+    let script = log_tail_script(instance, count * factor);
+    let mut lines = fetch_script_output(prober, instance, &script).await?;
+    lines.retain(|line| !hidden.iter().any(|pattern| pattern.is_match(line)));
+    Ok(lines.split_off(lines.len().saturating_sub(count)))
+}
+
+/// Asks systemd how an instance ended, and reads its log. Leaves out what the host does not answer.
+pub async fn diagnose_exit(prober: &Prober, instance: &InstanceView) -> ExitDiagnosis {
+    let mut diagnosis = ExitDiagnosis::default();
+    let is_local_host = prober.view.roots.contains_key(&instance.id.host);
+    if !is_local_host {
+        let script = format!(
+            "systemctl show -p LoadState -p Result {}",
+            quote(&instance.unit)
+        );
+        let lines = fetch_script_output(prober, instance, &script)
+            .await
+            .unwrap_or_default();
+        if lines.iter().any(|line| line == "LoadState=loaded") {
+            let result = lines.iter().find_map(|line| line.strip_prefix("Result="));
+            let known = EXIT_CAUSES.iter().find(|(name, _)| result == Some(name));
+            diagnosis.cause = known.map(|(_, sentence)| *sentence);
+        }
+    }
+    let log = fetch_log_lines(prober, instance, 50).await;
+    diagnosis.log = select_log_lines(&log.unwrap_or_default(), &[], 5);
+    diagnosis
+}
+
+/// Runs a script on the host of an instance, and returns its lines; fails if that takes more than 3 seconds.
+async fn fetch_script_output(
+    prober: &Prober,
+    instance: &InstanceView,
+    script: &str,
+) -> Result<Vec<String>, String> {
+    let host = &instance.id.host;
+    let silence = format!("{host} does not answer");
+    let remote = prober.connected_hosts.get(host).ok_or(&silence)?;
+    let mut lines = Vec::new();
+    let mut keep_line = |line: &str| lines.push(line.to_owned());
+    let result = tokio::time::timeout(
+        DEADLINE,
+        remote.run_script(script, DEADLINE, &mut keep_line),
+    );
+    result
+        .await
+        .or(Err(silence))?
+        .map_err(|error| error.to_string())?;
+    Ok(lines)
+}

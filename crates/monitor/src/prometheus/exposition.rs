@@ -1,0 +1,261 @@
+//! Formats a snapshot in Prometheus' text format, version 0.0.4. An unknown value has no sample.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use indexmap::IndexMap;
+
+use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
+use crate::host_usage::ProcessState;
+use crate::topic_snapshots::{GroupSnapshot, TopicSnapshot};
+
+/// The lines of each metric by its name, since the format wants them together.
+#[derive(Default)]
+struct MetricFamilies(IndexMap<String, String>);
+
+/// Adds samples that have the same labels and the same beginning of their names.
+struct SampleWriter<'a> {
+    families: &'a mut MetricFamilies,
+    prefix: &'a str,
+    labels: String,
+}
+
+impl MetricFamilies {
+    /// Returns a writer for samples with these labels whose names begin with `prefix`.
+    fn writer_for<'a>(&'a mut self, prefix: &'a str, labels: &[(&str, &str)]) -> SampleWriter<'a> {
+        let mut pairs = Vec::new();
+        for (name, value) in labels {
+            let value = value
+                .replace('\\', "\\\\")
+                .replace('"', "\\\"")
+                .replace('\n', "\\n");
+            pairs.push(format!("{name}=\"{value}\""));
+        }
+        SampleWriter {
+            families: self,
+            prefix,
+            labels: match pairs.is_empty() {
+                true => String::new(),
+                false => format!("{{{}}}", pairs.join(",")),
+            },
+        }
+    }
+}
+
+impl SampleWriter<'_> {
+    /// Adds a sample of a gauge, unless its value is `None`.
+    fn add_sample(&mut self, name: &str, help: &str, value: impl Into<Option<f64>>) {
+        let Some(value) = value.into() else { return };
+        let name = format!("{}{name}", self.prefix);
+        // Prometheus reserves these endings for summaries, and a service's own numbers may be counters.
+        let is_untyped = self.prefix.is_empty() || name.ends_with("_sum");
+        let kind = if is_untyped { "untyped" } else { "gauge" };
+        let lines = self.families.0.entry(name.clone());
+        let lines =
+            lines.or_insert_with(|| format!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
+        let _ = writeln!(lines, "{name}{} {value}", self.labels);
+    }
+}
+
+/// Formats the metrics of hosts, instances, topics and groups for Prometheus.
+#[must_use]
+pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
+    let mut families = MetricFamilies::default();
+    families.writer_for("sdtd_", &[]).add_sample(
+        "run_active",
+        "Whether a run of sdtd holds the cluster's lock",
+        f64::from(snapshot.has_active_run()),
+    );
+    for host in &snapshot.hosts {
+        add_host_metrics(&mut families, host);
+    }
+    for instance in &snapshot.instances {
+        add_instance_metrics(&mut families, instance);
+    }
+    if let Some(broker) = snapshot.brokers.first() {
+        let prefix = format!("{}_", broker.instance.service).replace('-', "_");
+        add_broker_metrics(&mut families, &prefix, snapshot);
+        for topic in &snapshot.topics {
+            add_topic_metrics(&mut families, &prefix, topic);
+        }
+        for group in &snapshot.groups {
+            add_group_metrics(&mut families, &prefix, group);
+        }
+    }
+    families.0.into_values().collect()
+}
+
+/// Adds whether a host answers, and its usage.
+fn add_host_metrics(families: &mut MetricFamilies, host: &HostSnapshot) {
+    let mut writer = families.writer_for("sdtd_host_", &[("host", host.name.as_str())]);
+    writer.add_sample(
+        "up",
+        "Whether the host answers",
+        f64::from(host.usage.is_some()),
+    );
+    let Some(usage) = &host.usage else { return };
+    #[rustfmt::skip]
+    let samples = [
+        ("cpu_busy_ratio", "Busy fraction of the CPU in the last minute", host.mean_cpu()),
+        ("memory_used_bytes", "Memory that is not available", Some(usage.memory_used_bytes as f64)),
+        ("memory_size_bytes", "All memory", Some(usage.memory_total_bytes as f64)),
+        ("disk_busy_ratio", "Busy fraction of the busiest data disk", Some(usage.disk_busy)),
+        ("disk_free_bytes", "Free space of the data disk with the least", usage.disk_free_bytes.map(|free| free as f64)),
+        ("disk_size_bytes", "Size of that disk", Some(usage.disk_size_bytes as f64)),
+        ("disk_write_bytes_per_second", "Writes to the busiest data disk", Some(usage.disk_write_bytes_per_s)),
+        ("receive_bytes_per_second", "Traffic in, on the busiest interface", Some(usage.received_bytes_per_s)),
+        ("transmit_bytes_per_second", "Traffic out, on that interface", Some(usage.sent_bytes_per_s)),
+        ("temperature_celsius", "Temperature of the first sensor", usage.temperature_c),
+    ];
+    for (name, help, value) in samples {
+        writer.add_sample(name, help, value);
+    }
+}
+
+/// Adds the state and usage of an instance, and the metrics of its descriptor; nothing if its host does not answer.
+fn add_instance_metrics(families: &mut MetricFamilies, instance: &InstanceSnapshot) {
+    let Some(process) = instance.process else {
+        return;
+    };
+    let id = instance.id.to_string();
+    // Prometheus itself sets the label `instance`.
+    let labels = [("member", id.as_str()), ("host", instance.id.host.as_str())];
+    let mut writer = families.writer_for("sdtd_instance_", &labels);
+    let is_healthy = instance
+        .status
+        .as_ref()
+        .map(|status| f64::from(status.is_healthy));
+    #[rustfmt::skip]
+    let samples = [
+        ("up", "Whether the instance has a process", Some(f64::from(process.state != ProcessState::Down))),
+        ("frozen", "Whether a signal has stopped it", Some(f64::from(process.state == ProcessState::Frozen))),
+        ("healthy", "Whether its health probes hold", is_healthy),
+        ("cpu_cores", "Cores that it uses", Some(process.cpu_cores)),
+        ("memory_bytes", "Its anonymous memory", Some(process.memory_bytes as f64)),
+    ];
+    for (name, help, value) in samples {
+        writer.add_sample(name, help, value);
+    }
+    for (name, value) in &instance.metrics {
+        let mut writer =
+            families.writer_for("sdtd_instance_", &[labels[0], labels[1], ("name", name)]);
+        writer.add_sample("metric", "A metric of the service's descriptor", *value);
+        writer.add_sample(
+            "metric_limit",
+            "Its highest normal value",
+            instance.limits.get(name).copied(),
+        );
+    }
+    let mut writer = families.writer_for("", &labels);
+    for (name, value) in &instance.exported {
+        writer.add_sample(name, "As the service reports it", *value);
+    }
+}
+
+/// Adds the brokers that answer and their number, and the number of partitions without a leader.
+fn add_broker_metrics(families: &mut MetricFamilies, prefix: &str, snapshot: &ClusterSnapshot) {
+    let mut count = 0.0;
+    for broker in &snapshot.brokers {
+        if snapshot
+            .find_silence_cause(&broker.instance.to_string())
+            .is_none()
+        {
+            count += 1.0;
+            let (address, id) = (
+                format!("{}:{}", broker.address, broker.port),
+                broker.id.to_string(),
+            );
+            let mut writer = families.writer_for(prefix, &[("address", &address), ("id", &id)]);
+            writer.add_sample("broker_info", "A broker that answers", 1.0);
+        }
+    }
+    families
+        .writer_for(prefix, &[])
+        .add_sample("brokers", "Brokers that answer", count);
+    let offline = snapshot
+        .all_partitions()
+        .filter(|partition| partition.offsets.is_none());
+    families.writer_for("sdtd_", &[]).add_sample(
+        "partitions_offline",
+        "Partitions without a leader that answers",
+        (count > 0.0).then_some(offline.count() as f64),
+    );
+}
+
+/// Adds the offsets, leaders and replicas of a topic's partitions.
+fn add_topic_metrics(families: &mut MetricFamilies, prefix: &str, topic: &TopicSnapshot) {
+    let label = ("topic", topic.name.as_str());
+    let count = topic.partitions.len() as f64;
+    families.writer_for(prefix, &[label]).add_sample(
+        "topic_partitions",
+        "Partitions of the topic",
+        count,
+    );
+    let size = topic.disk_bytes.map(|bytes| bytes as f64);
+    families.writer_for("sdtd_", &[label]).add_sample(
+        "topic_disk_bytes",
+        "Size of all its replicas",
+        size,
+    );
+    let prefix = format!("{prefix}topic_partition_");
+    for partition in &topic.partitions {
+        let (info, offsets) = (&partition.info, partition.offsets.as_ref());
+        let mut writer =
+            families.writer_for(&prefix, &[("partition", &info.index.to_string()), label]);
+        let is_preferred = info.leader.is_some() && info.leader.as_ref() == info.replicas.first();
+        #[rustfmt::skip]
+        let samples = [
+            ("current_offset", "Offset after the newest message", offsets.map(|range| range.end as f64)),
+            ("oldest_offset", "Offset of the oldest message", offsets.map(|range| range.start as f64)),
+            ("leader", "Broker that leads the partition", info.leader.map(f64::from)),
+            ("leader_is_preferred", "Whether that is its first replica", Some(f64::from(is_preferred))),
+            ("replicas", "Replicas of the partition", Some(info.replicas.len() as f64)),
+            ("in_sync_replica", "Replicas in sync", Some(info.in_sync.len() as f64)),
+            ("under_replicated_partition", "Whether a replica is out of sync", Some(f64::from(!partition.is_healthy))),
+        ];
+        for (name, help, value) in samples {
+            writer.add_sample(name, help, value);
+        }
+    }
+}
+
+/// Adds the members of a consumer group, and its offsets and lags by partition and by topic.
+fn add_group_metrics(families: &mut MetricFamilies, prefix: &str, group: &GroupSnapshot) {
+    let prefix = format!("{prefix}consumergroup_");
+    let label = ("consumergroup", group.name.as_str());
+    let members = group.members.len() as f64;
+    families
+        .writer_for(&prefix, &[label])
+        .add_sample("members", "Members of the group", members);
+    let mut sums: BTreeMap<&str, (f64, Option<f64>)> = BTreeMap::new();
+    for partition in &group.partitions {
+        let Some(offset) = partition.committed else {
+            continue;
+        };
+        let (id, lag) = (&partition.id, partition.lag.map(|lag| lag as f64));
+        let labels = [
+            label,
+            ("partition", &id.partition.to_string()),
+            ("topic", &id.topic),
+        ];
+        let mut writer = families.writer_for(&prefix, &labels);
+        writer.add_sample(
+            "current_offset",
+            "Committed offset in the partition",
+            offset as f64,
+        );
+        writer.add_sample("lag", "Unread messages in the partition", lag);
+        let (offset_sum, lag_sum) = sums.entry(&id.topic).or_insert((0.0, Some(0.0)));
+        *offset_sum += offset as f64;
+        *lag_sum = lag_sum.zip(lag).map(|(sum, lag)| sum + lag);
+    }
+    for (topic, (offset_sum, lag_sum)) in sums {
+        let mut writer = families.writer_for(&prefix, &[label, ("topic", topic)]);
+        writer.add_sample(
+            "current_offset_sum",
+            "Sum of the committed offsets in the topic",
+            offset_sum,
+        );
+        writer.add_sample("lag_sum", "Unread messages in the topic", lag_sum);
+    }
+}

@@ -1,0 +1,271 @@
+//! Alerts, the timeline and Prometheus' metrics of made-up snapshots.
+
+use std::time::Duration;
+
+use sdtd_driver::PartitionInfo;
+use sdtd_driver::messaging::{BrokerAddress, TopicPartition};
+use sdtd_run::verify::InstanceStatus;
+
+use crate::alerts::AlertTracker;
+use crate::prometheus::format_metrics;
+use crate::timeline::{ClusterTimeline, TransitionKind};
+use crate::*;
+
+/// Returns a healthy cluster: two hosts with a broker each, one partition, and a group that keeps up.
+fn healthy_snapshot() -> ClusterSnapshot {
+    let mut snapshot = ClusterSnapshot::default();
+    for (id, host) in [(1, "a"), (2, "b")] {
+        let instance = format!("bus.broker@{host}");
+        snapshot.hosts.push(HostSnapshot {
+            name: host.parse().unwrap(),
+            usage: Some(HostUsage {
+                disk_free_bytes: Some(390),
+                disk_size_bytes: 1000,
+                ..HostUsage::default()
+            }),
+            cpu_history: vec![1.0, 0.2],
+            usage_age: Duration::ZERO,
+        });
+        snapshot.instances.push(InstanceSnapshot {
+            id: instance.parse().unwrap(),
+            process: Some(ProcessUsage {
+                state: ProcessState::Running,
+                ..ProcessUsage::default()
+            }),
+            metrics: [("latency".to_owned(), 5.0)].into(),
+            limits: [("latency".to_owned(), 5.0)].into(),
+            exported: [("bus_size".to_owned(), 7.0)].into(),
+            status: Some(InstanceStatus {
+                is_healthy: true,
+                role: "follower".to_owned(),
+                ..InstanceStatus::default()
+            }),
+        });
+        snapshot.brokers.push(BrokerAddress {
+            id,
+            instance: instance.parse().unwrap(),
+            address: host.to_owned(),
+            port: 1,
+        });
+    }
+    snapshot.topics.push(TopicSnapshot {
+        name: "clicks".to_owned(),
+        is_internal: false,
+        messages: Some(90),
+        messages_per_s: Some(3.0),
+        disk_bytes: None,
+        partitions: vec![PartitionSnapshot {
+            info: PartitionInfo {
+                index: 0,
+                leader: Some(2),
+                replicas: vec![1, 2],
+                in_sync: vec![1, 2],
+            },
+            is_healthy: true,
+            offsets: Some(10..100),
+            messages_per_s: Some(3.0),
+        }],
+    });
+    snapshot.groups.push(GroupSnapshot {
+        name: "a \"shop\"\n".to_owned(),
+        state: "Stable".to_owned(),
+        members: Vec::new(),
+        lag: Some(4),
+        read_per_s: None,
+        written_per_s: None,
+        catch_up_s: Some(0.0),
+        partitions: vec![GroupPartition {
+            id: TopicPartition::new("clicks", 0),
+            committed: Some(96),
+            end: Some(100),
+            lag: Some(4),
+            read_per_s: None,
+        }],
+    });
+    snapshot
+}
+
+fn set_state(snapshot: &mut ClusterSnapshot, state: ProcessState) {
+    snapshot.instances[0].process.as_mut().unwrap().state = state;
+}
+
+fn set_free_bytes(snapshot: &mut ClusterSnapshot, free: u64) {
+    snapshot.hosts[0].usage.as_mut().unwrap().disk_free_bytes = Some(free);
+}
+
+/// Returns the sentences of the alerts after a change of the healthy cluster.
+fn sentences_after(change: impl FnOnce(&mut ClusterSnapshot)) -> Vec<String> {
+    let (mut snapshot, mut tracker) = (healthy_snapshot(), AlertTracker::default());
+    change(&mut snapshot);
+    tracker.add_snapshot(&snapshot, 0);
+    tracker
+        .current_alerts()
+        .iter()
+        .map(|alert| alert.sentence())
+        .collect()
+}
+
+#[test]
+fn causes_come_first_and_hide_their_symptoms() {
+    assert_eq!(sentences_after(|_| {}), [""; 0]);
+    let unhealthy = Some(InstanceStatus::unavailable("out of sync"));
+    let sentences = sentences_after(|snapshot| snapshot.instances[1].status = unhealthy.clone());
+    assert_eq!(sentences, ["bus.broker@b is not healthy"]);
+    let sentences = sentences_after(|snapshot| {
+        set_state(snapshot, ProcessState::Frozen);
+        snapshot.instances[1].status = unhealthy;
+        snapshot.topics[0].partitions[0].is_healthy = false;
+    });
+    assert_eq!(
+        sentences,
+        [
+            "bus.broker@a is frozen",
+            "Partitions with a replica out of sync: 1"
+        ]
+    );
+    let sentences = sentences_after(|snapshot| {
+        set_state(snapshot, ProcessState::Down);
+        snapshot.hosts[0].usage_age = Duration::from_millis(2500);
+    });
+    assert_eq!(sentences, ["Host a does not answer"]);
+}
+
+#[test]
+fn values_beyond_their_limits_raise_alerts() {
+    let sentences = sentences_after(|snapshot| {
+        snapshot.instances[0].metrics["latency"] = 5.1;
+        snapshot.hosts[1].cpu_history = vec![1.0, 0.8];
+        set_free_bytes(snapshot, 140);
+    });
+    let expected = [
+        "A metric of bus.broker@a is above its limit",
+        "The data disk of a is filling up: 14% is free",
+        "The CPU of b is 90% busy",
+    ];
+    assert_eq!(sentences, expected);
+}
+
+#[test]
+fn a_restart_loop_is_one_alert() {
+    let (mut snapshot, mut tracker) = (healthy_snapshot(), AlertTracker::default());
+    snapshot.instances[0].status = Some(InstanceStatus::unavailable("port is closed"));
+    for (time, state) in [
+        (100, ProcessState::Down),
+        (130, ProcessState::Running),
+        (160, ProcessState::Down),
+    ] {
+        set_state(&mut snapshot, state);
+        tracker.add_snapshot(&snapshot, time);
+    }
+    let [alert] = tracker.current_alerts() else {
+        panic!("{tracker:?}")
+    };
+    assert!(alert.has_lasted(60, 160) && !alert.has_lasted(61, 160));
+    snapshot = healthy_snapshot();
+    assert!(!alert.is_undecidable_in(&snapshot));
+    snapshot.hosts[0].usage = None;
+    assert!(alert.is_undecidable_in(&snapshot));
+}
+
+#[test]
+fn a_disk_that_shrinks_for_half_an_hour_is_extrapolated() {
+    let (mut snapshot, mut tracker) = (healthy_snapshot(), AlertTracker::default());
+    for (time, free, count) in [(0, 390, 0), (1000, 380, 0), (2000, 370, 1), (5000, 369, 0)] {
+        set_free_bytes(&mut snapshot, free);
+        tracker.add_snapshot(&snapshot, time);
+        assert_eq!(tracker.current_alerts().len(), count, "at {time}");
+    }
+}
+
+/// Returns the times at which the alert for a group begins or ends, if 10 messages a second are written for 5 hours.
+fn list_lag_changes(step_s: usize, committed_at: fn(i64) -> i64) -> Vec<i64> {
+    let (mut snapshot, mut tracker, mut changes) =
+        (healthy_snapshot(), AlertTracker::default(), Vec::new());
+    for time in (0..18_000).step_by(step_s) {
+        snapshot.groups[0].lag = Some(time * 10 - committed_at(time));
+        snapshot.groups[0].partitions[0].end = Some(time * 10);
+        tracker.add_snapshot(&snapshot, time as u64);
+        let is_firing = tracker
+            .current_alerts()
+            .iter()
+            .any(|alert| alert.has_lasted(900, time as u64));
+        changes.extend((is_firing != (changes.len() % 2 == 1)).then_some(time));
+    }
+    changes
+}
+
+#[test]
+fn a_group_falls_behind_however_seldom_it_commits_or_is_checked() {
+    for step_s in [5, 307] {
+        assert_eq!(
+            list_lag_changes(step_s, |time| time / 30 * 300),
+            [0; 0],
+            "it keeps up"
+        );
+        assert_eq!(
+            list_lag_changes(step_s, |time| time / 30 * 240).len(),
+            1,
+            "it reads 80 %"
+        );
+        let changes = list_lag_changes(step_s, |time| if time < 5000 { 0 } else { time * 10 });
+        assert!(
+            matches!(changes[..], [900..1600, 5000..5400]),
+            "it pauses: {changes:?}"
+        );
+    }
+}
+
+#[test]
+fn the_timeline_has_restarts_elections_and_gaps_in_fixed_memory() {
+    let (mut snapshot, mut timeline) = (healthy_snapshot(), ClusterTimeline::default());
+    (0..1000).for_each(|time| timeline.add_snapshot(&snapshot, time));
+    assert_eq!(
+        (timeline.points.len(), timeline.transitions.len()),
+        (900, 0)
+    );
+    assert_eq!(
+        (timeline.points[0].messages, timeline.points[0].lag),
+        (Some(3), Some(4))
+    );
+    set_state(&mut snapshot, ProcessState::Down);
+    snapshot.instances[1].status.as_mut().unwrap().role = "leader".to_owned();
+    snapshot
+        .missing
+        .extend(snapshot.brokers.iter().map(|broker| MissingSource {
+            source: broker.instance.to_string(),
+            cause: String::new(),
+            silent_for_s: None,
+        }));
+    timeline.add_snapshot(&snapshot, 1000);
+    let kinds = Vec::from_iter(
+        timeline
+            .transitions
+            .iter()
+            .map(|transition| transition.kind),
+    );
+    assert_eq!(kinds, [TransitionKind::Stopped, TransitionKind::Role]);
+    assert_eq!(
+        (timeline.points[899].messages, timeline.points[899].lag),
+        (None, None)
+    );
+}
+
+#[test]
+fn metrics_have_the_exporters_names_and_no_unknown_values() {
+    let text = format_metrics(&healthy_snapshot());
+    for line in [
+        "bus_brokers 2",
+        r#"bus_broker_info{address="b:1",id="2"} 1"#,
+        r#"bus_topic_partition_current_offset{partition="0",topic="clicks"} 100"#,
+        r#"bus_topic_partition_leader_is_preferred{partition="0",topic="clicks"} 0"#,
+        r#"bus_consumergroup_lag_sum{consumergroup="a \"shop\"\n",topic="clicks"} 4"#,
+        r#"bus_size{member="bus.broker@a",host="a"} 7"#,
+    ] {
+        assert!(
+            text.lines().any(|found| found == line),
+            "no {line} in\n{text}"
+        );
+    }
+    assert_eq!(text.matches("# TYPE sdtd_host_up gauge").count(), 1);
+    assert!(!text.contains("topic_disk_bytes"), "{text}");
+}

@@ -1,0 +1,198 @@
+//! The last 15 minutes of a cluster: a point of each chart for each second, and the restarts and elections.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use serde::Serialize;
+
+use sdtd_model::id::InstanceId;
+
+use crate::collector::ClusterSnapshot;
+use crate::host_usage::{HostUsage, ProcessState};
+
+/// The number of points that are kept.
+const POINT_CAPACITY: usize = 900;
+/// The number of events that are kept.
+const EVENT_CAPACITY: usize = 100;
+
+/// The values of all charts in one second; `None` where no source answers.
+#[derive(Debug, Clone, Copy, Serialize)]
+pub struct ChartPoint {
+    /// The time in seconds since 1970.
+    pub time: u64,
+    /// The new messages per second in the users' partitions whose leaders answer.
+    pub messages: Option<u64>,
+    /// The sum of the known lags of all groups.
+    pub lag: Option<i64>,
+    /// The bytes per second that all hosts receive.
+    pub network: Option<u64>,
+    /// The bytes per second that all hosts write to their data disks.
+    pub written: Option<u64>,
+    /// The percentage of the busiest CPU.
+    pub cpu: Option<u64>,
+    /// The percentage of the busiest data disk.
+    pub disk: Option<u64>,
+}
+
+impl ChartPoint {
+    /// Computes the values of all charts from a snapshot that was taken at `time`.
+    #[must_use]
+    pub fn of_snapshot(snapshot: &ClusterSnapshot, time: u64) -> Self {
+        let has_broker = snapshot.brokers.iter().any(|broker| {
+            snapshot
+                .find_silence_cause(&broker.instance.to_string())
+                .is_none()
+        });
+        let topics = snapshot.topics.iter().filter(|topic| !topic.is_internal);
+        let partitions = topics.flat_map(|topic| &topic.partitions);
+        let messages: f64 = partitions
+            .filter_map(|partition| partition.messages_per_s)
+            .sum();
+        let mut lags = snapshot
+            .groups
+            .iter()
+            .filter(|group| {
+                group
+                    .partitions
+                    .iter()
+                    .any(|partition| partition.committed.is_some())
+            })
+            .map(|group| group.lag);
+        let lag = lags.try_fold(0, |sum, lag| Some(sum + lag?));
+        Self {
+            time,
+            messages: has_broker.then_some(messages.round() as u64),
+            lag: lag.filter(|_| has_broker && snapshot.has_all_groups()),
+            network: combine_hosts(snapshot, |usage| usage.received_bytes_per_s, |a, b| a + b),
+            written: combine_hosts(snapshot, |usage| usage.disk_write_bytes_per_s, |a, b| a + b),
+            cpu: combine_hosts(snapshot, |usage| usage.cpu * 100.0, f64::max),
+            disk: combine_hosts(snapshot, |usage| usage.disk_busy * 100.0, f64::max),
+        }
+    }
+}
+
+/// Combines one value of each host that answers, and rounds the result; `None` if no host answers.
+fn combine_hosts(
+    snapshot: &ClusterSnapshot,
+    value_of: fn(&HostUsage) -> f64,
+    combine: fn(f64, f64) -> f64,
+) -> Option<u64> {
+    let usages = snapshot.hosts.iter().flat_map(|host| &host.usage);
+    usages
+        .map(value_of)
+        .reduce(combine)
+        .map(|value| value.round() as u64)
+}
+
+/// What can happen to an instance between two snapshots.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TransitionKind {
+    /// Its processes run again.
+    Started,
+    /// Its processes ended.
+    Stopped,
+    /// Its processes were stopped by a signal.
+    Frozen,
+    /// Its host stopped answering.
+    Lost,
+    /// It has another role, as after an election.
+    Role,
+}
+
+impl TransitionKind {
+    /// All kinds.
+    pub const ALL: [Self; 5] = [
+        Self::Started,
+        Self::Stopped,
+        Self::Frozen,
+        Self::Lost,
+        Self::Role,
+    ];
+
+    /// Returns its sentence, in which `{subject}` stands for the instance and `{role}` for the new role.
+    #[must_use]
+    pub fn sentence(self) -> &'static str {
+        match self {
+            Self::Started => "{subject} runs again",
+            Self::Stopped => "{subject} went down",
+            Self::Frozen => "{subject} froze",
+            Self::Lost => "{subject} is out of reach",
+            Self::Role => "{subject} is now {role}",
+        }
+    }
+}
+
+/// A change of an instance's state or role, with its time.
+#[derive(Debug, Clone)]
+pub struct InstanceTransition {
+    /// When it was seen, in seconds since 1970.
+    pub time: u64,
+    /// What happened.
+    pub kind: TransitionKind,
+    /// The instance.
+    pub instance: InstanceId,
+    /// Its last known role.
+    pub role: String,
+}
+
+/// Ring buffers of chart points and of the transitions of instances.
+#[derive(Debug, Default)]
+pub struct ClusterTimeline {
+    /// The points, the oldest first.
+    pub points: VecDeque<ChartPoint>,
+    /// The transitions, the oldest first.
+    pub transitions: VecDeque<InstanceTransition>,
+    /// The last state and the last known role of each instance.
+    previous: BTreeMap<InstanceId, (Option<ProcessState>, String)>,
+}
+
+impl ClusterTimeline {
+    /// Adds the transitions since the last snapshot, and a point unless there is one for this second.
+    pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, time: u64) {
+        if self.points.back().is_none_or(|point| point.time < time) {
+            self.points
+                .push_back(ChartPoint::of_snapshot(snapshot, time));
+        }
+        for instance in &snapshot.instances {
+            let state = instance.process.map(|process| process.state);
+            let is_starting_up = state.is_none()
+                && snapshot
+                    .find_silence_cause(instance.id.host.as_str())
+                    .is_none();
+            if is_starting_up {
+                continue;
+            }
+            let (previous_state, role) = self
+                .previous
+                .entry(instance.id.clone())
+                .or_insert((state, String::new()));
+            let mut kinds = Vec::new();
+            if std::mem::replace(previous_state, state) != state {
+                kinds.push(match state {
+                    Some(ProcessState::Running) => TransitionKind::Started,
+                    Some(ProcessState::Down) => TransitionKind::Stopped,
+                    Some(ProcessState::Frozen) => TransitionKind::Frozen,
+                    None => TransitionKind::Lost,
+                });
+            }
+            let status = instance.status.as_ref();
+            if let Some(status) =
+                status.filter(|status| !["", "-", role].contains(&status.role.as_str()))
+            {
+                kinds.extend((!role.is_empty()).then_some(TransitionKind::Role));
+                role.clone_from(&status.role);
+            }
+            self.transitions
+                .extend(kinds.into_iter().map(|kind| InstanceTransition {
+                    time,
+                    kind,
+                    instance: instance.id.clone(),
+                    role: role.clone(),
+                }));
+        }
+        self.points
+            .drain(..self.points.len().saturating_sub(POINT_CAPACITY));
+        self.transitions
+            .drain(..self.transitions.len().saturating_sub(EVENT_CAPACITY));
+    }
+}

@@ -1,0 +1,156 @@
+//! Asks an instance for its role, version and health, by the `status:` probes of its descriptor.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use sdtd_catalog::Probe;
+use sdtd_catalog::descriptor::StatusProbes;
+use sdtd_driver::ProbeAnswer;
+use sdtd_model::text_for_people::count_noun;
+use sdtd_plan::InstanceView;
+
+use super::probe::Prober;
+
+/// The longest that all questions to one instance may take.
+const DEADLINE: Duration = Duration::from_secs(10);
+
+/// Role, version and health of an instance, as its probes report them.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct InstanceStatus {
+    /// Its role in the service, such as `leader`; empty if it has none, and `-` if it does not say.
+    pub role: String,
+    /// The version that it reports.
+    pub version: Option<String>,
+    /// Whether all its health probes hold.
+    pub is_healthy: bool,
+    /// A few words on its health, or why it is not healthy.
+    pub health: String,
+}
+
+impl InstanceStatus {
+    /// Creates the status of an instance that can't be probed, with the reason as its health.
+    #[must_use]
+    pub fn unavailable(reason: &str) -> Self {
+        Self {
+            health: reason.to_owned(),
+            ..Self::default()
+        }
+    }
+}
+
+impl Prober {
+    /// Probes an instance for its role, version and health. It is unhealthy if that takes more than 10 seconds.
+    pub async fn probe_status(&self, member: &InstanceView) -> InstanceStatus {
+        let Some(role) = self.view.role_view(&member.id) else {
+            return InstanceStatus::unavailable("unknown role");
+        };
+        let status = tokio::time::timeout(DEADLINE, self.run_status_probes(&role.status, member));
+        let status = status.await;
+        status.unwrap_or_else(|_| InstanceStatus::unavailable("no answer in time"))
+    }
+
+    /// Runs the status probes on an instance one after another, until a health probe fails.
+    async fn run_status_probes(
+        &self,
+        probes: &StatusProbes,
+        member: &InstanceView,
+    ) -> InstanceStatus {
+        let mut status = InstanceStatus {
+            is_healthy: true,
+            ..InstanceStatus::default()
+        };
+        if let Some(probe) = &probes.role {
+            let answer = self.probe_instance(probe, member).await;
+            let captured = answer.value().unwrap_or("-");
+            let name = probes.role_names.get(captured);
+            name.map_or(captured, String::as_str)
+                .clone_into(&mut status.role);
+        }
+        if let Some(probe) = &probes.version {
+            let answer = self.probe_instance(probe, member).await;
+            status.version = answer.value().map(str::to_owned);
+        }
+        for probe in &probes.health {
+            match self.probe_instance(probe, member).await {
+                ProbeAnswer::Yes(value) => status.health = describe_health(probe, value, probes),
+                ProbeAnswer::NotYet(reason) | ProbeAnswer::Broken(reason) => {
+                    (status.is_healthy, status.health) = (false, reason);
+                    break;
+                }
+            }
+        }
+        status
+    }
+}
+
+/// Describes a healthy instance: by a count such as `12 regions`, by the probe's answer, or as `ok`.
+fn describe_health(probe: &Probe, value: Option<String>, status: &StatusProbes) -> String {
+    let number = value.as_deref().and_then(|value| value.parse().ok());
+    if let (Some(noun), Some(number)) = (&status.counted, number) {
+        return count_noun(number, noun);
+    }
+    value
+        .filter(|_| !reads_raw_answer(probe))
+        .unwrap_or_else(|| "ok".to_owned())
+}
+
+/// Whether a probe is or contains an `Http` or `Send` probe, whose raw answer is not shown as an instance's health.
+fn reads_raw_answer(probe: &Probe) -> bool {
+    match probe {
+        Probe::Http { .. } | Probe::Send { .. } => true,
+        Probe::Others(probe) | Probe::AnyOfRole { probe, .. } => reads_raw_answer(probe),
+        Probe::AnyOf(probes) => probes.iter().any(reads_raw_answer),
+        Probe::Tcp(_)
+        | Probe::Exec { .. }
+        | Probe::Quorum
+        | Probe::QuorumOfOthers
+        | Probe::QuorumLeader
+        | Probe::Driver(_) => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sdtd_catalog::Catalog;
+    use sdtd_model::id::RoleName;
+
+    /// What `status` shows of an instance that answers its last question with this value.
+    fn shown(catalog: &Catalog, (service, role): (&str, &str), value: &str) -> String {
+        let mut folders = catalog.iter();
+        let folder = folders.find(|(name, _)| name.as_str() == service);
+        let (_, folder) = folder.expect("the service");
+        let role = &folder.descriptor.roles[&role.parse::<RoleName>().expect("a name")];
+        let probe = role.status.health.last().expect("a question");
+        describe_health(probe, Some(value.to_owned()), &role.status)
+    }
+
+    #[test]
+    fn a_word_of_a_protocol_is_not_shown_as_health() {
+        let catalog = Catalog::load(&[]).unwrap();
+        let mut asked = 0;
+        for (service, folder) in catalog.iter() {
+            for (role, words) in &folder.descriptor.roles {
+                let status = &words.status;
+                if status.health.last().is_some_and(reads_raw_answer) && status.counted.is_none() {
+                    let place = (service.as_str(), role.as_str());
+                    assert_eq!(shown(&catalog, place, "true"), "ok", "{place:?}");
+                    asked += 1;
+                }
+            }
+        }
+        assert!(asked > 3);
+    }
+
+    #[test]
+    fn a_number_is_shown_with_what_it_counts() {
+        let status = StatusProbes {
+            counted: Some("region".to_owned()),
+            ..StatusProbes::default()
+        };
+        let probe = Probe::Tcp("region".to_owned());
+        let shown = |value: &str| describe_health(&probe, Some(value.to_owned()), &status);
+        assert_eq!([shown("1"), shown("2")], ["1 region", "2 regions"]);
+    }
+}

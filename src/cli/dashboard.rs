@@ -1,0 +1,256 @@
+//! `sdtd dashboard`: serves a live web page of the cluster, and its metrics for Prometheus.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use tokio::net::TcpListener;
+
+use sdtd_drill::drill_spec::{DrillSpec, FaultSpec};
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_monitor::prometheus::{format_alerting_rules, format_grafana_dashboard};
+use sdtd_plan::memory_budget::planned_memory_budgets;
+use sdtd_traffic::quantities::parse_duration;
+
+use crate::dashboard::{AccessGuard, AccessOptions, ClusterConnection, Dashboard, serve_requests};
+use crate::diagram::Diagram;
+use crate::report::{hide_secrets, print_note, standard_output};
+
+use super::live_cluster::{
+    MessageService, begin_silent_run, create_deployed_prober, start_full_collector,
+};
+use super::setup::{self, CommandRun, OpenedInventory};
+use super::{GlobalArgs, InventoryArg, output_error, print_text};
+
+/// The variable, in the secrets or in the environment, that has the dashboard's password.
+const PASSWORD_VARIABLE: &str = "DASHBOARD_PASSWORD";
+/// The fewest characters of that password.
+const SHORTEST_PASSWORD: usize = 12;
+/// How long the first samples may take before pages show the rest; a frozen instance answers no probe.
+const FIRST_SAMPLES_WITHIN: Duration = Duration::from_secs(2);
+
+/// Arguments of `sdtd dashboard`.
+#[derive(Debug, Args)]
+pub struct DashboardArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Listen on this address. Beyond loopback it needs DASHBOARD_PASSWORD, is read-only, and hides messages.
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:7380")]
+    listen: SocketAddr,
+    /// Accept requests for this host name too, such as that of a proxy (may be repeated).
+    #[arg(long, value_name = "HOST")]
+    name: Vec<String>,
+    /// Offer no actions.
+    #[arg(long)]
+    read_only: bool,
+    /// Hide the contents of messages.
+    #[arg(long, conflicts_with = "messages")]
+    no_messages: bool,
+    /// Show the contents of messages beyond loopback too.
+    #[arg(long)]
+    messages: bool,
+    /// Print a file for the metrics, and end; contacts no host.
+    #[arg(long, value_name = "FILE")]
+    print: Option<MonitoringFile>,
+    /// With `--print prometheus-rules`: fire every alert after this time, instead of its own.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "print")]
+    alert_after: Option<Duration>,
+}
+
+/// The files that `sdtd dashboard --print` prints.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum MonitoringFile {
+    /// Alerting rules for Prometheus.
+    PrometheusRules,
+    /// A dashboard that Grafana imports.
+    GrafanaDashboard,
+}
+
+/// Runs `sdtd dashboard`: serves the web page until Ctrl-C, whichever hosts are down; with `--print` only prints a file.
+///
+/// # Errors
+/// When the inventory is wrong, the address is taken, or a needed password is missing.
+pub async fn run(global: &GlobalArgs, args: &DashboardArgs) -> Result<(), CommandFailure> {
+    let opened = setup::open_inventory(global, &args.inventory)?;
+    if let Some(file) = args.print {
+        return print_text(&format_monitoring_file(&opened, file, args.alert_after));
+    }
+    let is_loopback = args.listen.ip().is_loopback();
+    let password = find_password(&opened, is_loopback)?;
+    let listener = TcpListener::bind(args.listen).await.map_err(|error| {
+        let cause = format!("the dashboard can't listen on {}: {error}", args.listen);
+        Problem::new(ErrorCode::DashboardCannotListen, cause)
+            .with_help("choose another address with `--listen`")
+    })?;
+    let guard = AccessGuard::new(AccessOptions {
+        address: listener.local_addr().map_err(output_error)?,
+        names: args.name.clone(),
+        password,
+        // An action is a run of its own, which can't ask for the password of sudo.
+        allows_actions: is_loopback && !args.read_only && !global.ask_become_pass,
+        shows_messages: args.messages || is_loopback && !args.no_messages,
+    });
+    let cluster = opened.loaded.cluster.name.to_string();
+    let state_folder = opened.dirs.cluster_state_folder(&cluster);
+    let invocation = setup::self_invocation(global, &opened.loaded.path)?;
+    let dashboard = Arc::new(Dashboard::new(cluster, guard, invocation, state_folder));
+    print_link(global, &dashboard.guard, &listener)?;
+    tokio::spawn(Arc::clone(&dashboard).refresh_forever());
+    let server = tokio::spawn(serve_requests(listener, Arc::clone(&dashboard)));
+    let global = global.without_questions();
+    let result = tokio::select! {
+        result = stay_connected(&global, &args.inventory, opened, &dashboard) => result,
+        Ok(Err(error)) = server => Err(Problem::new(ErrorCode::DashboardCannotListen, error.to_string()).into()),
+        _ = tokio::signal::ctrl_c() => Ok(()),
+    };
+    if dashboard.has_running_action() {
+        print_note("an action that was confirmed runs on to its end; `sdtd history show` shows it");
+    }
+    result
+}
+
+/// Formats the rules for Prometheus or the dashboard for Grafana, with the names of this cluster.
+fn format_monitoring_file(
+    opened: &OpenedInventory,
+    file: MonitoringFile,
+    alert_after: Option<Duration>,
+) -> String {
+    let cluster = &opened.loaded.cluster;
+    let service = cluster.services.keys().find(|name| {
+        opened
+            .catalog
+            .service_folder(name)
+            .is_some_and(|folder| folder.descriptor.topics.is_some())
+    });
+    let service = service.map(|name| name.as_str().replace('-', "_"));
+    match file {
+        MonitoringFile::PrometheusRules => {
+            format_alerting_rules(service.as_deref(), alert_after.map(|delay| delay.as_secs()))
+        }
+        MonitoringFile::GrafanaDashboard => {
+            format_grafana_dashboard(cluster.name.as_str(), service.as_deref())
+        }
+    }
+}
+
+/// Returns the password from the secrets or the environment; fails if it is short, or missing beyond loopback.
+fn find_password(
+    opened: &OpenedInventory,
+    is_loopback: bool,
+) -> Result<Option<String>, CommandFailure> {
+    let stored = opened
+        .secret_store
+        .secrets()
+        .variables
+        .get(PASSWORD_VARIABLE)
+        .cloned();
+    let cause = match stored.or_else(|| std::env::var(PASSWORD_VARIABLE).ok()) {
+        None if is_loopback => return Ok(None),
+        None => "other machines could reach the dashboard, and it has no password".to_owned(),
+        Some(password) if password.chars().count() < SHORTEST_PASSWORD => {
+            format!("the dashboard's password has fewer than {SHORTEST_PASSWORD} characters")
+        }
+        Some(password) => {
+            hide_secrets(vec![password.clone()]);
+            return Ok(Some(password));
+        }
+    };
+    let help = format!(
+        "set {PASSWORD_VARIABLE} under `variables:` in {}, or in the environment",
+        opened.secret_store.source()
+    );
+    Err(CommandFailure::new(
+        FailureKind::Usage,
+        Problem::new(ErrorCode::DashboardNeedsPassword, cause).with_help(help),
+    ))
+}
+
+/// Prints the address to open: with a one-time token on loopback, else without.
+fn print_link(
+    global: &GlobalArgs,
+    guard: &AccessGuard,
+    listener: &TcpListener,
+) -> Result<(), CommandFailure> {
+    let (url, login) = match guard.is_loopback() {
+        true => (guard.login_link(), "The link works once."),
+        false => (
+            format!("http://{}/", listener.local_addr().map_err(output_error)?),
+            "Log in with any name and the password.",
+        ),
+    };
+    if global.json {
+        let event = serde_json::json!({ "v": SCHEMA, "event": "listening", "url": url });
+        return standard_output()
+            .write_json_line(&event)
+            .map_err(output_error);
+    }
+    print_text(&format!("Open {url}\n{login} Ctrl-C ends the dashboard."))
+}
+
+/// Connects to the cluster, and again whenever the dashboard needs it; returns only if the first attempt can't begin.
+async fn stay_connected(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    opened: OpenedInventory,
+    dashboard: &Dashboard,
+) -> Result<(), CommandFailure> {
+    let mut run = begin_silent_run(global, opened, "dashboard").await?;
+    let connection = open_connection(&mut run).await;
+    let _ = tokio::time::timeout(FIRST_SAMPLES_WITHIN, connection.collector.first_snapshot()).await;
+    dashboard.replace_connection(connection);
+    loop {
+        dashboard.wait_until_outdated().await;
+        match setup::open_inventory(global, inventory) {
+            Ok(opened) => reconnect_session(&mut run, opened).await,
+            Err(failure) => print_note(&format!(
+                "the dashboard keeps the previous inventory: {failure}"
+            )),
+        }
+        let connection = open_connection(&mut run).await;
+        // The previous connection serves until the new one knows its rates, so that the charts have no gap.
+        connection.collector.snapshot_with_rates().await;
+        dashboard.replace_connection(connection);
+    }
+}
+
+/// Gives a run's session the hosts, services and secrets of an inventory that was read again, and new connections.
+async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
+    let session = &mut run.session;
+    let hosts = opened.loaded.cluster.hosts.values().cloned().collect();
+    let (connected, missing) = session.host_connector.connect(hosts).await;
+    (session.connected_hosts, session.missing, session.lost) =
+        (Arc::new(connected), missing, Vec::new());
+    (session.cluster, session.catalog) = (opened.loaded.cluster, opened.catalog);
+    session.secrets = opened.secret_store.secrets().clone();
+}
+
+/// Reads the facts of the reachable hosts, starts to sample the cluster, and collects what pages need to know of it.
+async fn open_connection(run: &mut CommandRun) -> ClusterConnection {
+    let (facts, failed) = run.session.fetch_reachable_facts().await;
+    let session = &run.session;
+    let prober = create_deployed_prober(run, &facts);
+    let roles = prober.view.roles.iter().map(|role| &role.role);
+    let scalable = roles.filter(|role| {
+        session
+            .catalog
+            .role_spec(&role.service, &role.role)
+            .is_some_and(|spec| spec.scale.is_some())
+    });
+    let mut drills = DrillSpec::load_all(&session.catalog).unwrap_or_default();
+    drills.retain(|drill| session.cluster.drills && drill.fault != FaultSpec::Lose);
+    ClusterConnection {
+        collector: start_full_collector(run, &facts),
+        client: MessageService::find(run, &facts)
+            .ok()
+            .map(|service| service.client),
+        absent_hosts: failed.into_iter().map(|(host, _)| host).collect(),
+        memory_budgets: planned_memory_budgets(session.plan_input(&facts)),
+        diagram: Diagram::new(&session.cluster, &session.catalog, &prober.view),
+        scalable_roles: scalable.map(ToString::to_string).collect(),
+        drills,
+        prober,
+    }
+}

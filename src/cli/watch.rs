@@ -1,0 +1,307 @@
+//! `sdtd watch`: checks the cluster every few minutes, and sends each alert once, and one message when it is over.
+//!
+//! 1. A check looks until every new condition with a delay of at most a minute has lasted or ended.
+//! 2. While a run of sdtd holds the cluster's lock, a check sends only alerts that no run causes.
+//! 3. What was sent is kept in a file, so separate checks from a timer behave as one program. What could not be sent is
+//!    sent again by the next check.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use serde::{Deserialize, Serialize};
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::unix_time_seconds;
+use sdtd_monitor::alert_kind::AlertKind;
+use sdtd_monitor::alerts::{Alert, AlertTracker};
+use sdtd_monitor::{ClusterSnapshot, Collector};
+use sdtd_run::session::{DeployOptions, PackagePolicy, RequestedAction};
+use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
+
+use crate::report::notification::{AlertChannels, AlertNotification};
+use crate::report::{print_failure, standard_output};
+
+use super::live_cluster::{begin_silent_run, start_full_collector};
+use super::setup::{self, CommandRun};
+use super::{GlobalArgs, InventoryArg, output_error, print_text};
+
+/// The longest delay of an alert for which a check waits; longer ones span several checks.
+const LONGEST_WAIT_S: u64 = 60;
+
+/// Arguments of `sdtd watch`.
+#[derive(Debug, Args)]
+pub struct WatchArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Check once and end, for a timer; the exit code is 4 while an alert is open.
+    #[arg(long)]
+    once: bool,
+    /// The pause between two checks.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration, conflicts_with = "once")]
+    every: Duration,
+    /// Post each alert to this address as JSON; Slack, Mattermost and Discord understand it.
+    #[arg(long, value_name = "URL", env = "SDTD_WEBHOOK", hide_env_values = true)]
+    webhook: Option<reqwest::Url>,
+    /// Run this shell command for each alert, with the text on its input and the fields in SDTD_ALERT_*.
+    #[arg(long, value_name = "COMMAND")]
+    command: Option<String>,
+    /// Send every alert after this time, instead of its own.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    alert_after: Option<Duration>,
+    /// Send a made-up alert, and end; contacts no host.
+    #[arg(long)]
+    test: bool,
+}
+
+impl WatchArgs {
+    /// Returns the seconds for which an alert's condition must hold before it is sent.
+    fn delay_of(&self, alert: &Alert) -> u64 {
+        self.alert_after
+            .map_or(alert.kind.definition().delay_s, |delay| delay.as_secs())
+    }
+
+    /// Returns where alerts are sent.
+    fn alert_channels(&self) -> AlertChannels {
+        AlertChannels {
+            webhook: self.webhook.clone(),
+            command: self.command.clone(),
+        }
+    }
+}
+
+/// What one check passes on to the next, in the file `watch.json` of the cluster's state folder.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct WatchMemory {
+    tracker: AlertTracker,
+    /// The alerts that were sent and are not over.
+    open: Vec<Alert>,
+}
+
+impl WatchMemory {
+    /// Reads the file; starts afresh if it is missing or damaged, which at worst repeats an alert.
+    fn load_from(path: &Path) -> Self {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        serde_json::from_slice(&bytes).unwrap_or_default()
+    }
+
+    /// Replaces the file in one step.
+    fn save_to(&self, path: &Path) -> anyhow::Result<()> {
+        let folder = path.parent().unwrap_or(path);
+        std::fs::create_dir_all(folder)?;
+        let file = tempfile::NamedTempFile::new_in(folder)?;
+        serde_json::to_writer(&file, self)?;
+        file.persist(path)?;
+        Ok(())
+    }
+}
+
+/// Runs `sdtd watch`: checks the cluster once or until Ctrl-C, and sends the alerts that have begun or ended.
+///
+/// # Errors
+/// When the inventory is wrong at the start; with `--once` also when an alert is open or can't be sent.
+pub async fn run(global: &GlobalArgs, args: &WatchArgs) -> Result<(), CommandFailure> {
+    let cluster = setup::open_inventory(global, &args.inventory)?
+        .loaded
+        .cluster
+        .name;
+    if args.test {
+        let notification = AlertNotification::for_test(cluster.as_str());
+        let results = args.alert_channels().send_notification(&notification).await;
+        print_notification(global, &notification)?;
+        return Ok(results.into_iter().collect::<Result<(), _>>()?);
+    }
+    let global = global.without_questions();
+    let checks = async {
+        loop {
+            match check_cluster(&global, args).await {
+                result if args.once => return result,
+                Err(failure) if !failure.problems.is_empty() => {
+                    print_failure(&failure, global.json)
+                }
+                _ => {}
+            }
+            tokio::time::sleep(args.every).await;
+        }
+    };
+    tokio::select! {
+        result = checks => result,
+        _ = tokio::signal::ctrl_c() => Ok(()),
+    }
+}
+
+/// Checks the cluster, and sends what has begun or ended; fails if an alert is open or can't be sent.
+async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), CommandFailure> {
+    let mut run = begin_silent_run(
+        global,
+        setup::open_inventory(global, &args.inventory)?,
+        "watch",
+    )
+    .await?;
+    let (cluster, path) = (
+        run.session.cluster.name.to_string(),
+        run.state_folder().join("watch.json"),
+    );
+    let mut memory = WatchMemory::load_from(&path);
+    let (facts, _) = run.session.fetch_reachable_facts().await;
+    let collector = start_full_collector(&run, &facts);
+    let snapshot = wait_for_pending_alerts(&collector, args, &mut memory.tracker).await;
+    let mut current = memory.tracker.current_alerts().to_vec();
+    // A plan would also start what is down, so it shows drift only in a cluster without outages.
+    let can_plan =
+        !snapshot.has_active_run() && !current.iter().any(|alert| alert.kind.is_outage());
+    let drift = if can_plan {
+        find_drift(&run).await.ok()
+    } else {
+        None
+    };
+    let previous_drift = memory
+        .open
+        .iter()
+        .find(|alert| alert.kind == AlertKind::ClusterDrifted);
+    current.extend(drift.unwrap_or(previous_drift.cloned()));
+    // A run may have begun while the plan was made.
+    let has_active_run = snapshot.has_active_run() || collector.snapshot().has_active_run();
+    drop(collector);
+    run.close().await;
+    let mut changes = list_changes(args, &memory.open, &current, &snapshot);
+    changes.retain(|(alert, _)| !(has_active_run && alert.kind.is_expected_during_runs()));
+    let mut result = Ok(());
+    for (alert, is_over) in changes {
+        let notification = AlertNotification::new(&cluster, &alert, is_over);
+        let results = args.alert_channels().send_notification(&notification).await;
+        // Once one channel has it, sending it again would flood that one.
+        if results.is_empty() || results.iter().any(Result::is_ok) {
+            memory.open.retain(|open| open.key() != alert.key());
+            memory.open.extend((!is_over).then_some(alert));
+        }
+        let sent = results
+            .into_iter()
+            .collect::<Result<(), _>>()
+            .map_err(CommandFailure::from);
+        result = result
+            .and(sent)
+            .and(print_notification(global, &notification));
+    }
+    memory
+        .save_to(&path)
+        .with_context(|| format!("can't write {}", path.display()))?;
+    print_check(global, has_active_run, &memory.open)?;
+    result?;
+    match memory.open.is_empty() {
+        true => Ok(()),
+        false => Err(CommandFailure {
+            kind: FailureKind::Unverified,
+            problems: Vec::new(),
+        }),
+    }
+}
+
+/// Adds snapshots to the tracker until no alert with a short delay is pending, or a run is active; returns the last.
+async fn wait_for_pending_alerts(
+    collector: &Collector,
+    args: &WatchArgs,
+    tracker: &mut AlertTracker,
+) -> ClusterSnapshot {
+    let mut snapshot = collector.snapshot_with_rates().await;
+    let deadline = unix_time_seconds() + 2 * LONGEST_WAIT_S;
+    loop {
+        let now = unix_time_seconds();
+        tracker.add_snapshot(&snapshot, now);
+        if snapshot.has_active_run() {
+            tracker.forget_effects_of_run();
+            return snapshot;
+        }
+        let is_pending = tracker.current_alerts().iter().any(|alert| {
+            let delay_s = args.delay_of(alert);
+            delay_s <= LONGEST_WAIT_S && !alert.has_lasted(delay_s, now)
+        });
+        if !is_pending || now >= deadline {
+            return snapshot;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        snapshot = collector.snapshot();
+    }
+}
+
+/// Plans a deploy, and returns an alert if it would change something or is refused; fails if no plan can be made.
+async fn find_drift(run: &CommandRun) -> Result<Option<Alert>, CommandFailure> {
+    let request = RequestedAction::Deploy(DeployOptions::default()).into();
+    let mut session = run.session.without_events();
+    let cause = match session
+        .prepare_plan(&request, PackagePolicy::OnlyName)
+        .await
+    {
+        Ok(prepared) if prepared.plan.is_empty() => return Ok(None),
+        Ok(prepared) => {
+            let titles = prepared.plan.waves.iter().map(|wave| wave.title.clone());
+            format!(
+                "a deploy would: {}",
+                sdtd_model::text_for_people::join_first(titles, 3, "; ")
+            )
+        }
+        Err(failure) if failure.kind == FailureKind::Refused => failure.to_string(),
+        Err(failure) => return Err(failure),
+    };
+    Ok(Some(Alert {
+        cause,
+        ..Alert::new(AlertKind::ClusterDrifted, "")
+    }))
+}
+
+/// Lists the alerts that have lasted and were not sent yet, and with `true` the open ones that are over.
+fn list_changes(
+    args: &WatchArgs,
+    open: &[Alert],
+    current: &[Alert],
+    snapshot: &ClusterSnapshot,
+) -> Vec<(Alert, bool)> {
+    let now = unix_time_seconds();
+    let begun = current.iter().filter(|alert| {
+        alert.has_lasted(args.delay_of(alert), now)
+            && open.iter().all(|open| open.key() != alert.key())
+    });
+    let ended = open.iter().filter(|alert| {
+        !alert.is_undecidable_in(snapshot)
+            && current.iter().all(|current| current.key() != alert.key())
+    });
+    let begun = begun.map(|alert| (alert.clone(), false));
+    begun
+        .chain(ended.map(|alert| (alert.clone(), true)))
+        .collect()
+}
+
+/// Prints a notification as a line of text or of JSON.
+fn print_notification(
+    global: &GlobalArgs,
+    notification: &AlertNotification,
+) -> Result<(), CommandFailure> {
+    let mut output = standard_output();
+    let printed = if global.json {
+        output.write_json_line(notification)
+    } else {
+        output.write_line(&notification.text)
+    };
+    printed.map_err(output_error)
+}
+
+/// Prints the time and the result of a check, unless the output is quiet or JSON.
+fn print_check(
+    global: &GlobalArgs,
+    has_active_run: bool,
+    open: &[Alert],
+) -> Result<(), CommandFailure> {
+    if global.quiet || global.json {
+        return Ok(());
+    }
+    let result = match open {
+        _ if has_active_run => "a run of sdtd is under way".to_owned(),
+        [] => "no alerts".to_owned(),
+        _ => format!(
+            "open: {}",
+            Vec::from_iter(open.iter().map(Alert::sentence)).join("; ")
+        ),
+    };
+    print_text(&format!("{}  {result}", format_local_time(now_ms())))
+}

@@ -1,0 +1,213 @@
+//! Decides whether a request may be answered. The rules, in order:
+//!
+//! 1. `Host` names this server, which stops DNS rebinding.
+//! 2. `Origin`, if present, is this server. A POST must have it, and a header that forms of other sites can't set.
+//! 3. The request has the session cookie, which a one-time token buys, or the password (RFC 7617).
+//!    Browsers send cookies to all ports of a host, so a POST with the cookie also needs the script's secret.
+//! 4. The options allow what the route does.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Mutex, PoisonError};
+
+use axum::http::header::{AUTHORIZATION, COOKIE, HOST, ORIGIN};
+use axum::http::uri::Authority;
+use axum::http::{HeaderMap, Method, StatusCode};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use sha2::{Digest, Sha256};
+
+/// The header that the page's script adds to each POST.
+const SCRIPT_HEADER: &str = "x-sdtd-request";
+
+/// What the command line allows.
+pub struct AccessOptions {
+    /// The address on which the server listens.
+    pub address: SocketAddr,
+    /// Further host names under which it is reached.
+    pub names: Vec<String>,
+    /// The password that may be used instead of a token.
+    pub password: Option<String>,
+    /// Whether actions are allowed.
+    pub allows_actions: bool,
+    /// Whether the contents of messages are shown.
+    pub shows_messages: bool,
+}
+
+/// What a route gives access to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Permission {
+    /// Nothing of the cluster: scripts, styles, and the login.
+    Anonymous,
+    /// The state of the cluster.
+    Read,
+    /// The contents of messages.
+    Messages,
+    /// Changes of the cluster.
+    Actions,
+}
+
+/// The status and the sentence with which a request is refused.
+pub(super) type HttpRefusal = (StatusCode, &'static str);
+
+/// Checks requests against the options, the session cookie and the one-time token.
+pub struct AccessGuard {
+    /// What the command line allows.
+    pub(super) options: AccessOptions,
+    token: Mutex<String>,
+    session: String,
+    /// The value of [`SCRIPT_HEADER`], which the page keeps where no other port can read it.
+    pub(super) script_secret: String,
+}
+
+impl AccessGuard {
+    /// Creates a guard with a new token and new secrets.
+    #[must_use]
+    pub fn new(options: AccessOptions) -> Self {
+        Self {
+            options,
+            token: Mutex::new(generate_secret()),
+            session: generate_secret(),
+            script_secret: generate_secret(),
+        }
+    }
+
+    /// Returns the link that logs one browser in. The token follows `#`, so it reaches no log and no link preview.
+    #[must_use]
+    pub fn login_link(&self) -> String {
+        let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
+        format!("http://{}/#token={token}", self.options.address)
+    }
+
+    /// Whether only this machine can connect.
+    #[must_use]
+    pub fn is_loopback(&self) -> bool {
+        self.options.address.ip().is_loopback()
+    }
+
+    /// Replaces the token if this is the right one, and returns the session's `Set-Cookie` value.
+    pub(super) fn redeem_token(&self, given: &str) -> Option<String> {
+        let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
+        is_same_secret(given, &token).then(|| {
+            *token = generate_secret();
+            format!(
+                "{}={}; HttpOnly; SameSite=Strict",
+                self.cookie_name(),
+                self.session
+            )
+        })
+    }
+
+    /// Whether the options allow routes with this permission at all.
+    pub(super) fn allows_permission(&self, permission: Permission) -> bool {
+        match permission {
+            Permission::Anonymous | Permission::Read => true,
+            Permission::Messages => self.options.shows_messages,
+            Permission::Actions => self.options.allows_actions,
+        }
+    }
+
+    /// Checks a request for a route with this permission by the rules of this module.
+    pub(super) fn check_request(
+        &self,
+        method: &Method,
+        headers: &HeaderMap,
+        permission: Permission,
+    ) -> Result<(), HttpRefusal> {
+        let host = headers
+            .get(HOST)
+            .and_then(|host| host.to_str().ok())
+            .unwrap_or_default();
+        if !self.is_own_host(host) {
+            return Err((
+                StatusCode::MISDIRECTED_REQUEST,
+                "This is not a name of the dashboard. `--name` adds one.",
+            ));
+        }
+        let is_own_origin = headers.get(ORIGIN).map(|origin| {
+            ["http", "https"]
+                .iter()
+                .any(|scheme| *origin == format!("{scheme}://{host}"))
+        });
+        let is_from_own_script = is_own_origin == Some(true) && headers.contains_key(SCRIPT_HEADER);
+        if is_own_origin == Some(false) || !method.is_safe() && !is_from_own_script {
+            return Err((
+                StatusCode::FORBIDDEN,
+                "Only the dashboard's own pages may send this request.",
+            ));
+        }
+        if permission != Permission::Anonymous && !self.is_authenticated(method, headers) {
+            return Err((
+                StatusCode::UNAUTHORIZED,
+                "Open the link that `sdtd dashboard` printed last.",
+            ));
+        }
+        match self.allows_permission(permission) {
+            true => Ok(()),
+            false => Err((
+                StatusCode::FORBIDDEN,
+                "The options of `sdtd dashboard` do not allow this.",
+            )),
+        }
+    }
+
+    /// Whether a `Host` header names this server. Any port is accepted, for tunnels and proxies.
+    fn is_own_host(&self, header: &str) -> bool {
+        let Ok(authority) = header.parse::<Authority>() else {
+            return false;
+        };
+        let name = authority.host().to_ascii_lowercase();
+        let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
+        // Nobody can rebind an address, so a server that others may reach accepts all.
+        name == "localhost"
+            || address.is_ok_and(|address| address.is_loopback() || !self.is_loopback())
+            || self
+                .options
+                .names
+                .iter()
+                .any(|known| known.eq_ignore_ascii_case(&name))
+    }
+
+    /// Whether a request has the password, or the session cookie and, unless it only reads, the script's secret.
+    fn is_authenticated(&self, method: &Method, headers: &HeaderMap) -> bool {
+        let password = find_basic_password(headers).zip(self.options.password.as_ref());
+        let cookie = find_cookie(headers, &self.cookie_name()).unwrap_or_default();
+        let script_secret = headers
+            .get(SCRIPT_HEADER)
+            .and_then(|value| value.to_str().ok());
+        password.is_some_and(|(given, password)| is_same_secret(&given, password))
+            || is_same_secret(cookie, &self.session)
+                && (method.is_safe()
+                    || is_same_secret(script_secret.unwrap_or_default(), &self.script_secret))
+    }
+
+    /// Returns the name of the session cookie. It has the port, since all ports of a host share their cookies.
+    fn cookie_name(&self) -> String {
+        format!("sdtd-session-{}", self.options.address.port())
+    }
+}
+
+/// Returns the value of a request's cookie; `None` if it has none of this name.
+pub(super) fn find_cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    let mut cookies = headers.get(COOKIE)?.to_str().ok()?.split(';');
+    cookies.find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='))
+}
+
+/// Returns the password of a request's basic authentication, whatever the user is.
+fn find_basic_password(headers: &HeaderMap) -> Option<String> {
+    let encoded = headers
+        .get(AUTHORIZATION)?
+        .to_str()
+        .ok()?
+        .strip_prefix("Basic ")?;
+    let credentials = String::from_utf8(BASE64_STANDARD.decode(encoded).ok()?).ok()?;
+    Some(credentials.split_once(':')?.1.to_owned())
+}
+
+/// Generates a random text of 122 bits.
+fn generate_secret() -> String {
+    uuid::Uuid::new_v4().simple().to_string()
+}
+
+/// Whether two secrets are equal. It compares their hashes, so its duration tells nothing about them.
+fn is_same_secret(given: &str, expected: &str) -> bool {
+    Sha256::digest(given) == Sha256::digest(expected)
+}

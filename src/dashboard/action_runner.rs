@@ -1,0 +1,204 @@
+//! Runs one action at a time as a child process, shows its output, and passes the user's answers to it.
+//!
+//! The child plans, asks, locks and applies as on a terminal, so the plan that was confirmed is the one that runs.
+//! If the dashboard ends, an open question is answered with no, and a confirmed run goes on to its end.
+
+use std::io::{self, Read, Write};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Serialize;
+
+use sdtd_drill::drill_run::SelfInvocation;
+use sdtd_model::format::shell::quote_if_needed;
+
+use crate::report::{ANSWERS_VARIABLE, YES_NO_HINT};
+
+/// The most bytes of output that are kept; the run's log has all of it.
+const OUTPUT_LIMIT: usize = 1 << 20;
+
+/// What the page shows of an action.
+#[derive(Debug, Serialize)]
+pub(super) struct ActionProgress {
+    /// The equivalent command line.
+    pub command: String,
+    /// The child's process ID, with which the ID of its run ends.
+    pub pid: u32,
+    /// What it has printed, without the open question.
+    pub output: String,
+    /// The question that waits for an answer.
+    pub question: Option<OpenQuestion>,
+    /// Whether it was asked to stop.
+    pub is_stopping: bool,
+    /// Its exit code, once it has ended; -1 if a signal ended it.
+    pub exit: Option<i32>,
+}
+
+/// A question of an action to the user.
+#[derive(Debug, Serialize)]
+pub(super) struct OpenQuestion {
+    /// What an answer must name, so that an old page can't confirm a plan that it has not shown.
+    pub id: String,
+    pub text: String,
+    /// Whether yes or no answers it; else the user types a text.
+    pub is_yes_no: bool,
+}
+
+/// A child process with its output so far.
+struct ActionProcess {
+    command: String,
+    child: Child,
+    /// `None` once it was asked to stop.
+    input: Option<ChildStdin>,
+    output: Vec<u8>,
+    answer_count: usize,
+}
+
+impl ActionProcess {
+    /// Returns the progress of the process. A last line that ends as a prompt does is a question.
+    fn read_progress(&mut self) -> ActionProgress {
+        let exit = self
+            .child
+            .try_wait()
+            .ok()
+            .flatten()
+            .map(|status| status.code().unwrap_or(-1));
+        let mut output = String::from_utf8_lossy(&self.output).into_owned();
+        let is_yes_no = output.ends_with(YES_NO_HINT);
+        let question = (exit.is_none() && (is_yes_no || output.ends_with("): "))).then(|| {
+            let line = output.split_off(output.rfind('\n').map_or(0, |end| end + 1));
+            OpenQuestion {
+                id: format!("{}-{}", self.child.id(), self.answer_count),
+                text: line.trim_end_matches(YES_NO_HINT).to_owned(),
+                is_yes_no,
+            }
+        });
+        ActionProgress {
+            command: self.command.clone(),
+            pid: self.child.id(),
+            output,
+            question,
+            is_stopping: self.input.is_none(),
+            exit,
+        }
+    }
+}
+
+/// Starts actions, and keeps the last one.
+pub(super) struct ActionRunner {
+    invocation: SelfInvocation,
+    current: Mutex<Option<Arc<Mutex<ActionProcess>>>>,
+}
+
+impl ActionRunner {
+    /// Creates a runner that starts sdtd in this way.
+    pub fn new(invocation: SelfInvocation) -> Self {
+        Self {
+            invocation,
+            current: Mutex::default(),
+        }
+    }
+
+    /// Returns the progress of the last action; `None` if there was none.
+    pub fn current_progress(&self) -> Option<ActionProgress> {
+        lock_mutex(&self.current)
+            .as_ref()
+            .map(|process| lock_mutex(process).read_progress())
+    }
+
+    /// Starts sdtd with these arguments; fails while the last action runs.
+    pub fn start_action(&self, arguments: &[String]) -> io::Result<()> {
+        let mut current = lock_mutex(&self.current);
+        if current
+            .as_ref()
+            .is_some_and(|process| lock_mutex(process).read_progress().exit.is_none())
+        {
+            return Err(io::Error::other("another action has not ended yet"));
+        }
+        let (mut reader, writer) = io::pipe()?;
+        let mut command = Command::new(&self.invocation.program);
+        command
+            .args(arguments)
+            .arg("-i")
+            .arg(&self.invocation.inventory)
+            .args(&self.invocation.options);
+        let words: Vec<String> = command
+            .get_args()
+            .map(|word| quote_if_needed(&word.to_string_lossy()))
+            .collect();
+        command.env(ANSWERS_VARIABLE, "1").env("NO_COLOR", "1");
+        // Ctrl-C for the dashboard must not reach it.
+        command
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(writer.try_clone()?)
+            .stderr(writer);
+        let mut child = command.spawn()?;
+        let process = Arc::new(Mutex::new(ActionProcess {
+            command: format!("sdtd {}", words.join(" ")),
+            input: child.stdin.take(),
+            child,
+            output: Vec::new(),
+            answer_count: 0,
+        }));
+        *current = Some(Arc::clone(&process));
+        std::thread::spawn(move || {
+            let mut buffer = [0; 8192];
+            while let Ok(length @ 1..) = reader.read(&mut buffer) {
+                let output = &mut lock_mutex(&process).output;
+                output.extend(&buffer[..length]);
+                output.drain(..output.len().saturating_sub(OUTPUT_LIMIT));
+            }
+        });
+        Ok(())
+    }
+
+    /// Sends the first line of `answer` to the action; fails unless the question with this ID is open.
+    pub fn answer_question(&self, id: &str, answer: &str) -> io::Result<()> {
+        let current = lock_mutex(&self.current);
+        let mut process = current
+            .as_deref()
+            .map(lock_mutex)
+            .ok_or(io::ErrorKind::NotFound)?;
+        if process
+            .read_progress()
+            .question
+            .is_none_or(|question| question.id != id)
+        {
+            return Err(io::Error::other("this question is no longer open"));
+        }
+        let line = format!("{:.200}\n", answer.lines().next().unwrap_or_default());
+        process
+            .input
+            .as_mut()
+            .ok_or(io::ErrorKind::BrokenPipe)?
+            .write_all(line.as_bytes())?;
+        process.output.extend(line.as_bytes());
+        process.answer_count += 1;
+        Ok(())
+    }
+
+    /// Sends Ctrl-C to the action with this process ID, which then ends after the steps under way.
+    /// It does so only once: a second Ctrl-C would end the action in the middle of a step.
+    pub fn interrupt_action(&self, pid: u32) -> io::Result<()> {
+        let current = lock_mutex(&self.current);
+        let mut process = current
+            .as_deref()
+            .map(lock_mutex)
+            .ok_or(io::ErrorKind::NotFound)?;
+        if process.child.id() == pid
+            && process.input.take().is_some()
+            && process.child.try_wait()?.is_none()
+        {
+            kill_process(Pid::from_child(&process.child), Signal::INT)?;
+        }
+        Ok(())
+    }
+}
+
+/// Locks a mutex, also after a panic in another thread.
+fn lock_mutex<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

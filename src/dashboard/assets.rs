@@ -1,0 +1,36 @@
+//! The files in `web/`: templates, translations, scripts and styles. They are part of the binary.
+
+use sdtd_model::digest::sha256_hex;
+
+/// The files that make up the page's one script, in order.
+pub(super) const SCRIPTS: &[&str] = &[
+    "vendor/uplot-1.6.32.min.js",
+    "vendor/idiomorph-0.8.0.min.js",
+    "dashboard.js",
+];
+/// The files that make up the page's one style sheet, in order.
+pub(super) const STYLES: &[&str] = &["vendor/uplot-1.6.32.min.css", "dashboard.css"];
+
+/// The embedded folder `web/`.
+#[derive(rust_embed::RustEmbed)]
+#[folder = "src/dashboard/web/"]
+pub(super) struct WebFiles;
+
+/// Returns the text of a file in `web/`; `None` if there is none.
+pub(super) fn read_web_file(path: &str) -> Option<String> {
+    WebFiles::get(path).map(|file| String::from_utf8_lossy(&file.data).into_owned())
+}
+
+/// Joins the texts of files in `web/`.
+pub(super) fn join_web_files(paths: &[&str]) -> String {
+    let texts: Vec<String> = paths
+        .iter()
+        .filter_map(|path| read_web_file(path))
+        .collect();
+    texts.join("\n")
+}
+
+/// Returns a text that changes with the scripts and styles, so that browsers may keep them for ever.
+pub(super) fn compute_assets_version() -> String {
+    sha256_hex(&(join_web_files(SCRIPTS) + &join_web_files(STYLES)))[..12].to_owned()
+}

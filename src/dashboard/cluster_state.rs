@@ -1,0 +1,165 @@
+//! Turns the collector's snapshots into the state that pages show: alerts with their causes, charts, and runs.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+
+use sdtd_drill::drill_spec::DrillSpec;
+use sdtd_driver::messaging::MessageClient;
+use sdtd_model::id::HostName;
+use sdtd_monitor::alert_kind::AlertKind;
+use sdtd_monitor::alerts::{Alert, AlertTracker};
+use sdtd_monitor::instance_logs::{ExitDiagnosis, diagnose_exit};
+use sdtd_monitor::timeline::ClusterTimeline;
+use sdtd_monitor::{ClusterSnapshot, Collector};
+use sdtd_plan::model::MemoryBudget;
+use sdtd_run::verify::Prober;
+
+use crate::diagram::Diagram;
+use crate::report::{PastRun, SecretMask, list_logs, summarize_run};
+
+/// The number of runs that are listed.
+const RUN_COUNT: usize = 50;
+/// The seconds after which a condition that also occurs in normal work is shown, such as a new topic without a leader.
+const SETTLING_S: u64 = 6;
+
+/// The connections to a cluster's hosts, and everything about the cluster that only a run of sdtd changes.
+pub struct ClusterConnection {
+    /// The collector, which samples all hosts, instances and brokers.
+    pub collector: Collector,
+    /// The instances, and the connections to their hosts.
+    pub prober: Prober,
+    /// The client for messages; `None` if no service has topics.
+    pub client: Option<Arc<dyn MessageClient>>,
+    /// The hosts whose facts could not be read.
+    pub absent_hosts: Vec<HostName>,
+    /// The planned memory of each host.
+    pub memory_budgets: Vec<MemoryBudget>,
+    /// The services, hosts and connections.
+    pub diagram: Diagram,
+    /// The roles that can be scaled, as `service.role`.
+    pub scalable_roles: Vec<String>,
+    /// The drills that may be run; none unless the inventory allows them.
+    pub drills: Vec<DrillSpec>,
+}
+
+/// The cluster at one moment, as pages show it.
+#[derive(Default)]
+pub(super) struct ClusterState {
+    /// `None` until the hosts have been asked for the first time.
+    pub connection: Option<Arc<ClusterConnection>>,
+    pub snapshot: ClusterSnapshot,
+    /// What is wrong, causes first.
+    pub alerts: Vec<Alert>,
+    /// Why instances are down, by the key of their alert.
+    pub diagnoses: BTreeMap<String, ExitDiagnosis>,
+    /// The runs from this machine, the newest first.
+    pub runs: Vec<PastRun>,
+}
+
+/// What is remembered from one state to the next.
+#[derive(Default)]
+pub(super) struct StateBuilder {
+    tracker: AlertTracker,
+    /// The cell of each diagnosis is empty while the host is being asked.
+    diagnoses: BTreeMap<String, Arc<OnceLock<ExitDiagnosis>>>,
+    /// The summary of each log, with the length of the file that it was read from.
+    runs: BTreeMap<PathBuf, (u64, Option<PastRun>)>,
+}
+
+impl StateBuilder {
+    /// Takes a snapshot, adds it to the timeline, and returns the new state. It waits for no host.
+    pub fn build_state(
+        &mut self,
+        connection: &Arc<ClusterConnection>,
+        timeline: &mut ClusterTimeline,
+    ) -> ClusterState {
+        let (snapshot, now) = (
+            connection.collector.snapshot(),
+            sdtd_model::unix_time_seconds(),
+        );
+        timeline.add_snapshot(&snapshot, now);
+        self.tracker.add_snapshot(&snapshot, now);
+        let mut alerts = self.tracker.current_alerts().to_vec();
+        let has_outage = alerts.iter().any(|alert| alert.kind.is_outage());
+        alerts.retain(|alert| {
+            let delay_s = match alert.kind {
+                kind if kind.is_outage() => 0,
+                AlertKind::PartitionsOffline | AlertKind::ReplicasMissing if has_outage => 0,
+                kind @ (AlertKind::GroupFallsBehind | AlertKind::HostOverloaded) => {
+                    kind.definition().delay_s
+                }
+                _ => SETTLING_S,
+            };
+            alert.has_lasted(delay_s, now)
+        });
+        let runs = self.runs.values().rev().filter_map(|(_, run)| run.clone());
+        ClusterState {
+            runs: runs.collect(),
+            diagnoses: self.collect_diagnoses(connection, &alerts),
+            connection: Some(Arc::clone(connection)),
+            snapshot,
+            alerts,
+        }
+    }
+
+    /// Reads the logs of the newest runs in a cluster's state folder, as far as they have changed.
+    pub fn refresh_runs(&mut self, state_folder: &Path) {
+        let mut previous = std::mem::take(&mut self.runs);
+        for log in list_logs(state_folder)
+            .unwrap_or_default()
+            .into_iter()
+            .rev()
+            .take(RUN_COUNT)
+        {
+            let length = log.metadata().map_or(0, |metadata| metadata.len());
+            let known = previous.remove(&log).filter(|(known, _)| *known == length);
+            let summary = known.unwrap_or_else(|| (length, summarize_run(log.clone())));
+            self.runs.insert(log, summary);
+        }
+    }
+
+    /// Starts to ask why each instance is down that was not before, and returns the answers so far.
+    fn collect_diagnoses(
+        &mut self,
+        connection: &ClusterConnection,
+        alerts: &[Alert],
+    ) -> BTreeMap<String, ExitDiagnosis> {
+        let down = alerts
+            .iter()
+            .filter(|alert| alert.kind == AlertKind::InstanceDown);
+        self.diagnoses
+            .retain(|key, _| down.clone().any(|alert| alert.key() == *key));
+        for alert in down {
+            self.diagnoses
+                .entry(alert.key())
+                .or_insert_with(|| start_diagnosis(&connection.prober, &alert.subject));
+        }
+        let diagnoses = self.diagnoses.iter();
+        diagnoses
+            .filter_map(|(key, cell)| Some((key.clone(), cell.get()?.clone())))
+            .collect()
+    }
+}
+
+/// Starts a task that asks why an instance is down, and returns the cell for its answer, in which secrets are masked.
+fn start_diagnosis(prober: &Prober, instance: &str) -> Arc<OnceLock<ExitDiagnosis>> {
+    let cell = Arc::new(OnceLock::new());
+    let instance = prober
+        .view
+        .members
+        .iter()
+        .find(|member| member.id.to_string() == instance);
+    if let Some(instance) = instance.cloned() {
+        let (prober, cell) = (prober.clone(), Arc::clone(&cell));
+        tokio::spawn(async move {
+            let mut diagnosis = diagnose_exit(&prober, &instance).await;
+            diagnosis
+                .log
+                .iter_mut()
+                .for_each(|line| *line = SecretMask::default().mask_text(line));
+            cell.set(diagnosis)
+        });
+    }
+    cell
+}

@@ -1,0 +1,363 @@
+//! Searches and follows the messages of a topic for the page `messages`.
+//!
+//! 1. Messages are hostile text: they are escaped, cut after 2 kB, and never parsed for display.
+//! 2. A search keeps only its hits, and ends after 100 of them; it says where it stopped, and can go on from there.
+//! 3. It ends when the browser stops listening.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use axum::extract::{Query, State};
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use minijinja::context;
+use minijinja::value::{Serde, Value};
+use serde::Deserialize;
+use tokio::sync::mpsc;
+
+use sdtd_driver::messaging::{
+    ConsumerOptions, LogPosition, MessageClient, MessageSink, PartitionSelection, StoredMessage,
+};
+use sdtd_model::StopSignal;
+use sdtd_traffic::message_filter::MessageFilter;
+use sdtd_traffic::message_text::write_escaped;
+use sdtd_traffic::quantities::parse_position;
+
+use super::page_renderer::render_template;
+use super::shared_state::Dashboard;
+use super::translation::PageLanguage;
+
+/// The hits after which a search stops, and the most that a followed topic shows for each report.
+const HIT_LIMIT: usize = 100;
+/// The bytes of a value that are shown.
+const SHOWN_BYTES: usize = 2000;
+/// How often hits and progress are sent.
+const REPORT_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a partition may be unavailable before it is reported as missing.
+const PARTITION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The form of a search. Empty fields set no condition.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct SearchQuery {
+    topic: String,
+    key: String,
+    contains: String,
+    /// `FIELD=VALUE`.
+    field: String,
+    /// A position as `sdtd consume --from` takes it.
+    from: String,
+    follow: bool,
+    /// Where an earlier search stopped, as `PARTITION:OFFSET,…`.
+    resume: String,
+    /// How many messages earlier searches have read.
+    read: u64,
+}
+
+impl SearchQuery {
+    /// Returns the conditions of the form; fails with a sentence if one is malformed.
+    fn to_filter(&self) -> Result<MessageFilter, String> {
+        let [key, contains, field] = [&self.key, &self.contains, &self.field]
+            .map(|text| (!text.is_empty()).then(|| text.clone()));
+        let fields = field
+            .map(|field| field.parse())
+            .transpose()
+            .map_err(str::to_owned)?;
+        Ok(MessageFilter {
+            key,
+            contains,
+            fields: Vec::from_iter(fields),
+        })
+    }
+
+    /// Returns where reading starts: as given, else at the start for a search, else a few messages before the end.
+    fn start_position(&self) -> Result<LogPosition, String> {
+        let is_search = [&self.key, &self.contains, &self.field]
+            .iter()
+            .any(|text| !text.is_empty());
+        match self.from.trim() {
+            "" if is_search && !self.follow => Ok(LogPosition::Start),
+            "" => Ok(LogPosition::BeforeEnd(10)),
+            text => parse_position(text),
+        }
+    }
+}
+
+/// Filters messages, and sends the hits and the progress to a browser.
+struct SearchSink {
+    events: mpsc::Sender<Result<Event, Infallible>>,
+    language: PageLanguage,
+    query: SearchQuery,
+    filter: MessageFilter,
+    /// The messages in the topic when the search began.
+    total: Option<i64>,
+    /// The next offset in each partition that has been read from.
+    offsets: BTreeMap<i32, i64>,
+    unsent_hits: Vec<Value>,
+    found: usize,
+    skipped: usize,
+    /// The last note of the consumer, or the error that ended it.
+    note: String,
+    reported_at: Instant,
+}
+
+impl SearchSink {
+    /// Reads the topic until its end, the limit of hits, or an error, which it returns as a sentence.
+    async fn search_topic(&mut self, client: &dyn MessageClient) -> Result<(), String> {
+        self.filter = self.query.to_filter()?;
+        let topics = client
+            .list_topics()
+            .await
+            .map_err(|problem| problem.cause)?;
+        let topic = topics.iter().find(|topic| topic.name == self.query.topic);
+        let topic = topic.ok_or_else(|| format!("there is no topic `{}`", self.query.topic))?;
+        let pairs = self
+            .query
+            .resume
+            .split(',')
+            .filter_map(|pair| pair.split_once(':'));
+        self.offsets = pairs
+            .filter_map(|(partition, offset)| partition.parse().ok().zip(offset.parse().ok()))
+            .collect();
+        let partitions = topic
+            .partitions
+            .iter()
+            .map(|partition| (partition.index, self.offsets.get(&partition.index).copied()));
+        let options = ConsumerOptions {
+            topic: topic.name.clone(),
+            partitions: PartitionSelection::Resumed(partitions.collect()),
+            from: self.query.start_position()?,
+            is_following: self.query.follow,
+            timeout: PARTITION_TIMEOUT,
+            stop: StopSignal::default(),
+        };
+        let result = client.consume(&options, self).await;
+        result.map_err(|problem| [vec![problem.cause], problem.log].concat().join("; "))
+    }
+
+    /// Whether a search has as many hits as one page shows.
+    fn is_page_full(&self) -> bool {
+        !self.query.follow && self.found >= HIT_LIMIT
+    }
+
+    /// Takes the unsent hits, and returns an event with them and the progress; `ending` says why the search is over.
+    fn take_report(&mut self, ending: Option<&'static str>) -> Event {
+        let offsets: Vec<String> = self
+            .offsets
+            .iter()
+            .map(|(partition, offset)| format!("{partition}:{offset}"))
+            .collect();
+        let values = context! {
+            ending,
+            topic => self.query.topic.clone(),
+            is_following => self.query.follow,
+            hits => std::mem::take(&mut self.unsent_hits),
+            read => self.query.read,
+            total => self.total,
+            found => self.found,
+            skipped => self.skipped,
+            note => self.note.clone(),
+            resume => offsets.join(","),
+        };
+        self.reported_at = Instant::now();
+        let html = render_template("search-report.html", self.language, values);
+        Event::default()
+            .event(if ending.is_some() { "end" } else { "progress" })
+            .data(html.replace('\r', ""))
+    }
+}
+
+impl MessageSink for SearchSink {
+    /// Counts a message, and keeps it if it is a hit and there is room; returns `Break` once the page is full.
+    fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
+        self.query.read += 1;
+        self.offsets.insert(message.partition, message.offset + 1);
+        if self.filter.matches(&message.content) {
+            self.found += 1;
+            match self.unsent_hits.len() < HIT_LIMIT {
+                true => self.unsent_hits.push(message_values(message)),
+                false => self.skipped += 1,
+            }
+        }
+        if self.is_page_full() {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    }
+
+    /// Sends a report if one is due and the browser keeps up; returns `Break` if the browser is gone.
+    fn flush(&mut self) -> ControlFlow<()> {
+        if self.reported_at.elapsed() >= REPORT_INTERVAL && self.events.capacity() > 0 {
+            let report = self.take_report(None);
+            let _ = self.events.try_send(Ok(report));
+        }
+        if self.events.is_closed() {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    }
+
+    /// Keeps the note for the next report.
+    fn show_note(&mut self, text: &str) {
+        text.clone_into(&mut self.note);
+    }
+}
+
+/// Returns the row of a message, with the beginnings of its key, value and headers as printable text.
+fn message_values(message: &StoredMessage) -> Value {
+    let content = &message.content;
+    let headers = content.headers.iter().take(10).map(|(name, value)| {
+        format!(
+            "{}={}",
+            escape_beginning(name.as_bytes(), 100),
+            escape_beginning(value.as_deref().unwrap_or_default(), 200)
+        )
+    });
+    context! {
+        partition => message.partition,
+        offset => message.offset,
+        time => content.timestamp_ms / 1000,
+        key => content.key.as_ref().map(|key| escape_beginning(key, 200)),
+        value => content.value.as_ref().map(|value| escape_beginning(value, SHOWN_BYTES)),
+        size => content.value_len(),
+        is_cut => content.value_len() > SHOWN_BYTES,
+        headers => Serde(Vec::from_iter(headers)),
+    }
+}
+
+/// Returns the first `limit` bytes as text, with escapes for control characters and invalid UTF-8, and `…` if cut.
+fn escape_beginning(bytes: &[u8], limit: usize) -> String {
+    let mut text = String::new();
+    write_escaped(&bytes[..bytes.len().min(limit)], &mut text);
+    text + if bytes.len() > limit { "…" } else { "" }
+}
+
+/// Returns the client for messages, or a sentence that says why there is none.
+fn find_client(dashboard: &Dashboard) -> Result<Arc<dyn MessageClient>, String> {
+    let connection = dashboard.current_state().connection.clone();
+    let client = connection.and_then(|connection| connection.client.clone());
+    client.ok_or_else(|| "no service with topics is connected".to_owned())
+}
+
+/// Starts a search, and streams its hits and its progress.
+pub(super) async fn stream_search(
+    State(dashboard): State<Arc<Dashboard>>,
+    Query(query): Query<SearchQuery>,
+    headers: HeaderMap,
+) -> Response {
+    let (events, mut receiver) = mpsc::channel(2);
+    let state = dashboard.current_state();
+    let topic = state
+        .snapshot
+        .topics
+        .iter()
+        .find(|topic| topic.name == query.topic);
+    let mut sink = SearchSink {
+        events,
+        language: PageLanguage::of_request(&headers),
+        total: topic.and_then(|topic| topic.messages),
+        query,
+        filter: MessageFilter::default(),
+        offsets: BTreeMap::new(),
+        unsent_hits: Vec::new(),
+        found: 0,
+        skipped: 0,
+        note: String::new(),
+        reported_at: Instant::now(),
+    };
+    tokio::spawn(async move {
+        let result = match (
+            dashboard.search_slots.try_acquire(),
+            find_client(&dashboard),
+        ) {
+            (Ok(_slot), Ok(client)) => sink.search_topic(&*client).await,
+            (Err(_), _) => Err("too many searches run in other tabs".to_owned()),
+            (_, Err(cause)) => Err(cause),
+        };
+        let ending = match result {
+            Ok(()) if sink.is_page_full() => "limit",
+            Ok(()) => "complete",
+            Err(cause) => {
+                sink.note = cause;
+                "error"
+            }
+        };
+        let report = sink.take_report(Some(ending));
+        let _ = sink.events.send(Ok(report)).await;
+    });
+    let reports = futures_util::stream::poll_fn(move |context| receiver.poll_recv(context));
+    Sse::new(reports)
+        .keep_alive(KeepAlive::default())
+        .into_response()
+}
+
+/// The place of one message.
+#[derive(Debug, Deserialize)]
+pub(super) struct MessageAddress {
+    topic: String,
+    partition: i32,
+    offset: i64,
+}
+
+/// Keeps the first message that a consumer reads.
+struct FirstMessageSink(Option<StoredMessage>);
+
+impl MessageSink for FirstMessageSink {
+    /// Keeps the message, and ends the consumer.
+    fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
+        self.0 = Some(message.clone());
+        ControlFlow::Break(())
+    }
+
+    /// Does nothing.
+    fn flush(&mut self) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
+
+    /// Ignores the note.
+    fn show_note(&mut self, _: &str) {}
+}
+
+/// Answers with the exact bytes of a message's value, as a file that no browser displays.
+pub(super) async fn download_message(
+    State(dashboard): State<Arc<Dashboard>>,
+    Query(MessageAddress {
+        topic,
+        partition,
+        offset,
+    }): Query<MessageAddress>,
+) -> Result<Response, (StatusCode, String)> {
+    let options = ConsumerOptions {
+        topic,
+        partitions: PartitionSelection::Given(vec![partition]),
+        from: LogPosition::Offset(offset),
+        is_following: false,
+        timeout: PARTITION_TIMEOUT,
+        stop: StopSignal::default(),
+    };
+    let client =
+        find_client(&dashboard).map_err(|cause| (StatusCode::SERVICE_UNAVAILABLE, cause))?;
+    let mut sink = FirstMessageSink(None);
+    let result = client.consume(&options, &mut sink).await;
+    result.map_err(|problem| (StatusCode::BAD_GATEWAY, problem.cause))?;
+    let message = sink.0.filter(|message| message.offset == offset);
+    let message = message.ok_or((
+        StatusCode::NOT_FOUND,
+        "This message is no longer stored.".to_owned(),
+    ))?;
+    let headers = [
+        (CONTENT_TYPE, "application/octet-stream".to_owned()),
+        (
+            CONTENT_DISPOSITION,
+            format!("attachment; filename=\"message-{partition}-{offset}.bin\""),
+        ),
+    ];
+    Ok((headers, message.content.value.unwrap_or_default()).into_response())
+}

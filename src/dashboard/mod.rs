@@ -1,0 +1,27 @@
+//! The web server of `sdtd dashboard`.
+//!
+//! 1. Pages are rendered from the last snapshot, and wait for no host: they answer whatever is dead.
+//! 2. Every request passes one check, in `access.rs`. A GET changes nothing.
+//! 3. An action is this program started again, so it has the command line's plan, questions, lock and history.
+//! 4. All links are relative, and nothing is loaded from other sites.
+//!
+//! See `docs/design/dashboard.md`.
+
+mod access;
+mod action_form;
+mod action_runner;
+mod assets;
+mod cluster_state;
+mod log_lines;
+mod message_search;
+mod page_renderer;
+mod page_values;
+mod pages;
+mod routes;
+mod shared_state;
+mod translation;
+
+pub use access::{AccessGuard, AccessOptions};
+pub use cluster_state::ClusterConnection;
+pub use routes::{list_routes, serve_requests};
+pub use shared_state::Dashboard;

@@ -1,0 +1,244 @@
+//! Computes the values that the templates of the pages read, from the cluster's state.
+
+use std::collections::BTreeMap;
+
+use minijinja::context;
+use minijinja::value::{Serde, Value};
+
+use sdtd_monitor::alert_kind::AlertKind;
+use sdtd_monitor::timeline::ClusterTimeline;
+use sdtd_monitor::{GroupSnapshot, HostSnapshot, InstanceSnapshot, TopicSnapshot};
+
+use crate::diagram::{DiagramOverlay, InstanceBadge, to_svg};
+use crate::report::{Output, PlainReporter, SecretMask, Verbosity, read_log, replay};
+
+use super::cluster_state::ClusterState;
+use super::translation::PageLanguage;
+
+/// Something that happened, as the charts mark it and the overview lists it.
+#[derive(Debug, serde::Serialize)]
+pub(super) struct ChartMark {
+    /// In seconds since 1970.
+    pub time: u64,
+    /// `run`, or the kind of an instance's transition.
+    kind: String,
+    text: String,
+    /// The ID of the run; `None` for a transition.
+    run: Option<String>,
+}
+
+/// Returns the values of the sentence on top of each page: the alerts with their causes, and what is counted if all is well.
+pub(super) fn status_values(state: &ClusterState) -> Value {
+    let snapshot = &state.snapshot;
+    let alerts = state.alerts.iter().map(|alert| {
+        let definition = alert.kind.definition();
+        context! {
+            sentence => definition.sentence,
+            help => definition.help,
+            diagnosis => Serde(state.diagnoses.get(&alert.key())),
+            subject => alert.subject.clone(),
+            value => alert.value,
+            since => alert.since,
+            cause => SecretMask::default().mask_text(&alert.cause),
+            is_critical => alert.kind <= AlertKind::PartitionsOffline,
+        }
+    });
+    context! {
+        is_connected => state.connection.is_some(),
+        is_sampled => state.connection.is_some() && snapshot.instances.iter().all(|instance| instance.status.is_some()),
+        has_active_run => snapshot.has_active_run(),
+        alerts => Value::from_iter(alerts),
+        hosts => snapshot.hosts.len(),
+        instances => snapshot.instances.len(),
+        partitions => snapshot.all_partitions().count(),
+    }
+}
+
+/// Lists the runs and the transitions of instances, the newest first.
+pub(super) fn list_marks(
+    state: &ClusterState,
+    timeline: &ClusterTimeline,
+    language: PageLanguage,
+) -> Vec<ChartMark> {
+    let mut marks = Vec::new();
+    for transition in timeline.transitions.iter().rev() {
+        let sentence = language.translate_text(transition.kind.sentence());
+        marks.push(ChartMark {
+            time: transition.time,
+            kind: format!("{:?}", transition.kind).to_lowercase(),
+            text: sentence
+                .replace("{subject}", &transition.instance.to_string())
+                .replace("{role}", &transition.role),
+            run: None,
+        });
+    }
+    marks.extend(state.runs.iter().map(|run| ChartMark {
+        time: run.time,
+        kind: "run".to_owned(),
+        text: match run.exit {
+            Some(_) => format!("sdtd {}: {}", run.command, run.result),
+            None => format!("sdtd {}", run.command),
+        },
+        run: Some(run.run.clone()),
+    }));
+    marks.sort_by_key(|mark| std::cmp::Reverse(mark.time));
+    marks
+}
+
+/// Returns the card of each host: its usage, the planned and the used memory of its instances, and these instances.
+pub(super) fn host_values(state: &ClusterState, language: PageLanguage) -> Value {
+    let budgets = state
+        .connection
+        .as_ref()
+        .map_or(&[][..], |connection| &connection.memory_budgets);
+    Value::from_iter(state.snapshot.hosts.iter().map(|host| {
+        let instances = state.snapshot.instances.iter().filter(|instance| instance.id.host == host.name);
+        let processes = instances.clone().filter_map(|instance| instance.process);
+        let budget = budgets.iter().find(|budget| budget.host == host.name);
+        context! {
+            name => host.name.to_string(),
+            is_down => is_host_down(state, host),
+            usage => Serde(&host.usage),
+            used_bytes => processes.map(|process| process.memory_bytes).sum::<u64>(),
+            planned_bytes => budget.map(|budget| budget.planned_mb << 20),
+            instances => Value::from_iter(instances.map(|instance| instance_values(state, instance, language))),
+        }
+    }))
+}
+
+/// Whether an alert says that a host does not answer.
+fn is_host_down(state: &ClusterState, host: &HostSnapshot) -> bool {
+    let mut alerts = state.alerts.iter();
+    alerts.any(|alert| alert.kind == AlertKind::HostDown && alert.subject == host.name.as_str())
+}
+
+/// Returns the row of an instance: its state, role, health, usage and metrics.
+pub(super) fn instance_values(
+    state: &ClusterState,
+    instance: &InstanceSnapshot,
+    language: PageLanguage,
+) -> Value {
+    let badge = instance_badge(state, instance, language);
+    context! {
+        id => instance.id.to_string(),
+        service => instance.id.service.to_string(),
+        name => format!("{}.{}{}", instance.id.service, instance.id.role, instance.id.name_suffix()),
+        badge => badge.text,
+        is_faulty => badge.is_faulty,
+        version => instance.status.as_ref().and_then(|status| status.version.clone()),
+        health => instance.status.as_ref().map(|status| SecretMask::default().mask_text(&status.health)),
+        process => Serde(instance.process),
+        metrics => Serde(&instance.metrics),
+    }
+}
+
+/// Returns a word for an instance: what is wrong with it, else its role, else that it runs.
+fn instance_badge(
+    state: &ClusterState,
+    instance: &InstanceSnapshot,
+    language: PageLanguage,
+) -> InstanceBadge {
+    let subjects = [instance.id.host.to_string(), instance.id.to_string()];
+    let outage = state
+        .alerts
+        .iter()
+        .find(|alert| alert.kind.is_outage() && subjects.contains(&alert.subject));
+    let role = instance.status.as_ref().map(|status| status.role.as_str());
+    let text = match outage.map(|alert| alert.kind) {
+        Some(AlertKind::HostDown) => language.translate_text("unreachable"),
+        Some(AlertKind::InstanceDown) => language.translate_text("down"),
+        Some(AlertKind::InstanceFrozen) => language.translate_text("frozen"),
+        Some(_) => language.translate_text("unhealthy"),
+        None => role
+            .filter(|role| role.len() > 1)
+            .unwrap_or(language.translate_text("running")),
+    };
+    InstanceBadge {
+        text: text.to_owned(),
+        is_faulty: outage.is_some(),
+    }
+}
+
+/// Draws the diagram with the state of each instance, and the first rate of each service on its arrow.
+pub(super) fn draw_live_diagram(state: &ClusterState, language: PageLanguage) -> Value {
+    let mut overlay = DiagramOverlay::default();
+    let mut rates: BTreeMap<&str, (&str, f64)> = BTreeMap::new();
+    for instance in &state.snapshot.instances {
+        overlay.badges.insert(
+            instance.id.clone(),
+            instance_badge(state, instance, language),
+        );
+        if let Some((unit, rate)) = instance
+            .metrics
+            .iter()
+            .find(|(name, _)| name.ends_with("/s"))
+        {
+            let (first_unit, sum) = rates
+                .entry(instance.id.service.as_str())
+                .or_insert((unit, 0.0));
+            *sum += if first_unit == unit { *rate } else { 0.0 };
+        }
+    }
+    for (service, (unit, sum)) in rates {
+        overlay.rates.insert(
+            service.to_owned(),
+            format!("{} {}", language.format_number(sum), unit.replace('_', " ")),
+        );
+    }
+    let svg = state
+        .connection
+        .as_ref()
+        .map(|connection| to_svg(&connection.diagram, Some(&overlay)));
+    Value::from_safe_string(svg.unwrap_or_default())
+}
+
+/// Returns the row of a topic: its size and rate, how many partitions are in sync, and its groups with their lags.
+pub(super) fn topic_values(state: &ClusterState, topic: &TopicSnapshot) -> Value {
+    let mut groups = Vec::new();
+    for group in &state.snapshot.groups {
+        let partitions = group.partitions.iter();
+        let mut partitions = partitions
+            .filter(|partition| partition.committed.is_some() && partition.id.topic == topic.name)
+            .peekable();
+        if partitions.peek().is_some() {
+            let lag: Option<i64> = partitions.map(|partition| partition.lag).sum();
+            groups.push(context! { name => group.name.clone(), lag });
+        }
+    }
+    context! {
+        name => topic.name.clone(),
+        is_internal => topic.is_internal,
+        messages => topic.messages,
+        messages_per_s => topic.messages_per_s,
+        disk_bytes => topic.disk_bytes,
+        partition_count => topic.partitions.len(),
+        healthy_count => topic.partitions.iter().filter(|partition| partition.is_healthy).count(),
+        groups,
+    }
+}
+
+/// Returns the row of a consumer group: its state, topics, lag and rates.
+pub(super) fn group_values(group: &GroupSnapshot) -> Value {
+    context! {
+        name => group.name.clone(),
+        state => group.state.clone(),
+        member_count => group.members.len(),
+        topics => Serde(group.topic_names()),
+        lag => group.lag,
+        read_per_s => group.read_per_s,
+        written_per_s => group.written_per_s,
+        catch_up_ms => group.catch_up_s.map(|seconds| (seconds * 1e3) as u64),
+    }
+}
+
+/// Returns a run with its plan and all its output, as `sdtd history show` prints them; none for an unknown ID.
+pub(super) fn run_values(state: &ClusterState, id: &str) -> Option<Value> {
+    let run = state.runs.iter().find(|run| run.run == id)?;
+    let (output, captured) = Output::captured();
+    replay(
+        &read_log(&run.log).ok()?,
+        &mut PlainReporter::new(output, Verbosity::default()),
+    )
+    .ok()?;
+    Some(context! { output => captured.text(), ..Value::from(Serde(run)) })
+}

@@ -1,0 +1,190 @@
+//! The pages: each is rendered whole for a request, and its live parts again for each new state.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::extract::{Query, State};
+use axum::http::HeaderMap;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{Html, IntoResponse, Response};
+use futures_util::stream::{self, StreamExt};
+use minijinja::context;
+use minijinja::value::{Serde, Value};
+use serde_json::json;
+
+use super::access::{Permission, find_cookie};
+use super::action_form::ActionChoices;
+use super::cluster_state::ClusterState;
+use super::page_renderer::render_template;
+use super::page_values::{
+    draw_live_diagram, group_values, host_values, instance_values, list_marks, run_values,
+    status_values, topic_values,
+};
+use super::shared_state::Dashboard;
+use super::translation::PageLanguage;
+
+/// The name of each page, which is that of its path and its template, and what it gives access to.
+pub(super) const PAGES: [(&str, Permission); 11] = [
+    ("overview", Permission::Read),
+    ("topics", Permission::Read),
+    ("topic", Permission::Read),
+    ("messages", Permission::Messages),
+    ("groups", Permission::Read),
+    ("group", Permission::Read),
+    ("instances", Permission::Read),
+    ("logs", Permission::Read),
+    ("runs", Permission::Read),
+    ("run", Permission::Read),
+    ("actions", Permission::Actions),
+];
+
+/// The number of marks that the overview lists.
+const LISTED_MARKS: usize = 12;
+
+/// The parameters in a request's address.
+pub(super) type QueryParameters = BTreeMap<String, String>;
+
+/// A page as one browser wants it.
+pub(super) struct PageRequest {
+    pub dashboard: Arc<Dashboard>,
+    pub page: &'static str,
+    pub query: QueryParameters,
+    pub headers: HeaderMap,
+}
+
+impl PageRequest {
+    /// Renders the whole page.
+    pub fn render_page(&self) -> Html<String> {
+        Html(self.render_in_layout("layout.html"))
+    }
+
+    /// Streams the live parts of the page whenever they change, and the newest points of the charts each second.
+    pub fn stream_updates(self) -> Response {
+        let mut states = self.dashboard.state.subscribe();
+        states.mark_changed();
+        let updates = stream::unfold(
+            (self, states, String::new()),
+            async |(request, mut states, previous)| {
+                states.changed().await.ok()?;
+                let html = request.render_in_layout("live-parts.html");
+                let language = PageLanguage::of_request(&request.headers);
+                let mut events = vec![Event::default().event("charts").data(format_charts(
+                    &request.dashboard,
+                    language,
+                    5,
+                ))];
+                if html != previous {
+                    events.push(Event::default().event("parts").data(html.replace('\r', "")));
+                }
+                Some((stream::iter(events), (request, states, html)))
+            },
+        );
+        Sse::new(updates.flatten().map(Ok::<_, Infallible>))
+            .keep_alive(KeepAlive::default())
+            .into_response()
+    }
+
+    /// Renders the page's template as an extension of a layout.
+    fn render_in_layout(&self, layout: &'static str) -> String {
+        let (state, language) = (
+            self.dashboard.current_state(),
+            PageLanguage::of_request(&self.headers),
+        );
+        let guard = &self.dashboard.guard;
+        let values = context! {
+            layout,
+            page => self.page,
+            query => Serde(&self.query),
+            cluster => self.dashboard.cluster.clone(),
+            theme => find_cookie(&self.headers, "sdtd-theme").map(str::to_owned),
+            allows_actions => guard.allows_permission(Permission::Actions),
+            shows_messages => guard.allows_permission(Permission::Messages),
+            status => status_values(&state),
+            has_silent_source => !state.snapshot.missing.is_empty(),
+            ..self.own_values(&state, language)
+        };
+        render_template(&format!("{}.html", self.page), language, values)
+    }
+
+    /// Returns the values that only this page's template reads.
+    fn own_values(&self, state: &ClusterState, language: PageLanguage) -> Value {
+        let snapshot = &state.snapshot;
+        let name = self.query.get("name").map_or("", String::as_str);
+        match self.page {
+            "overview" => {
+                let mut marks = list_marks(state, &self.dashboard.lock_timeline(), language);
+                marks.truncate(LISTED_MARKS);
+                context! { hosts => host_values(state, language), diagram => draw_live_diagram(state, language), marks => Serde(marks) }
+            }
+            "topics" => {
+                context! { topics => Value::from_iter(snapshot.topics.iter().map(|topic| topic_values(state, topic))) }
+            }
+            "topic" => {
+                let topic = snapshot.topics.iter().find(|topic| topic.name == name);
+                context! { topic => topic.map(|topic| topic_values(state, topic)), partitions => Serde(topic.map(|topic| &topic.partitions)) }
+            }
+            "groups" => {
+                context! { groups => Value::from_iter(snapshot.groups.iter().map(group_values)) }
+            }
+            "group" => {
+                let group = snapshot.groups.iter().find(|group| group.name == name);
+                context! { group => group.map(group_values), details => Serde(group) }
+            }
+            "instances" => context! {
+                instances => Value::from_iter(snapshot.instances.iter().map(|instance| instance_values(state, instance, language))),
+            },
+            "runs" => context! { runs => Serde(&state.runs) },
+            "run" => context! { run => run_values(state, name) },
+            "actions" => {
+                let action = self.dashboard.actions.current_progress();
+                let id_end = action.as_ref().map(|action| format!("-{}", action.pid));
+                let run =
+                    id_end.and_then(|end| state.runs.iter().find(|run| run.run.ends_with(&end)));
+                context! { action => Serde(action), run => Serde(run), choices => Serde(ActionChoices::of_state(state)) }
+            }
+            _ => context! { choices => Serde(ActionChoices::of_state(state)) },
+        }
+    }
+}
+
+/// Answers with all points and marks of the charts, as JSON.
+pub(super) async fn send_charts(
+    State(dashboard): State<Arc<Dashboard>>,
+    headers: HeaderMap,
+) -> Response {
+    let json = format_charts(&dashboard, PageLanguage::of_request(&headers), usize::MAX);
+    (
+        [(axum::http::header::CONTENT_TYPE, "application/json")],
+        json,
+    )
+        .into_response()
+}
+
+/// Formats the last `count` points of the charts as JSON, with the marks since the first of them.
+fn format_charts(dashboard: &Dashboard, language: PageLanguage, count: usize) -> String {
+    let (state, timeline) = (dashboard.current_state(), dashboard.lock_timeline());
+    let points = Vec::from_iter(
+        timeline
+            .points
+            .range(timeline.points.len().saturating_sub(count)..),
+    );
+    let mut marks = list_marks(&state, &timeline, language);
+    marks.retain(|mark| points.first().is_some_and(|point| mark.time >= point.time));
+    json!({ "points": points, "marks": marks }).to_string()
+}
+
+/// Returns a handler that passes each request for a page to `respond`.
+pub(super) fn page_handler<R: IntoResponse + Send + 'static>(
+    page: &'static str,
+    respond: fn(PageRequest) -> R,
+) -> axum::routing::MethodRouter<Arc<Dashboard>> {
+    axum::routing::get(move |State(dashboard), Query(query), headers| async move {
+        respond(PageRequest {
+            dashboard,
+            page,
+            query,
+            headers,
+        })
+    })
+}

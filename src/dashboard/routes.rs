@@ -1,0 +1,319 @@
+//! The table of all routes, and the one function through which every request passes.
+
+use std::collections::BTreeMap;
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::{Body, to_bytes};
+use axum::extract::{Form, Request, State};
+use axum::http::header::{self, HeaderName};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{Html, IntoResponse, Response};
+use axum::routing::{MethodRouter, get, post};
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use minijinja::context;
+use serde::Deserialize;
+use tokio::net::TcpListener;
+
+use sdtd_monitor::prometheus::format_metrics;
+
+use crate::report::print_note;
+
+use super::access::{HttpRefusal, Permission};
+use super::action_form::{ActionChoices, ActionForm};
+use super::assets::{SCRIPTS, STYLES, join_web_files};
+use super::log_lines::send_log_lines;
+use super::message_search::{download_message, stream_search};
+use super::page_renderer::render_template;
+use super::pages::{PAGES, PageRequest, page_handler, send_charts};
+use super::shared_state::Dashboard;
+use super::translation::PageLanguage;
+
+/// The headers of every response: nothing inline, nothing from other sites, nothing for other sites.
+const SECURITY_HEADERS: [(&str, &str); 4] = [
+    (
+        "content-security-policy",
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+         form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    ("x-content-type-options", "nosniff"),
+    ("referrer-policy", "same-origin"),
+    ("cross-origin-resource-policy", "same-origin"),
+];
+
+/// A path with what it gives access to, and its handler.
+type RouteEntry = (String, Permission, MethodRouter<Arc<Dashboard>>);
+
+/// What each path gives access to.
+type RoutePermissions = Arc<BTreeMap<String, Permission>>;
+
+/// Returns all routes.
+fn build_route_table() -> Vec<RouteEntry> {
+    let fixed = [
+        (
+            "/dashboard.js",
+            Permission::Anonymous,
+            get(async || send_asset("text/javascript", SCRIPTS)),
+        ),
+        (
+            "/dashboard.css",
+            Permission::Anonymous,
+            get(async || send_asset("text/css", STYLES)),
+        ),
+        (
+            "/icon.svg",
+            Permission::Anonymous,
+            get(async || send_asset("image/svg+xml", &["icon.svg"])),
+        ),
+        ("/login", Permission::Anonymous, post(log_in)),
+        (
+            "/",
+            Permission::Read,
+            page_handler("overview", |request| request.render_page()),
+        ),
+        ("/charts", Permission::Read, get(send_charts)),
+        ("/log-lines", Permission::Read, get(send_log_lines)),
+        ("/metrics", Permission::Read, get(send_metrics)),
+        ("/search", Permission::Messages, get(stream_search)),
+        ("/message", Permission::Messages, get(download_message)),
+        ("/start-action", Permission::Actions, post(start_action)),
+        ("/answer-action", Permission::Actions, post(answer_action)),
+        (
+            "/interrupt-action",
+            Permission::Actions,
+            post(interrupt_action),
+        ),
+    ];
+    let mut routes =
+        Vec::from(fixed.map(|(path, permission, handler)| (path.to_owned(), permission, handler)));
+    for (page, permission) in PAGES {
+        routes.push((
+            format!("/{page}"),
+            permission,
+            page_handler(page, |request| request.render_page()),
+        ));
+        routes.push((
+            format!("/{page}.events"),
+            permission,
+            page_handler(page, PageRequest::stream_updates),
+        ));
+    }
+    routes
+}
+
+/// Lists the paths of all routes.
+#[must_use]
+pub fn list_routes() -> Vec<String> {
+    build_route_table()
+        .into_iter()
+        .map(|(path, ..)| path)
+        .collect()
+}
+
+/// Answers requests for ever.
+///
+/// # Errors
+/// When the listener fails.
+pub async fn serve_requests(listener: TcpListener, dashboard: Arc<Dashboard>) -> io::Result<()> {
+    let (mut router, mut permissions) = (Router::new(), BTreeMap::new());
+    for (path, permission, handler) in build_route_table() {
+        router = router.route(&path, handler);
+        permissions.insert(path, permission);
+    }
+    let door = from_fn_with_state(
+        (Arc::clone(&dashboard), Arc::new(permissions)),
+        guard_request,
+    );
+    axum::serve(listener, router.layer(door).with_state(dashboard)).await
+}
+
+/// Checks a request, has it answered or refuses it, and adds the security headers and compression.
+async fn guard_request(
+    State((dashboard, permissions)): State<(Arc<Dashboard>, RoutePermissions)>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let permission = permissions
+        .get(request.uri().path())
+        .copied()
+        .unwrap_or(Permission::Read);
+    let encodings = request
+        .headers()
+        .get(header::ACCEPT_ENCODING)
+        .and_then(|value| value.to_str().ok());
+    let accepts_gzip = encodings.is_some_and(|encodings| encodings.contains("gzip"));
+    let mut response =
+        match dashboard
+            .guard
+            .check_request(request.method(), request.headers(), permission)
+        {
+            Ok(()) => next.run(request).await,
+            Err(refusal) => refuse_request(&dashboard, request.headers(), refusal),
+        };
+    let headers = response.headers_mut();
+    headers
+        .entry(header::CACHE_CONTROL)
+        .or_insert(HeaderValue::from_static("no-store"));
+    for (name, value) in SECURITY_HEADERS {
+        headers.insert(
+            HeaderName::from_static(name),
+            HeaderValue::from_static(value),
+        );
+    }
+    let is_stream = headers
+        .get(header::CONTENT_TYPE)
+        .is_none_or(|kind| kind == "text/event-stream");
+    match accepts_gzip && !is_stream {
+        true => compress_response(response)
+            .await
+            .unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response()),
+        false => response,
+    }
+}
+
+/// Answers a refused request. One without a login gets the page that redeems a token, or is asked for the password.
+fn refuse_request(dashboard: &Dashboard, headers: &HeaderMap, refusal: HttpRefusal) -> Response {
+    let (status, _) = refusal;
+    if status != StatusCode::UNAUTHORIZED {
+        return refusal.into_response();
+    }
+    if dashboard.guard.is_loopback() {
+        return (
+            status,
+            Html(render_template(
+                "login.html",
+                PageLanguage::of_request(headers),
+                context! {},
+            )),
+        )
+            .into_response();
+    }
+    (
+        status,
+        [(
+            header::WWW_AUTHENTICATE,
+            "Basic realm=\"sdtd\", charset=\"UTF-8\"",
+        )],
+    )
+        .into_response()
+}
+
+/// Compresses the body of a response with gzip.
+async fn compress_response(response: Response) -> io::Result<Response> {
+    let (mut parts, body) = response.into_parts();
+    let bytes = to_bytes(body, usize::MAX).await.map_err(io::Error::other)?;
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::new(4));
+    encoder.write_all(&bytes)?;
+    parts.headers.remove(header::CONTENT_LENGTH);
+    parts
+        .headers
+        .insert(header::CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    Ok(Response::from_parts(parts, Body::from(encoder.finish()?)))
+}
+
+/// Answers with files of `web/`, which the browser may keep: their address has their version.
+fn send_asset(content_type: &'static str, paths: &[&str]) -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CACHE_CONTROL, "max-age=31536000"),
+    ];
+    (headers, join_web_files(paths)).into_response()
+}
+
+/// Answers with the metrics of the last snapshot, for Prometheus.
+async fn send_metrics(State(dashboard): State<Arc<Dashboard>>) -> Response {
+    let state = dashboard.current_state();
+    if state.connection.is_none() {
+        return (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "The hosts have not been asked yet.",
+        )
+            .into_response();
+    }
+    let content_type = [(
+        header::CONTENT_TYPE,
+        "text/plain; version=0.0.4; charset=utf-8",
+    )];
+    (content_type, format_metrics(&state.snapshot)).into_response()
+}
+
+/// The form with which a browser redeems a token.
+#[derive(Deserialize)]
+struct LoginForm {
+    token: String,
+}
+
+/// Trades the one-time token for the session cookie and the script's secret, and prints the link for the next browser.
+async fn log_in(State(dashboard): State<Arc<Dashboard>>, Form(form): Form<LoginForm>) -> Response {
+    let Some(cookie) = dashboard.guard.redeem_token(&form.token) else {
+        return StatusCode::UNAUTHORIZED.into_response();
+    };
+    print_note(&format!(
+        "a browser has logged in; the link for another one is {}",
+        dashboard.guard.login_link()
+    ));
+    (
+        [(header::SET_COOKIE, cookie)],
+        dashboard.guard.script_secret.clone(),
+    )
+        .into_response()
+}
+
+/// Starts the command of an action's form. It changes nothing before its plan is confirmed.
+async fn start_action(
+    State(dashboard): State<Arc<Dashboard>>,
+    Form(form): Form<ActionForm>,
+) -> Response {
+    match form.to_arguments(&ActionChoices::of_state(&dashboard.current_state())) {
+        Some(arguments) => action_response(dashboard.actions.start_action(&arguments)),
+        None => (
+            StatusCode::BAD_REQUEST,
+            "the cluster has no such name; reload the page",
+        )
+            .into_response(),
+    }
+}
+
+/// The form with which the user answers an action's question.
+#[derive(Deserialize)]
+struct AnswerForm {
+    question: String,
+    answer: String,
+}
+
+/// Passes the user's answer to the action.
+async fn answer_action(
+    State(dashboard): State<Arc<Dashboard>>,
+    Form(form): Form<AnswerForm>,
+) -> Response {
+    action_response(
+        dashboard
+            .actions
+            .answer_question(&form.question, &form.answer),
+    )
+}
+
+/// The form with which the user stops an action.
+#[derive(Deserialize)]
+struct InterruptForm {
+    pid: u32,
+}
+
+/// Asks the action to end after the steps under way.
+async fn interrupt_action(
+    State(dashboard): State<Arc<Dashboard>>,
+    Form(form): Form<InterruptForm>,
+) -> Response {
+    action_response(dashboard.actions.interrupt_action(form.pid))
+}
+
+/// Answers a request about an action: with nothing, or with the error as a conflict.
+fn action_response(result: io::Result<()>) -> Response {
+    match result {
+        Ok(()) => StatusCode::NO_CONTENT.into_response(),
+        Err(error) => (StatusCode::CONFLICT, error.to_string()).into_response(),
+    }
+}

@@ -1,0 +1,128 @@
+//! The state that all requests share, and the loop that keeps it current.
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::{Notify, Semaphore, watch};
+
+use sdtd_drill::drill_run::SelfInvocation;
+use sdtd_monitor::alerts::Alert;
+use sdtd_monitor::timeline::ClusterTimeline;
+
+use super::access::AccessGuard;
+use super::action_runner::ActionRunner;
+use super::cluster_state::{ClusterConnection, ClusterState, StateBuilder};
+
+/// How often a snapshot is taken. Pages get every second one, and any in which the alerts have changed.
+const TICK: Duration = Duration::from_millis(500);
+/// The most searches for messages at a time; each buffers a response of every broker.
+const MAX_SEARCHES: usize = 4;
+
+/// A dashboard of one cluster: who may use it, what it shows, and its current action.
+pub struct Dashboard {
+    /// Checks requests.
+    pub guard: AccessGuard,
+    pub(super) cluster: String,
+    pub(super) actions: ActionRunner,
+    pub(super) state: watch::Sender<Arc<ClusterState>>,
+    pub(super) search_slots: Arc<Semaphore>,
+    timeline: Mutex<ClusterTimeline>,
+    state_folder: PathBuf,
+    connection: watch::Sender<Option<Arc<ClusterConnection>>>,
+    outdated: Notify,
+}
+
+impl Dashboard {
+    /// Creates a dashboard without a connection. `state_folder` has the logs of the cluster's runs.
+    #[must_use]
+    pub fn new(
+        cluster: String,
+        guard: AccessGuard,
+        invocation: SelfInvocation,
+        state_folder: PathBuf,
+    ) -> Self {
+        Self {
+            guard,
+            cluster,
+            actions: ActionRunner::new(invocation),
+            state: watch::Sender::default(),
+            search_slots: Arc::new(Semaphore::new(MAX_SEARCHES)),
+            timeline: Mutex::default(),
+            state_folder,
+            connection: watch::Sender::default(),
+            outdated: Notify::new(),
+        }
+    }
+
+    /// Makes pages show the cluster through this connection, and closes the previous one.
+    pub fn replace_connection(&self, connection: ClusterConnection) {
+        self.connection.send_replace(Some(Arc::new(connection)));
+    }
+
+    /// Waits until a new connection is needed: a run of sdtd has ended, or a host that was absent answers.
+    pub async fn wait_until_outdated(&self) {
+        self.outdated.notified().await;
+    }
+
+    /// Whether an action that was started from the page has not ended yet.
+    #[must_use]
+    pub fn has_running_action(&self) -> bool {
+        self.actions
+            .current_progress()
+            .is_some_and(|progress| progress.exit.is_none())
+    }
+
+    /// Takes snapshots for ever, and passes them to the open pages.
+    pub async fn refresh_forever(self: Arc<Self>) {
+        let mut builder = StateBuilder::default();
+        let mut timer = tokio::time::interval(TICK);
+        timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+        let mut returned_hosts = Vec::new();
+        for is_due in [true, false].into_iter().cycle() {
+            timer.tick().await;
+            let Some(connection) = self.connection.borrow().clone() else {
+                continue;
+            };
+            if is_due {
+                tokio::task::block_in_place(|| builder.refresh_runs(&self.state_folder));
+            }
+            let state = builder.build_state(&connection, &mut self.lock_timeline());
+            let previous = self.current_state();
+            let has_run_ended =
+                previous.snapshot.has_active_run() && !state.snapshot.has_active_run();
+            let answering = state
+                .snapshot
+                .hosts
+                .iter()
+                .filter(|host| host.usage.is_some());
+            let mut returned = Vec::from_iter(answering.map(|host| host.name.clone()));
+            returned.retain(|host| connection.absent_hosts.contains(host));
+            // Once for each return: a host whose facts can't be read stays absent.
+            let has_host_returned = returned.iter().any(|host| !returned_hosts.contains(host));
+            returned_hosts = returned;
+            if has_run_ended || has_host_returned {
+                self.outdated.notify_one();
+            }
+            let are_alerts_same = previous
+                .alerts
+                .iter()
+                .map(Alert::key)
+                .eq(state.alerts.iter().map(Alert::key));
+            self.state.send_if_modified(|current| {
+                *current = Arc::new(state);
+                is_due || !are_alerts_same
+            });
+        }
+    }
+
+    /// Returns the newest state.
+    pub(super) fn current_state(&self) -> Arc<ClusterState> {
+        Arc::clone(&self.state.borrow())
+    }
+
+    /// Locks the points of the charts and the transitions of instances.
+    pub(super) fn lock_timeline(&self) -> MutexGuard<'_, ClusterTimeline> {
+        self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

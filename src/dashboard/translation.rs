@@ -1,0 +1,144 @@
+//! The languages of the pages. Texts are written in English; `web/fr.json` has the French for each.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use axum::http::HeaderMap;
+use axum::http::header::ACCEPT_LANGUAGE;
+use minijinja::HtmlEscape;
+
+use sdtd_model::text_for_people::group_digits;
+
+use super::access::find_cookie;
+use super::assets::read_web_file;
+
+/// The French text for each English one.
+static FRENCH: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
+    serde_json::from_str(&read_web_file("fr.json").unwrap_or_default()).unwrap_or_default()
+});
+
+/// A language of the pages.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PageLanguage {
+    English,
+    French,
+}
+
+impl PageLanguage {
+    /// Returns the language that the user chose on the page, or else the browser's first one.
+    pub fn of_request(headers: &HeaderMap) -> Self {
+        let accepted = headers
+            .get(ACCEPT_LANGUAGE)
+            .and_then(|value| value.to_str().ok());
+        Self::from_code(
+            find_cookie(headers, "sdtd-language")
+                .or(accepted)
+                .unwrap_or_default(),
+        )
+    }
+
+    /// Returns French for a language tag that begins with `fr`, else English.
+    pub fn from_code(code: &str) -> Self {
+        if code.starts_with("fr") {
+            Self::French
+        } else {
+            Self::English
+        }
+    }
+
+    /// Returns its code of ISO 639-1.
+    pub fn language_code(self) -> &'static str {
+        match self {
+            Self::English => "en",
+            Self::French => "fr",
+        }
+    }
+
+    /// Returns an English text in this language; unchanged if there is no translation.
+    pub fn translate_text(self, english: &str) -> &str {
+        let french = FRENCH.get(english).filter(|_| self == Self::French);
+        french.map_or(english, String::as_str)
+    }
+
+    /// Translates a text to HTML: backticks become code, and each `{name}` its value, escaped.
+    pub fn translate_to_html(self, english: &str, value_of: impl Fn(&str) -> String) -> String {
+        let mut html = String::new();
+        for (index, part) in self.translate_text(english).split('`').enumerate() {
+            let mut filled = String::new();
+            for (position, piece) in part.split(['{', '}']).enumerate() {
+                filled += &if position % 2 == 1 {
+                    value_of(piece)
+                } else {
+                    piece.to_owned()
+                };
+            }
+            html += &match index % 2 {
+                1 => format!("<code>{}</code>", HtmlEscape(&filled)),
+                _ => HtmlEscape(&filled).to_string(),
+            };
+        }
+        html
+    }
+
+    /// Formats a number with grouped digits, and with one decimal if it is below 10 and has a fraction.
+    pub fn format_number(self, number: f64) -> String {
+        let (separator, point) = match self {
+            Self::English => (",", "."),
+            Self::French => ("\u{202f}", ","),
+        };
+        match number < 10.0 && number.fract() != 0.0 {
+            true => format!("{number:.1}").replace('.', point),
+            false => group_digits(number.round() as u64, separator),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use regex_lite::Regex;
+
+    use sdtd_monitor::alert_kind::AlertKind;
+    use sdtd_monitor::instance_logs::EXIT_CAUSES;
+    use sdtd_monitor::timeline::TransitionKind;
+
+    use super::super::assets::WebFiles;
+    use super::*;
+
+    #[test]
+    fn every_text_is_translated_with_the_same_values() {
+        let call = Regex::new(r#"\b(?:t|translate_text)\("([^"]+)""#).unwrap();
+        let pages = WebFiles::iter().filter(|path| path.ends_with(".html"));
+        let mut sources: Vec<String> = pages.filter_map(|path| read_web_file(&path)).collect();
+        sources.push(include_str!("page_values.rs").to_owned());
+        let calls = sources.iter().flat_map(|source| call.captures_iter(source));
+        let mut texts: BTreeSet<&str> = calls.map(|call| call.get(1).unwrap().as_str()).collect();
+        for definition in AlertKind::ALL.map(AlertKind::definition) {
+            texts.extend([definition.sentence, definition.help]);
+        }
+        texts.extend(TransitionKind::ALL.map(TransitionKind::sentence));
+        texts.extend(EXIT_CAUSES.map(|(_, sentence)| sentence));
+        let translated = FRENCH.keys().map(String::as_str).collect();
+        let odd = Vec::from_iter(texts.symmetric_difference(&translated));
+        assert!(odd.is_empty(), "missing in fr.json, or unused: {odd:#?}");
+        let value = Regex::new(r"\{\w+\}|`[^`]+`").unwrap();
+        for (english, french) in FRENCH.iter() {
+            let [english, french] = [english, french]
+                .map(|text| BTreeSet::from_iter(value.find_iter(text).map(|found| found.as_str())));
+            assert_eq!(english, french);
+        }
+    }
+
+    #[test]
+    fn values_are_escaped_and_never_interpreted() {
+        let html = PageLanguage::English
+            .translate_to_html("{name}: `a {name}`", |_| "<b>`{name}".to_owned());
+        assert_eq!(html, "&lt;b&gt;`{name}: <code>a &lt;b&gt;`{name}</code>");
+        let numbers = [
+            PageLanguage::English.format_number(1_002_003.4),
+            PageLanguage::French.format_number(2.5),
+        ];
+        assert_eq!(numbers, ["1,002,003", "2,5"]);
+    }
+}

@@ -1,0 +1,277 @@
+// Keeps a page of the dashboard current. The server renders all HTML; this script only puts it in place, and draws the charts.
+"use strict";
+(() => {
+  /** The seconds that the charts show at most, and at least. */
+  const [LONGEST_SPAN, SHORTEST_SPAN] = [900, 120];
+  /** The most rows of messages that the page keeps. */
+  const ROW_LIMIT = 500;
+  /** The milliseconds without an update after which the page says that it is out of date. */
+  const SILENCE = 5000;
+
+  const root = document.documentElement;
+  const page = document.body.dataset.page;
+  const byId = (id) => document.getElementById(id);
+
+  /** Sends a form to the server, with the header that proves that this script sent it. */
+  function postForm(path, fields) {
+    const headers = { "X-Sdtd-Request": localStorage.getItem("sdtd-secret") ?? "none" };
+    return fetch(path, { method: "POST", headers, body: new URLSearchParams(fields) });
+  }
+
+  /** Trades the token in the address for a session, or says how to get one. */
+  async function logIn() {
+    const token = new URLSearchParams(location.hash.slice(1)).get("token");
+    const response = token && (await postForm("login", { token }));
+    if (!response?.ok) return void (byId("login").hidden = false);
+    localStorage.setItem("sdtd-secret", await response.text());
+    location.replace(location.pathname + location.search);
+  }
+
+  /** Parses HTML without running or loading anything in it. */
+  function parseHtml(html) {
+    const template = document.createElement("template");
+    template.innerHTML = html;
+    return template.content;
+  }
+
+  /** Updates the elements with the IDs of these parts. Focus, typed text and opened details stay as they are. */
+  function morphParts(parts) {
+    const callbacks = { beforeAttributeUpdated: (name, node) => name !== "open" && !(name === "value" && node.type === "text") };
+    for (const part of [...parts]) Idiomorph.morph(byId(part.id), part, { callbacks });
+    filterRows();
+  }
+
+  /** Hides the rows that lack the text of the filter. */
+  function filterRows() {
+    const text = byId("filter")?.value.toLowerCase();
+    if (text === undefined) return;
+    for (const row of document.querySelectorAll("#live tbody tr")) row.hidden = !row.textContent.toLowerCase().includes(text);
+  }
+
+  // Charts
+
+  const points = new Map();
+  const marks = new Map();
+  let charts = [];
+
+  /** Returns the value of a color of the current theme. */
+  function themeColor(name) {
+    return getComputedStyle(byId("content")).getPropertyValue(`--${name}`);
+  }
+
+  /** Formats a value of a chart; `?` if it is unknown. */
+  function formatValue(value, unit, notation) {
+    if (value === null || value === undefined) return "?";
+    if (unit === "percent") return `${value}%`;
+    if (unit === "count") return value.toLocaleString(root.lang, { notation });
+    const power = Math.min(3, Math.floor(Math.log10(Math.max(value, 1)) / 3));
+    const number = (value / 1000 ** power).toLocaleString(root.lang, { maximumSignificantDigits: 3 });
+    return `${number} ${["B", "kB", "MB", "GB"][power]}${notation ? "" : "/s"}`;
+  }
+
+  /** Formats seconds since 1970 as a local time. */
+  function formatTime(seconds) {
+    return new Date(seconds * 1000).toLocaleTimeString(root.lang, { hourCycle: "h23" });
+  }
+
+  /** Draws a vertical line for each run, restart and election. */
+  function drawMarks(plot) {
+    const { ctx, bbox } = plot;
+    ctx.save();
+    ctx.lineWidth = devicePixelRatio;
+    ctx.setLineDash([3 * devicePixelRatio, 3 * devicePixelRatio]);
+    for (const mark of marks.values()) {
+      const x = Math.round(plot.valToPos(mark.time, "x", true)) + 0.5;
+      if (x < bbox.left) continue;
+      ctx.strokeStyle = themeColor({ run: "accent", role: "warning", started: "good" }[mark.kind] ?? "bad");
+      ctx.stroke(new Path2D(`M${x},${bbox.top} v${bbox.height}`));
+    }
+    ctx.restore();
+  }
+
+  /** Writes a chart's values at the pointer, or its newest ones, above it; and the marks near the pointer below all. */
+  function showValues(plot, figure) {
+    const index = plot.cursor.idx ?? plot.data[0].length - 1;
+    figure.querySelectorAll("b").forEach((label, series) => {
+      label.textContent = formatValue(plot.data[series + 1][index], figure.dataset.unit);
+    });
+    const isNear = (mark) => plot.cursor.idx !== null && Math.abs(plot.valToPos(mark.time, "x") - plot.cursor.left) < 5;
+    const texts = [...marks.values()].filter(isNear).map((mark) => `${formatTime(mark.time)} ${mark.text}`);
+    byId("mark").textContent = texts.join(" · ") || byId("mark").dataset.hint;
+  }
+
+  /** Creates the chart in a figure; its series are named in the caption. */
+  function createChart(figure) {
+    const [target, unit] = [figure.querySelector(".plot"), figure.dataset.unit];
+    const names = [...figure.querySelectorAll("[data-series]")].map((caption) => caption.dataset.series);
+    const axis = { stroke: () => themeColor("faint"), ticks: { show: false }, font: "11px system-ui, sans-serif", gap: 2 };
+    const size = () => ({ width: target.clientWidth, height: 130 });
+    const options = {
+      ...size(),
+      padding: [8, 4, 0, 0],
+      legend: { show: false },
+      cursor: { y: false, drag: { x: false, y: false }, sync: { key: "charts" } },
+      scales: {
+        x: { time: false, range: (_, first, last) => [Math.min(first, last - SHORTEST_SPAN), last] },
+        y: { range: (_, __, highest) => [0, unit === "percent" ? 100 : Math.max(10, highest * 1.1)] },
+      },
+      axes: [
+        { ...axis, size: 20, space: 55, incrs: [60, 120, 300, 600], grid: { show: false }, values: (_, times) => times.map((time) => formatTime(time).slice(0, 5)) },
+        { ...axis, size: 48, space: 28, grid: { stroke: () => themeColor("line"), width: 1 }, values: (_, values) => values.map((value) => formatValue(value, unit, "compact")) },
+      ],
+      series: [{}, ...["accent", "second"].slice(0, names.length).map((color) => ({
+        stroke: () => themeColor(color),
+        fill: color === "accent" ? () => `${themeColor(color)}22` : undefined,
+        width: 1.5,
+        points: { show: false },
+      }))],
+      hooks: { draw: [drawMarks], setCursor: [(plot) => showValues(plot, figure)] },
+    };
+    const plot = new uPlot(options, [[], ...names.map(() => [])], target);
+    new ResizeObserver(() => plot.setSize(size())).observe(target);
+    return { plot, names, figure };
+  }
+
+  /** Adds points and marks, forgets old ones, and draws the charts again. */
+  function addToCharts(update) {
+    for (const point of update.points) points.set(point.time, point);
+    for (const mark of update.marks) marks.set(mark.run ?? `${mark.time} ${mark.text}`, mark);
+    const oldest = Math.max(...points.keys()) - LONGEST_SPAN;
+    for (const entries of [points, marks]) entries.forEach((entry, key) => entry.time < oldest && entries.delete(key));
+    const sorted = [...points.values()].sort((a, b) => a.time - b.time);
+    for (const { plot, names, figure } of charts) {
+      plot.setData(["time", ...names].map((name) => sorted.map((point) => point[name])));
+      showValues(plot, figure);
+    }
+  }
+
+  // Live parts
+
+  let updates;
+  let lastUpdate = Date.now();
+
+  /** Opens the page's stream of updates while the tab is visible: a browser has only six connections to a server. */
+  function followUpdates() {
+    updates?.close();
+    if (document.hidden) return;
+    updates = new EventSource(`${page}.events${location.search}`);
+    updates.onopen = async () => charts.length && addToCharts(await (await fetch("charts")).json());
+    // The browser gives up only if the server refuses, as one does that was started again and wants a new token.
+    updates.onerror = async () => updates.readyState === EventSource.CLOSED && (await fetch("charts")).status === 401 && location.reload();
+    updates.addEventListener("parts", (event) => {
+      morphParts(parseHtml(event.data).children);
+      // Forms that were rendered before the hosts answered have nothing to choose from.
+      const hasEmptyForms = document.body.dataset.connected === "0" && document.querySelector("select");
+      if (hasEmptyForms && byId("status").dataset.connected === "1") location.reload();
+    });
+    updates.addEventListener("charts", (event) => {
+      lastUpdate = Date.now();
+      addToCharts(JSON.parse(event.data));
+    });
+  }
+
+  /** Says whether the page is out of date, and opens a stream again that a proxy has refused. */
+  function checkSilence() {
+    if (document.hidden || byId("status").dataset.connected === "0") lastUpdate = Date.now();
+    byId("offline").hidden = Date.now() - lastUpdate < SILENCE;
+    if (!byId("offline").hidden && updates?.readyState === EventSource.CLOSED) followUpdates();
+  }
+
+  /** Reads the logs every three seconds, except while the tab is hidden or text is selected. */
+  async function followLogs() {
+    for (;;) {
+      if (!document.hidden && getSelection().isCollapsed) {
+        const response = await fetch(`log-lines${location.search}`).catch(() => null);
+        if (response?.ok) morphParts(parseHtml(await response.text()).children);
+      }
+      await new Promise((resolve) => setTimeout(resolve, 3000));
+    }
+  }
+
+  /** Runs the search in the page's address, and shows its hits and how far it has read. */
+  function searchMessages() {
+    const parameters = new URLSearchParams(location.search);
+    const [rows, search] = [document.querySelector("#hits tbody"), new EventSource(`search${location.search}`)];
+    const stop = () => {
+      search.close();
+      byId("stop-search").hidden = true;
+      byId("resume-search").hidden = byId("search-progress").dataset.ending === "complete";
+    };
+    const showReport = (event) => {
+      const report = parseHtml(event.data);
+      const hits = [...report.querySelectorAll("tr")];
+      if (parameters.has("follow")) rows.prepend(...hits.reverse());
+      else rows.append(...hits);
+      while (rows.children.length > ROW_LIMIT) rows.lastElementChild.remove();
+      byId("search-progress").replaceWith(report.firstElementChild);
+      if (event.type === "end") stop();
+    };
+    for (const type of ["progress", "end"]) search.addEventListener(type, showReport);
+    search.onerror = byId("stop-search").onclick = stop;
+    byId("resume-search").onclick = () => {
+      const { resume, read } = byId("search-progress").dataset;
+      if (read) for (const [name, value] of Object.entries({ resume, read })) parameters.set(name, value);
+      location.search = parameters;
+    };
+  }
+
+  /** Sends the form of an action, and shows why if the server refuses it. */
+  async function submitAction(event) {
+    const form = event.target;
+    if (form.method !== "post") return;
+    event.preventDefault();
+    const response = await postForm(form.getAttribute("action"), new FormData(form, event.submitter));
+    byId("refusal").textContent = await response.text();
+    byId("refusal").hidden = response.ok;
+    scrollTo(0, 0);
+  }
+
+  /** Remembers a choice for a year; the server reads it when it renders a page. */
+  function savePreference(name, value) {
+    document.cookie = `sdtd-${name}=${value}; max-age=31536000; SameSite=Strict`;
+  }
+
+  /** Switches between the light and the dark theme. */
+  function switchTheme() {
+    const isDark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+    root.dataset.theme = isDark ? "light" : "dark";
+    savePreference("theme", root.dataset.theme);
+    for (const { plot } of charts) plot.redraw();
+  }
+
+  let previousKey;
+
+  /** Handles `/` for the filter, `?` for the list of keys, and `g` with a letter for a page. */
+  function handleKey(event) {
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    if (event.target.matches("input, select")) return void (event.key === "Escape" && event.target.blur());
+    const link = previousKey === "g" && [...document.querySelectorAll("nav a")].find((link) => link.dataset.key === event.key);
+    previousKey = event.key;
+    if (link) link.click();
+    else if (event.key === "?") byId("keys").showModal();
+    else if (event.key === "/") document.querySelector("input[type=search]")?.focus();
+    else return;
+    event.preventDefault();
+  }
+
+  if (page === "login") {
+    addEventListener("hashchange", logIn);
+    return void logIn();
+  }
+  if (location.hash.startsWith("#token=")) history.replaceState(null, "", location.pathname + location.search);
+  charts = [...document.querySelectorAll(".chart")].map(createChart);
+  followUpdates();
+  setInterval(checkSilence, 1000);
+  if (byId("log-lines")) followLogs();
+  if (byId("hits")) searchMessages();
+  document.addEventListener("visibilitychange", followUpdates);
+  document.addEventListener("submit", submitAction);
+  document.addEventListener("keydown", handleKey);
+  byId("filter")?.addEventListener("input", filterRows);
+  byId("theme").onclick = switchTheme;
+  byId("show-keys").onclick = () => byId("keys").showModal();
+  byId("language").onclick = () => {
+    savePreference("language", byId("language").value);
+    location.reload();
+  };
+})();

@@ -1,0 +1,184 @@
+//! Sends alerts to a webhook or a command, with secrets masked.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use serde::Serialize;
+use tokio::io::AsyncWriteExt;
+
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_monitor::alerts::Alert;
+
+use super::secret_mask::SecretMask;
+use super::style::remove_control_characters;
+
+/// How long a webhook or a command may take.
+const DEADLINE: Duration = Duration::from_secs(30);
+
+/// The message that an alert has begun or is over.
+#[derive(Debug, Default, Serialize)]
+pub struct AlertNotification {
+    v: u32,
+    /// `firing`, `resolved` or `test`.
+    state: &'static str,
+    cluster: String,
+    kind: String,
+    subject: String,
+    host: String,
+    cause: String,
+    help: String,
+    /// All of it for people, under the name that Slack and Mattermost read.
+    pub text: String,
+    /// The same text, under the name that Discord reads.
+    content: String,
+}
+
+impl AlertNotification {
+    /// Creates the message that an alert has begun, with its cause and help, or that it is over.
+    #[must_use]
+    pub fn new(cluster: &str, alert: &Alert, is_over: bool) -> Self {
+        let [sentence, subject, cause, help] = [
+            &alert.sentence(),
+            &alert.subject,
+            &alert.cause,
+            &alert.help(),
+        ]
+        .map(|text| remove_control_characters(&SecretMask::default().mask_text(text)));
+        let text = match (is_over, cause.as_str()) {
+            (true, _) => format!("{cluster}: over: {sentence}."),
+            (false, "") => format!("{cluster}: {sentence}. {help}"),
+            (false, cause) => format!("{cluster}: {sentence} ({cause}). {help}"),
+        };
+        Self {
+            v: SCHEMA,
+            state: if is_over { "resolved" } else { "firing" },
+            cluster: cluster.to_owned(),
+            kind: format!("{:?}", alert.kind),
+            subject,
+            host: alert
+                .host
+                .as_ref()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
+            cause,
+            help,
+            content: text.clone(),
+            text,
+        }
+    }
+
+    /// Creates a message that only shows that alerts arrive.
+    #[must_use]
+    pub fn for_test(cluster: &str) -> Self {
+        let text = format!("{cluster}: this is a test of `sdtd watch`.");
+        Self {
+            v: SCHEMA,
+            state: "test",
+            cluster: cluster.to_owned(),
+            content: text.clone(),
+            text,
+            ..Self::default()
+        }
+    }
+}
+
+/// Where alerts are sent.
+pub struct AlertChannels {
+    /// The address to which each is posted as JSON.
+    pub webhook: Option<reqwest::Url>,
+    /// The shell command that is run for each.
+    pub command: Option<String>,
+}
+
+impl AlertChannels {
+    /// Sends a message to the webhook and to the command, each within 30 seconds, and returns the result of each.
+    pub async fn send_notification(
+        &self,
+        notification: &AlertNotification,
+    ) -> Vec<Result<(), Problem>> {
+        let mut results = Vec::new();
+        if let Some(url) = &self.webhook {
+            results.push(
+                post_to_webhook(url, notification)
+                    .await
+                    .context("the webhook failed"),
+            );
+        }
+        if let Some(command) = &self.command {
+            results.push(
+                run_alert_command(command, notification)
+                    .await
+                    .context("the command failed"),
+            );
+        }
+        let results = results.into_iter().map(|result| {
+            result.map_err(|error| {
+                Problem::new(ErrorCode::AlertNotDelivered, format!("{error:#}"))
+                    .with_help("try it with `sdtd watch --test`")
+            })
+        });
+        results.collect()
+    }
+}
+
+/// Posts a message as JSON. Errors do not show the address, which is a secret.
+async fn post_to_webhook(
+    url: &reqwest::Url,
+    notification: &AlertNotification,
+) -> anyhow::Result<()> {
+    // This fails only if a provider is installed already, which works as well.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    // A redirect would drop the body, and might lead to a login page that answers 200.
+    let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
+    let request = client.timeout(DEADLINE).build()?.post(url.clone());
+    let request = request
+        .header("content-type", "application/json")
+        .body(serde_json::to_string(notification)?);
+    let status = request
+        .send()
+        .await
+        .map_err(reqwest::Error::without_url)?
+        .status();
+    ensure!(status.is_success(), "it answered {status}");
+    Ok(())
+}
+
+/// Runs a shell command with the text of a message on its input, and its fields in the environment.
+async fn run_alert_command(command: &str, notification: &AlertNotification) -> anyhow::Result<()> {
+    let AlertNotification {
+        cluster,
+        kind,
+        subject,
+        host,
+        cause,
+        help,
+        text,
+        ..
+    } = notification;
+    let fields = [
+        ("CLUSTER", cluster),
+        ("KIND", kind),
+        ("SUBJECT", subject),
+        ("HOST", host),
+        ("CAUSE", cause),
+        ("HELP", help),
+        ("TEXT", text),
+    ];
+    let mut child = tokio::process::Command::new("sh")
+        .args(["-c", command])
+        .env("SDTD_ALERT_STATE", notification.state)
+        .envs(fields.map(|(name, value)| (format!("SDTD_ALERT_{name}"), value)))
+        .stdin(Stdio::piped())
+        .stdout(std::io::stderr())
+        .kill_on_drop(true)
+        .spawn()?;
+    if let Some(mut input) = child.stdin.take() {
+        // A command that only reads its environment closes its input early.
+        let _ = input.write_all(format!("{text}\n").as_bytes()).await;
+    }
+    let status = tokio::time::timeout(DEADLINE, child.wait()).await??;
+    ensure!(status.success(), "{status}");
+    Ok(())
+}

@@ -1,0 +1,68 @@
+//! Summarizes an earlier run from its log.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use sdtd_model::event::EventKind;
+
+use super::run_log::read_log;
+
+/// An earlier run, as the list of runs shows it.
+#[derive(Debug, Clone, Serialize)]
+pub struct PastRun {
+    /// Its ID.
+    pub run: String,
+    /// The cluster's name.
+    pub cluster: String,
+    /// The command, such as `deploy`.
+    pub command: String,
+    /// Unix time in seconds.
+    pub time: u64,
+    /// Duration in milliseconds; for an interrupted run, until its last event.
+    pub took_ms: u64,
+    /// The exit code; `None` if the run was killed or has not ended.
+    pub exit: Option<u8>,
+    /// Its result in one line.
+    pub result: String,
+    /// The path of its log.
+    #[serde(skip)]
+    pub log: PathBuf,
+}
+
+/// Reads and summarizes the log of a run; `None` if it is unreadable, or its command logs no summary.
+#[must_use]
+pub fn summarize_run(log: PathBuf) -> Option<PastRun> {
+    let events = read_log(&log).ok()?;
+    let EventKind::RunStarted {
+        command,
+        cluster,
+        run,
+        time,
+        ..
+    } = &events.first()?.kind
+    else {
+        return None;
+    };
+    // These print their own results, and log no summary.
+    if ["plan", "drill load", "drill check"].contains(&command.as_str()) {
+        return None;
+    }
+    let last = events.last()?;
+    let end = events.iter().rev().find_map(|event| match &event.kind {
+        EventKind::RunFinished(sum) => Some(sum),
+        _ => None,
+    });
+    Some(PastRun {
+        run: run.clone(),
+        cluster: cluster.clone(),
+        command: command.clone(),
+        time: *time,
+        took_ms: end.map_or(last.at_ms, |sum| sum.took_ms),
+        exit: end.map(|sum| sum.exit),
+        result: end
+            .map_or("killed, or still running", |sum| &sum.headline)
+            .to_owned(),
+        log,
+    })
+}
