@@ -39,5 +39,5 @@ class Browser:
         time.sleep(3)
 
     def evaluate(self, script):
-        """Returns the value of JavaScript in the page, or of its promise."""
-        return self.call("Runtime.evaluate", expression=script, awaitPromise=True, returnByValue=True)["result"]["value"]
+        """Returns the value of JavaScript in the page."""
+        return self.call("Runtime.evaluate", expression=script, returnByValue=True)["result"]["value"]

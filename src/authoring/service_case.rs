@@ -266,7 +266,7 @@ impl CaseCheck<'_, '_> {
         );
     }
 
-    /// Reports the shell errors of a rendered script: at the same text in its template, or else the same line number.
+    /// Reports syntax errors and ShellCheck's warnings of a rendered sh or bash script, at their template lines.
     fn check_script(&mut self, file: &DesiredFile) {
         let Some(template) = &file.template else {
             return;

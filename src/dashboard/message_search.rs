@@ -173,7 +173,7 @@ impl SearchSink {
 }
 
 impl MessageSink for SearchSink {
-    /// Counts a message, and keeps it if it is a hit and there is room; returns `Break` once the page is full.
+    /// Notes a message's offset, and keeps up to 100 unsent hits; returns `Break` at 100 hits, unless following.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.query.read += 1;
         self.offsets.insert(message.partition, message.offset + 1);

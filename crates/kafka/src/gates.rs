@@ -183,9 +183,8 @@ pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAns
     })
 }
 
-/// Probes whether a broker may start with empty data: other live brokers are in sync for all its partitions.
-/// The broker itself must not be listed as in sync any more: otherwise it could lead although it is empty, and the
-/// others would truncate their data. If it is a controller, that is checked as well.
+/// Probes whether a broker or controller may start empty: others have its data, and it is not listed as in sync.
+/// Otherwise it could lead although it is empty, and the others would truncate their data.
 pub async fn probe_can_reinitialize(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,

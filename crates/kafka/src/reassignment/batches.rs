@@ -22,7 +22,7 @@ pub(super) fn create_batch(moves: Vec<MovedPartition>, throttle_rate: Option<u64
     }
 }
 
-/// Splits moves into batches of limited size. Moves that copy nothing get batches of their own, at the end.
+/// Splits moves into throttled batches of about 1 GiB; moves that copy nothing come last, unthrottled.
 pub(super) fn split_into_batches(
     moves: Vec<MovedPartition>,
     throttle_rate: Option<u64>,

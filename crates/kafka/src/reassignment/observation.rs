@@ -151,7 +151,7 @@ pub(super) fn reassignments_by_key(
     under_way.iter().map(|r| (r.partition_key(), r)).collect()
 }
 
-/// Fetches the present state of the moves, and returns the partitions that have not reached their target.
+/// Returns the moved partitions that are still moving, not on their target replicas, or not yet healthy.
 /// Partitions of deleted topics count as complete.
 pub(super) async fn observe_moves<'a>(
     client: &KafkaClient,

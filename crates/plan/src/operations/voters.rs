@@ -72,7 +72,7 @@ impl<'a> RoleContext<'a> {
         }
     }
 
-    /// Adds, in the last stage, the operation that removes the votes of members before they start empty.
+    /// Adds the operation that removes the votes of members that will start empty; does nothing before the last stage.
     pub(super) fn push_lost_vote_removal(&self, found: &mut FoundOperations) {
         if !self.stage.stage.is_final() {
             return;

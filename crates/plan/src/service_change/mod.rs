@@ -24,7 +24,7 @@ pub use replica_change::{
 };
 pub use topic_change::{TopicChange, TopicSpec};
 
-/// What a driver changes in a running service: topics, replicas, leaders, voters, feature levels or settings.
+/// A change that a driver makes in a running service: topics, logins, replicas, leaders, voters, features or settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ServiceChange {

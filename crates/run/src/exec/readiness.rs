@@ -78,7 +78,7 @@ impl Executor {
             };
             self.report_waiting(&mut deadline, wave, member, &why);
             let dead = self
-                .find_failed_peer(&mut unit_watches, member, excluded)
+                .find_failed_role_member(&mut unit_watches, member, excluded)
                 .await;
             if dead.is_some() || deadline.is_expired() || self.is_stopped() {
                 return Err(self.closed_gate_problem(member, &why, dead).await);
@@ -121,10 +121,10 @@ impl Executor {
         }
     }
 
-    /// Returns a member of the role, not `excluded`, that has been failing for 25 seconds; may restart pid-file units.
+    /// Returns a member of the role, even `member` but not `excluded`, that fails for 25 s; may restart pid-file units.
     ///
-    /// It can be the instance itself: some gates wait until all members are healthy.
-    async fn find_failed_peer<'a>(
+    /// Some gates wait until all members are healthy.
+    async fn find_failed_role_member<'a>(
         &'a self,
         unit_watches: &mut BTreeMap<&'a InstanceId, FailingUnitWatch>,
         member: &'a InstanceView,

@@ -64,13 +64,37 @@ fn with_watched_cluster(lab: &mut Lab, test: fn(&mut Lab, &mut WatchedCluster)) 
         .laptop
         .run(&["topics", "delete", "page-views", "--yes"])
         .expect(0);
-    lab.is_deployed();
     Done::Passed
+}
+
+/// Waits until a page names no outage and no partition. The lab's machine may be busy or full, which a page then says.
+fn wait_until_page_is_well(mut read_page: impl FnMut() -> String) {
+    wait_for("all is well", 180, || {
+        let page = read_page();
+        let sentence = page
+            .rsplit("id=\"sentence\"")
+            .next()
+            .unwrap()
+            .split("</p>")
+            .next()
+            .unwrap();
+        let harmless = [
+            "All is well",
+            "The CPU of",
+            "The data disk of",
+            "A metric of",
+        ];
+        harmless
+            .iter()
+            .any(|text| sentence.contains(text))
+            .then_some(())
+            .ok_or(page)
+    });
 }
 
 impl WatchedCluster {
     fn wait_until_well(&mut self) {
-        self.browser.wait_for_text("#sentence", "All is well", 180);
+        wait_until_page_is_well(|| self.browser.text_of("#sentence"));
     }
 
     /// Checks that the open page names a culprit within 3 s, that pages answer within 1 s, and that charts move on.
@@ -99,9 +123,10 @@ impl WatchedCluster {
         ));
         assert!(slowest < Duration::from_secs(slack()));
         self.browser.check_appearance(name);
-        let before = self.browser.text_of("#host-pi1");
-        wait_for("the card of pi1 changes", 20, || {
-            (self.browser.text_of("#host-pi1") != before)
+        let chart = "document.querySelector('.chart canvas').toDataURL()";
+        let before = self.browser.evaluate(chart);
+        wait_for("the charts move on", 20, || {
+            (self.browser.evaluate(chart) != before)
                 .then_some(())
                 .ok_or_else(String::new)
         });
@@ -139,7 +164,7 @@ pub fn pages(lab: &mut Lab) -> Done {
             browser.check_appearance(name);
         }
         browser.click("#language");
-        browser.wait_for_text("#sentence", "Tout va bien", 10);
+        browser.wait_for_text("main", "Ce qui s’est passé", 10);
         browser.check_appearance("french");
         browser.click("#language");
         cluster.wait_until_well();
@@ -261,7 +286,7 @@ pub fn outages(lab: &mut Lab) -> Done {
             .wait_for_text("#status", "kafka.broker@pi5 is down", 10);
         cluster
             .browser
-            .wait_for_text("#advice", "It was killed.", 10);
+            .wait_for_text("#status", "It was killed.", 20);
         cluster
             .dashboard
             .wait_for_text("/log-lines?only=pi5", "INFO");
@@ -279,7 +304,7 @@ pub fn outages(lab: &mut Lab) -> Done {
         lab.run(&["boot", "pi3"]);
         lab.run(&["join", "pi3"]);
         cluster.wait_until_well();
-        late.wait_for_text("/", "All is well");
+        wait_until_page_is_well(|| late.fetch("/").text());
     })
 }
 

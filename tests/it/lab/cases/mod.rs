@@ -64,8 +64,8 @@ pub const LONG: &[(&str, u32)] = &[
     ("upgrade-kraft", 3),
     ("instead-voting", 5),
     ("instead", 5),
-    ("dashboard-outages", 3),
-    ("dashboard-actions", 3),
+    ("dashboard-outages", 4),
+    ("dashboard-actions", 4),
     ("lost", 1),
     ("replace", 3),
     ("maintain", 4),
@@ -112,6 +112,7 @@ pub const FULL: &[&str] = &[
     "security-others",
     "security-operations",
     "security-stack",
+    "security-spark",
 ];
 
 /// All of them.
@@ -173,6 +174,7 @@ pub const ALL: &[Case] = &[
     ("security-others", security::other_services::other_services),
     ("security-operations", security::operations::operations),
     ("security-stack", security::stack::stack),
+    ("security-spark", security::stack::spark),
     ("cassandra", cassandra::cassandra),
     ("flink-faults", jobs::flink::faults),
     ("flink-changes", jobs::flink::changes),

@@ -1,4 +1,4 @@
-//! Security is switched on beside a pair of NameNodes, HBase and Flink, which go on using ZooKeeper in plaintext.
+//! Security beside a pair of NameNodes, HBase, Flink and Spark, which go on using ZooKeeper in plaintext.
 
 use crate::lab::Done;
 use crate::lab::hosts::Lab;
@@ -13,8 +13,12 @@ const SERVICES: &str = "services:
   hbase: { masters: [pi4], regionservers: [pi4], heap: 256M }
   flink: { jobmanagers: [pi5], taskmanagers: [pi5], heap: 256M }
 ";
-/// The job that copies orders. Like all clients' files, it may contain a password.
-const JOB: &str = "jobs: { copy: { engine: flink, file: client-copy.sql } }\n";
+const SPARK_SERVICES: &str = "services:
+  zookeeper: { servers: [pi1] }
+  kafka: { brokers: [pi1] }
+  hdfs: { namenodes: [pi2], datanodes: [pi2], heap: 256M }
+  spark: { masters: [pi3], workers: [pi4], history_servers: 0, python: true, heap: 1536M }
+";
 
 /// Goes from plaintext to `closed`; then a job logs in as the documentation shows.
 pub fn stack(lab: &mut Lab) -> Done {
@@ -24,16 +28,40 @@ pub fn stack(lab: &mut Lab) -> Done {
     cluster.change("security on");
     cluster.change("security on --finalize");
 
-    let password = &cluster.secrets().passwords["shop"];
-    let script = include_str!("copy.sql").replace("PASSWORD", password);
-    cluster.laptop.write("client-copy.sql", &script);
-    cluster.run("topics create shop-copies --partitions 1");
-    cluster.run("produce shop-orders two-bikes");
-    cluster.edit("inventory.yaml", "topics:", &format!("{JOB}topics:"));
-    cluster.change("deploy");
-    cluster.run("consume shop-copies").says(&["two-bikes"]);
-    cluster.run("status");
+    copy_orders_by_job(
+        &cluster,
+        "client-copy.sql",
+        include_str!("copy.sql"),
+        "engine: flink",
+    );
     cluster.expect_ports_as_promised(lab);
     expect_no_leaks(&cluster, lab, processes);
     Done::Passed
+}
+
+/// A job of Spark logs in to a closed cluster as the documentation shows.
+pub fn spark(lab: &mut Lab) -> Done {
+    let cluster = SecuredCluster::new(lab, &format!("security: on\n{SPARK_SERVICES}{USERS}"));
+    let processes = ProcessWatch::start();
+    cluster.change("deploy");
+    let keys = "engine: spark, args: ['${kafka.secure}', '${cluster.ca}']";
+    copy_orders_by_job(&cluster, "client-copy.py", include_str!("copy.py"), keys);
+    expect_no_leaks(&cluster, lab, processes);
+    Done::Passed
+}
+
+/// Deploys a job with these keys that logs in as `shop`, and checks that it copies an order.
+/// Like all clients' files, its file may contain a password.
+fn copy_orders_by_job(cluster: &SecuredCluster, file: &str, program: &str, keys: &str) {
+    let password = &cluster.secrets().passwords["shop"];
+    cluster
+        .laptop
+        .write(file, &program.replace("PASSWORD", password));
+    cluster.run("topics create shop-copies --partitions 1");
+    cluster.run("produce shop-orders two-bikes");
+    let job = format!("jobs: {{ copy: {{ file: {file}, {keys} }} }}\ntopics:");
+    cluster.edit("inventory.yaml", "topics:", &job);
+    cluster.change("deploy");
+    cluster.run("consume shop-copies").says(&["two-bikes"]);
+    cluster.run("status");
 }
