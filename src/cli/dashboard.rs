@@ -20,7 +20,7 @@ use crate::diagram::Diagram;
 use crate::report::{hide_secrets, print_note, standard_output};
 
 use super::live_cluster::{
-    MessageService, begin_silent_run, create_deployed_prober, start_full_collector,
+    MessageService, begin_silent_run, create_deployed_prober, start_health_collector,
 };
 use super::setup::{self, CommandRun, OpenedInventory};
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
@@ -242,7 +242,7 @@ async fn open_connection(run: &mut CommandRun) -> ClusterConnection {
     let mut drills = DrillSpec::load_all(&session.catalog).unwrap_or_default();
     drills.retain(|drill| session.cluster.drills && drill.fault != FaultSpec::Lose);
     ClusterConnection {
-        collector: start_full_collector(run, &facts),
+        collector: start_health_collector(run, &facts),
         client: MessageService::find(run, &facts)
             .ok()
             .map(|service| service.client),

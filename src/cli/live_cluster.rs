@@ -59,7 +59,7 @@ pub fn create_deployed_prober(run: &CommandRun, facts: &Facts) -> Prober {
 }
 
 /// Starts to sample all hosts, instances and brokers, also those that do not answer now, with roles and health.
-pub fn start_full_collector(run: &CommandRun, facts: &Facts) -> Collector {
+pub fn start_health_collector(run: &CommandRun, facts: &Facts) -> Collector {
     let (mut collector, prober) = (Collector::default(), create_deployed_prober(run, facts));
     if let Ok(mut service) = MessageService::find(run, facts) {
         service

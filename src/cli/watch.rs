@@ -23,7 +23,7 @@ use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
 use crate::report::notification::{AlertChannels, AlertNotification};
 use crate::report::{print_failure, standard_output};
 
-use super::live_cluster::{begin_silent_run, start_full_collector};
+use super::live_cluster::{begin_silent_run, start_health_collector};
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
@@ -145,7 +145,7 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     );
     let mut memory = WatchMemory::load_from(&path);
     let (facts, _) = run.session.fetch_reachable_facts().await;
-    let collector = start_full_collector(&run, &facts);
+    let collector = start_health_collector(&run, &facts);
     let snapshot = wait_for_pending_alerts(&collector, args, &mut memory.tracker).await;
     let mut current = memory.tracker.current_alerts().to_vec();
     // A plan would also start what is down, so it shows drift only in a cluster without outages.
@@ -210,7 +210,7 @@ async fn wait_for_pending_alerts(
         let now = unix_time_seconds();
         tracker.add_snapshot(&snapshot, now);
         if snapshot.has_active_run() {
-            tracker.forget_effects_of_run();
+            tracker.forget_alerts_caused_by_runs();
             return snapshot;
         }
         let is_pending = tracker.current_alerts().iter().any(|alert| {

@@ -45,8 +45,8 @@ pub(super) struct ActionChoices {
 }
 
 impl ActionChoices {
-    /// Lists the names in a cluster's state; none before it is connected.
-    pub fn of_state(state: &ClusterState) -> Self {
+    /// Lists the services, instances, roles, topics, hosts and drills that actions may name; none before connecting.
+    pub fn from_cluster_state(state: &ClusterState) -> Self {
         let Some(connection) = &state.connection else {
             return Self::default();
         };

@@ -69,7 +69,7 @@ impl PageRequest {
                 states.changed().await.ok()?;
                 let html = request.render_in_layout("live-parts.html");
                 let language = PageLanguage::of_request(&request.headers);
-                let mut events = vec![Event::default().event("charts").data(format_charts(
+                let mut events = vec![Event::default().event("charts").data(format_chart_points(
                     &request.dashboard,
                     language,
                     5,
@@ -102,13 +102,13 @@ impl PageRequest {
             shows_messages => guard.allows_permission(Permission::Messages),
             status => status_values(&state),
             has_silent_source => !state.snapshot.missing.is_empty(),
-            ..self.own_values(&state, language)
+            ..self.page_specific_values(&state, language)
         };
         render_template(&format!("{}.html", self.page), language, values)
     }
 
     /// Returns the values that only this page's template reads.
-    fn own_values(&self, state: &ClusterState, language: PageLanguage) -> Value {
+    fn page_specific_values(&self, state: &ClusterState, language: PageLanguage) -> Value {
         let snapshot = &state.snapshot;
         let name = self.query.get("name").map_or("", String::as_str);
         match self.page {
@@ -141,9 +141,9 @@ impl PageRequest {
                 let id_end = action.as_ref().map(|action| format!("-{}", action.pid));
                 let run =
                     id_end.and_then(|end| state.runs.iter().find(|run| run.run.ends_with(&end)));
-                context! { action => Serde(action), run => Serde(run), choices => Serde(ActionChoices::of_state(state)) }
+                context! { action => Serde(action), run => Serde(run), choices => Serde(ActionChoices::from_cluster_state(state)) }
             }
-            _ => context! { choices => Serde(ActionChoices::of_state(state)) },
+            _ => context! { choices => Serde(ActionChoices::from_cluster_state(state)) },
         }
     }
 }
@@ -153,7 +153,7 @@ pub(super) async fn send_charts(
     State(dashboard): State<Arc<Dashboard>>,
     headers: HeaderMap,
 ) -> Response {
-    let json = format_charts(&dashboard, PageLanguage::of_request(&headers), usize::MAX);
+    let json = format_chart_points(&dashboard, PageLanguage::of_request(&headers), usize::MAX);
     (
         [(axum::http::header::CONTENT_TYPE, "application/json")],
         json,
@@ -162,7 +162,7 @@ pub(super) async fn send_charts(
 }
 
 /// Formats the last `count` points of the charts as JSON, with the marks since the first of them.
-fn format_charts(dashboard: &Dashboard, language: PageLanguage, count: usize) -> String {
+fn format_chart_points(dashboard: &Dashboard, language: PageLanguage, count: usize) -> String {
     let (state, timeline) = (dashboard.current_state(), dashboard.lock_timeline());
     let points = Vec::from_iter(
         timeline

@@ -267,7 +267,9 @@ async fn start_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<ActionForm>,
 ) -> Response {
-    match form.to_arguments(&ActionChoices::of_state(&dashboard.current_state())) {
+    match form.to_arguments(&ActionChoices::from_cluster_state(
+        &dashboard.current_state(),
+    )) {
         Some(arguments) => action_response(dashboard.actions.start_action(&arguments)),
         None => (
             StatusCode::BAD_REQUEST,

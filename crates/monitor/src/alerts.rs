@@ -155,8 +155,10 @@ impl AlertTracker {
         alerts.extend(list_partition_alerts(snapshot));
         alerts.extend(snapshot.instances.iter().filter_map(find_metric_alert));
         for host in &snapshot.hosts {
-            alerts.extend(self.check_disk(host, now));
-            let cpu = host.mean_cpu().filter(|cpu| *cpu >= BUSY_CPU_FRACTION);
+            alerts.extend(self.track_free_space(host, now));
+            let cpu = host
+                .mean_cpu_fraction()
+                .filter(|cpu| *cpu >= BUSY_CPU_FRACTION);
             alerts.extend(cpu.map(|cpu| host_alert(AlertKind::HostOverloaded, host, cpu)));
         }
         for alert in &mut alerts {
@@ -171,22 +173,22 @@ impl AlertTracker {
             snapshot
                 .groups
                 .iter()
-                .filter_map(|group| self.check_group(group, now)),
+                .filter_map(|group| self.track_group_lag(group, now)),
         );
         alerts.sort_by_key(|alert| alert.kind);
         self.alerts = alerts;
     }
 
     /// Forgets the alerts that a run of sdtd can cause, so that their delays begin again.
-    pub fn forget_effects_of_run(&mut self) {
+    pub fn forget_alerts_caused_by_runs(&mut self) {
         self.alerts
             .retain(|alert| !alert.kind.is_expected_during_runs());
         self.lag_baselines.clear();
     }
 
-    /// Returns an alert if a group has not read what had been written at its baseline, and its lag has grown since.
+    /// Moves a group's baseline once it has read that far; returns an alert if its lag is above the baseline's.
     /// Rates can't tell that: a group that commits every 30 seconds stands still most of the time.
-    fn check_group(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
+    fn track_group_lag(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
         let lag = group.lag?;
         let partitions = group
             .partitions
@@ -218,7 +220,7 @@ impl AlertTracker {
     }
 
     /// Records the free space of a host's data disk; returns an alert if it is low or will be gone within a day.
-    fn check_disk(&mut self, host: &HostSnapshot, now: u64) -> Option<Alert> {
+    fn track_free_space(&mut self, host: &HostSnapshot, now: u64) -> Option<Alert> {
         let usage = host
             .usage
             .as_ref()

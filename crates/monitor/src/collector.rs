@@ -85,7 +85,7 @@ pub struct HostSnapshot {
 impl HostSnapshot {
     /// Returns the mean busy fraction of its CPU in the last minute; `None` if it does not answer.
     #[must_use]
-    pub fn mean_cpu(&self) -> Option<f64> {
+    pub fn mean_cpu_fraction(&self) -> Option<f64> {
         let sum: f64 = self.cpu_history.iter().sum();
         self.usage
             .as_ref()

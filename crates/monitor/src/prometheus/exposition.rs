@@ -96,7 +96,7 @@ fn add_host_metrics(families: &mut MetricFamilies, host: &HostSnapshot) {
     let Some(usage) = &host.usage else { return };
     #[rustfmt::skip]
     let samples = [
-        ("cpu_busy_ratio", "Busy fraction of the CPU in the last minute", host.mean_cpu()),
+        ("cpu_busy_ratio", "Busy fraction of the CPU in the last minute", host.mean_cpu_fraction()),
         ("memory_used_bytes", "Memory that is not available", Some(usage.memory_used_bytes as f64)),
         ("memory_size_bytes", "All memory", Some(usage.memory_total_bytes as f64)),
         ("disk_busy_ratio", "Busy fraction of the busiest data disk", Some(usage.disk_busy)),

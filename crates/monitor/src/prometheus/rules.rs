@@ -28,7 +28,7 @@ pub fn format_alerting_rules(service: Option<&str>, delay_s: Option<u64>) -> Str
     for kind in AlertKind::ALL {
         let definition = kind.definition();
         let delay_s = delay_s.unwrap_or(definition.delay_s);
-        let Some((condition, label)) = find_condition(kind, service, delay_s) else {
+        let Some((condition, label)) = format_promql_condition(kind, service, delay_s) else {
             continue;
         };
         let subject = format!("{{{{ $labels.{label} }}}}");
@@ -62,7 +62,7 @@ pub fn format_alerting_rules(service: Option<&str>, delay_s: Option<u64>) -> Str
 }
 
 /// Returns the PromQL condition of a kind of alert, and the label with its subject; `None` if no metric shows it.
-fn find_condition(
+fn format_promql_condition(
     kind: AlertKind,
     service: Option<&str>,
     delay_s: u64,
