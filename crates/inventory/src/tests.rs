@@ -225,42 +225,58 @@ fn any_text_gives_a_cluster_or_findings_with_a_place() {
     );
 }
 
-/// How long this thread has been worked on, whatever else the machine does.
-fn worked() -> Duration {
+/// Returns the CPU time of this thread, which other programs on the machine don't change.
+fn thread_cpu_time() -> Duration {
     let stat = std::fs::read_to_string("/proc/thread-self/schedstat").expect("a Linux kernel");
     let nanos = stat.split(' ').next().and_then(|n| n.parse().ok());
     Duration::from_nanos(nanos.expect("a number"))
 }
 
+/// Returns texts that are huge, deeply nested or full of aliases; their length is proportional to `scale`.
+fn hostile_inventories(scale: usize) -> [String; 9] {
+    let hosts: String = (0..125 * scale)
+        .map(|n| format!("  h{n}: h{n}.local\n"))
+        .collect();
+    let (anchored, aliases) = ("l".repeat(12_500 * scale), "*a,".repeat(625 * scale));
+    [
+        (0..2_000 * scale).map(|n| format!("k{n}: 1\n")).collect(),
+        format!("cluster: c\nhosts:\n{hosts}services: {{ agent: }}\n"),
+        format!("x: &a {anchored}\ncluster: [{aliases}]"),
+        "[".repeat(30_000 * scale),
+        "- ".repeat(30_000 * scale),
+        "? ".repeat(20_000 * scale),
+        "a: &a\n".repeat(6_000 * scale),
+        "!t ".repeat(6_000 * scale),
+        "x".repeat(65_536 * scale),
+    ]
+}
+
+/// Checks an inventory, renders its findings, and returns the CPU time that both took.
+fn measure_check(text: &str, context: &ReadContext) -> Duration {
+    let began = thread_cpu_time();
+    let findings = check_inventory(text, context).err().unwrap_or_default();
+    let _ = Findings::new(Path::new("x"), text, findings).render(FindingStyle::Plain);
+    thread_cpu_time() - began
+}
+
 #[test]
-fn bombs_and_mountains_end_quickly() {
+fn checking_a_hostile_inventory_takes_linear_time() {
     let (catalog, env) = (wider(), env());
     let context = ReadContext {
         catalog: &catalog,
         variables: &env,
         folder: Path::new("/"),
     };
-    let keys: String = (0..60_000).map(|n| format!("k{n}: 1\n")).collect();
-    let hosts: String = (0..2_000)
-        .map(|n| format!("  h{n}: h{n}.local\n"))
-        .collect();
-    let text = "l".repeat(200_000);
-    for text in [
-        keys,
-        format!("cluster: c\nhosts:\n{hosts}services: {{ agent: }}\n"),
-        format!("x: &a {text}\ncluster: [{}]", "*a,".repeat(10_000)),
-        "[".repeat(500_000),
-        "- ".repeat(500_000),
-        "? ".repeat(300_000),
-        "a: &a\n".repeat(100_000),
-        "!t ".repeat(100_000),
-        "x".repeat(1 << 20),
-    ] {
-        let begin = worked();
-        let findings = check_inventory(&text, &context).err().unwrap_or_default();
-        let _ = Findings::new(Path::new("x"), &text, findings).render(FindingStyle::Plain);
-        let took = worked() - begin;
-        assert!(took.as_secs() < 10, "{took:?}: {}", &text[..40]);
+    for (short, long) in hostile_inventories(1).iter().zip(hostile_inventories(16)) {
+        let short_time = measure_check(short, &context);
+        let long_time = measure_check(&long, &context);
+        // Linear work takes 16 times as long, quadratic work 256 times. The kernel counts CPU time in ticks of up to 10 ms.
+        let limit = (short_time + Duration::from_millis(20)) * 64;
+        assert!(
+            long_time < limit,
+            "{short_time:?}, then {long_time:?}: {}",
+            &long[..40]
+        );
     }
 }
 
