@@ -12,11 +12,16 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_monitor::prometheus::{format_alerting_rules, format_grafana_dashboard};
+use sdtd_plan::cluster_description::find_topic_service;
+use sdtd_plan::diagram::Diagram;
 use sdtd_plan::memory_budget::planned_memory_budgets;
 use sdtd_traffic::quantities::parse_duration;
 
-use crate::dashboard::{AccessGuard, AccessOptions, ClusterConnection, Dashboard, serve_requests};
-use crate::diagram::Diagram;
+use crate::dashboard::{
+    AccessGuard, AccessOptions, ClusterConnection, Dashboard, DashboardPlace, OperatorFiles,
+    PeerDashboards, serve_requests,
+};
+
 use crate::report::{hide_secrets, print_note, standard_output};
 
 use super::live_cluster::{
@@ -28,9 +33,9 @@ use super::{GlobalArgs, InventoryArg, output_error, print_text};
 /// The variable, in the secrets or in the environment, that has the dashboard's password.
 const PASSWORD_VARIABLE: &str = "DASHBOARD_PASSWORD";
 /// The fewest characters of that password.
-const SHORTEST_PASSWORD: usize = 12;
+pub(super) const SHORTEST_PASSWORD: usize = 12;
 /// How long the first samples may take before pages show the rest; a frozen instance answers no probe.
-const FIRST_SAMPLES_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const FIRST_SAMPLES_WITHIN: Duration = Duration::from_secs(2);
 
 /// Arguments of `sdtd dashboard`.
 #[derive(Debug, Args)]
@@ -86,6 +91,7 @@ pub async fn run(global: &GlobalArgs, args: &DashboardArgs) -> Result<(), Comman
             .with_help("choose another address with `--listen`")
     })?;
     let guard = AccessGuard::new(AccessOptions {
+        place: DashboardPlace::Operator,
         address: listener.local_addr().map_err(output_error)?,
         names: args.name.clone(),
         password,
@@ -94,9 +100,11 @@ pub async fn run(global: &GlobalArgs, args: &DashboardArgs) -> Result<(), Comman
         shows_messages: args.messages || is_loopback && !args.no_messages,
     });
     let cluster = opened.loaded.cluster.name.to_string();
-    let state_folder = opened.dirs.cluster_state_folder(&cluster);
-    let invocation = setup::self_invocation(global, &opened.loaded.path)?;
-    let dashboard = Arc::new(Dashboard::new(cluster, guard, invocation, state_folder));
+    let operator = OperatorFiles {
+        invocation: setup::self_invocation(global, &opened.loaded.path)?,
+        state_folder: opened.dirs.cluster_state_folder(&cluster),
+    };
+    let dashboard = Arc::new(Dashboard::new(cluster, guard, Some(operator)));
     print_link(global, &dashboard.guard, &listener)?;
     tokio::spawn(Arc::clone(&dashboard).refresh_forever());
     let server = tokio::spawn(serve_requests(listener, Arc::clone(&dashboard)));
@@ -119,13 +127,8 @@ fn format_monitoring_file(
     alert_after: Option<Duration>,
 ) -> String {
     let cluster = &opened.loaded.cluster;
-    let service = cluster.services.keys().find(|name| {
-        opened
-            .catalog
-            .service_folder(name)
-            .is_some_and(|folder| folder.descriptor.topics.is_some())
-    });
-    let service = service.map(|name| name.as_str().replace('-', "_"));
+    let service = find_topic_service(cluster, &opened.catalog)
+        .map(|(name, _)| name.as_str().replace('-', "_"));
     match file {
         MonitoringFile::PrometheusRules => {
             format_alerting_rules(service.as_deref(), alert_after.map(|delay| delay.as_secs()))
@@ -174,7 +177,7 @@ fn print_link(
     guard: &AccessGuard,
     listener: &TcpListener,
 ) -> Result<(), CommandFailure> {
-    let (url, login) = match guard.is_loopback() {
+    let (url, login) = match guard.uses_login_link() {
         true => (guard.login_link(), "The link works once."),
         false => (
             format!("http://{}/", listener.local_addr().map_err(output_error)?),
@@ -243,6 +246,7 @@ async fn open_connection(run: &mut CommandRun) -> ClusterConnection {
     drills.retain(|drill| session.cluster.drills && drill.fault != FaultSpec::Lose);
     ClusterConnection {
         collector: start_health_collector(run, &facts),
+        peers: PeerDashboards::default(),
         client: MessageService::find(run, &facts)
             .ok()
             .map(|service| service.client),

@@ -4,7 +4,9 @@ use clap::{Args, ValueEnum};
 
 use sdtd_model::error::CommandFailure;
 
-use crate::diagram::{Diagram, to_mermaid, to_svg};
+use sdtd_plan::diagram::Diagram;
+
+use crate::diagram::{to_mermaid, to_svg};
 
 use super::{GlobalArgs, InventoryArg, plan, print_text, setup};
 

@@ -36,6 +36,7 @@ mod rollback;
 mod scale;
 mod secret;
 mod security;
+mod serve_dashboard;
 mod service;
 mod service_handle;
 mod setup;
@@ -201,6 +202,9 @@ enum Command {
     Top(top::TopArgs),
     /// Serve a live web page of the cluster, with actions, and metrics for Prometheus.
     Dashboard(dashboard::DashboardArgs),
+    /// Serve the read-only dashboard on a host; the service `dashboard` starts this.
+    #[command(hide = true)]
+    ServeDashboard(serve_dashboard::ServeDashboardArgs),
     /// Check the cluster every few minutes, and send alerts to a webhook or a command.
     Watch(watch::WatchArgs),
     /// Measure throughput and latency under load, and name what limits the cluster.
@@ -357,6 +361,7 @@ async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
         Command::Jobs(command) => jobs::run(global, command).await,
         Command::Top(args) => top::run(global, args).await,
         Command::Dashboard(args) => dashboard::run(global, args).await,
+        Command::ServeDashboard(args) => serve_dashboard::run(args).await,
         Command::Watch(args) => watch::run(global, args).await,
         Command::Bench(args) => bench::run(global, args).await,
         Command::BenchWorker => bench::run_worker().await,

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::unix_time_seconds;
 use sdtd_monitor::alert_kind::AlertKind;
-use sdtd_monitor::alerts::{Alert, AlertTracker};
+use sdtd_monitor::alerts::{Alert, AlertTracker, OpenAlerts};
 use sdtd_monitor::{ClusterSnapshot, Collector};
 use sdtd_run::session::{DeployOptions, PackagePolicy, RequestedAction};
 use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
@@ -56,12 +56,6 @@ pub struct WatchArgs {
 }
 
 impl WatchArgs {
-    /// Returns the seconds for which an alert's condition must hold before it is sent.
-    fn delay_of(&self, alert: &Alert) -> u64 {
-        self.alert_after
-            .map_or(alert.kind.definition().delay_s, |delay| delay.as_secs())
-    }
-
     /// Returns where alerts are sent.
     fn alert_channels(&self) -> AlertChannels {
         AlertChannels {
@@ -75,8 +69,7 @@ impl WatchArgs {
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct WatchMemory {
     tracker: AlertTracker,
-    /// The alerts that were sent and are not over.
-    open: Vec<Alert>,
+    open: OpenAlerts,
 }
 
 impl WatchMemory {
@@ -158,6 +151,7 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     };
     let previous_drift = memory
         .open
+        .0
         .iter()
         .find(|alert| alert.kind == AlertKind::ClusterDrifted);
     current.extend(drift.unwrap_or(previous_drift.cloned()));
@@ -165,16 +159,17 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     let has_active_run = snapshot.has_active_run() || collector.snapshot().has_active_run();
     drop(collector);
     run.close().await;
-    let mut changes = list_changes(args, &memory.open, &current, &snapshot);
-    changes.retain(|(alert, _)| !(has_active_run && alert.kind.is_expected_during_runs()));
+    let mut changes = memory
+        .open
+        .list_changes(&current, &snapshot, args.alert_after);
+    changes.retain(|change| !(has_active_run && change.alert.kind.is_expected_during_runs()));
     let mut result = Ok(());
-    for (alert, is_over) in changes {
-        let notification = AlertNotification::new(&cluster, &alert, is_over);
+    for change in changes {
+        let notification = AlertNotification::new(&cluster, &change);
         let results = args.alert_channels().send_notification(&notification).await;
         // Once one channel has it, sending it again would flood that one.
         if results.is_empty() || results.iter().any(Result::is_ok) {
-            memory.open.retain(|open| open.key() != alert.key());
-            memory.open.extend((!is_over).then_some(alert));
+            memory.open.record_change(change);
         }
         let sent = results
             .into_iter()
@@ -187,9 +182,9 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     memory
         .save_to(&path)
         .with_context(|| format!("can't write {}", path.display()))?;
-    print_check(global, has_active_run, &memory.open)?;
+    print_check(global, has_active_run, &memory.open.0)?;
     result?;
-    match memory.open.is_empty() {
+    match memory.open.0.is_empty() {
         true => Ok(()),
         false => Err(CommandFailure {
             kind: FailureKind::Unverified,
@@ -214,7 +209,7 @@ async fn wait_for_pending_alerts(
             return snapshot;
         }
         let is_pending = tracker.current_alerts().iter().any(|alert| {
-            let delay_s = args.delay_of(alert);
+            let delay_s = alert.effective_delay_s(args.alert_after);
             delay_s <= LONGEST_WAIT_S && !alert.has_lasted(delay_s, now)
         });
         if !is_pending || now >= deadline {
@@ -248,28 +243,6 @@ async fn find_drift(run: &CommandRun) -> Result<Option<Alert>, CommandFailure> {
         cause,
         ..Alert::new(AlertKind::ClusterDrifted, "")
     }))
-}
-
-/// Lists the alerts that have lasted and were not sent yet, and with `true` the open ones that are over.
-fn list_changes(
-    args: &WatchArgs,
-    open: &[Alert],
-    current: &[Alert],
-    snapshot: &ClusterSnapshot,
-) -> Vec<(Alert, bool)> {
-    let now = unix_time_seconds();
-    let begun = current.iter().filter(|alert| {
-        alert.has_lasted(args.delay_of(alert), now)
-            && open.iter().all(|open| open.key() != alert.key())
-    });
-    let ended = open.iter().filter(|alert| {
-        !alert.is_undecidable_in(snapshot)
-            && current.iter().all(|current| current.key() != alert.key())
-    });
-    let begun = begun.map(|alert| (alert.clone(), false));
-    begun
-        .chain(ended.map(|alert| (alert.clone(), true)))
-        .collect()
 }
 
 /// Prints a notification as a line of text or of JSON.

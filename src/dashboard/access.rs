@@ -18,8 +18,21 @@ use sha2::{Digest, Sha256};
 /// The header that the page's script adds to each POST.
 const SCRIPT_HEADER: &str = "x-sdtd-request";
 
+/// Where a dashboard runs.
+pub enum DashboardPlace {
+    /// On the operator's machine, with SSH to the hosts.
+    Operator,
+    /// On a host of the cluster, without privileges.
+    Host {
+        /// The secret with which the dashboards on the other hosts fetch its report.
+        peer_token: String,
+    },
+}
+
 /// What the command line allows.
 pub struct AccessOptions {
+    /// Where the dashboard runs.
+    pub place: DashboardPlace,
     /// The address on which the server listens.
     pub address: SocketAddr,
     /// Further host names under which it is reached.
@@ -39,6 +52,10 @@ pub(super) enum Permission {
     Anonymous,
     /// The state of the cluster.
     Read,
+    /// The logs of instances and of runs, which only the operator's machine can read.
+    Logs,
+    /// The report for the dashboards on other hosts. Only their token gives access to it, and to nothing else.
+    Peer,
     /// The contents of messages.
     Messages,
     /// Changes of the cluster.
@@ -53,6 +70,8 @@ pub struct AccessGuard {
     /// What the command line allows.
     pub(super) options: AccessOptions,
     token: Mutex<String>,
+    /// The names and addresses of the cluster and its hosts, for a dashboard that runs on them.
+    cluster_names: Mutex<Vec<String>>,
     session: String,
     /// The value of [`SCRIPT_HEADER`], which the page keeps where no other port can read it.
     pub(super) script_secret: String,
@@ -65,6 +84,7 @@ impl AccessGuard {
         Self {
             options,
             token: Mutex::new(generate_secret()),
+            cluster_names: Mutex::default(),
             session: generate_secret(),
             script_secret: generate_secret(),
         }
@@ -77,10 +97,19 @@ impl AccessGuard {
         format!("http://{}/#token={token}", self.options.address)
     }
 
-    /// Whether only this machine can connect.
+    /// Whether browsers log in by a link: only this machine can connect, and its user sees the terminal.
     #[must_use]
-    pub fn is_loopback(&self) -> bool {
+    pub fn uses_login_link(&self) -> bool {
         self.options.address.ip().is_loopback()
+            && matches!(self.options.place, DashboardPlace::Operator)
+    }
+
+    /// Accepts requests for these names of the cluster and its hosts, instead of the previous ones.
+    pub fn replace_cluster_names(&self, names: Vec<String>) {
+        *self
+            .cluster_names
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = names;
     }
 
     /// Replaces the token if this is the right one, and returns the session's `Set-Cookie` value.
@@ -100,6 +129,8 @@ impl AccessGuard {
     pub(super) fn allows_permission(&self, permission: Permission) -> bool {
         match permission {
             Permission::Anonymous | Permission::Read => true,
+            Permission::Logs => matches!(self.options.place, DashboardPlace::Operator),
+            Permission::Peer => matches!(self.options.place, DashboardPlace::Host { .. }),
             Permission::Messages => self.options.shows_messages,
             Permission::Actions => self.options.allows_actions,
         }
@@ -119,7 +150,7 @@ impl AccessGuard {
         if !self.is_own_host(host) {
             return Err((
                 StatusCode::MISDIRECTED_REQUEST,
-                "This is not a name of the dashboard. `--name` adds one.",
+                "This is not a name of the dashboard. `--name` adds one, or `names:` in the inventory.",
             ));
         }
         let is_own_origin = headers.get(ORIGIN).map(|origin| {
@@ -134,7 +165,12 @@ impl AccessGuard {
                 "Only the dashboard's own pages may send this request.",
             ));
         }
-        if permission != Permission::Anonymous && !self.is_authenticated(method, headers) {
+        let is_authenticated = match permission {
+            Permission::Anonymous => true,
+            Permission::Peer => self.has_peer_token(headers),
+            _ => self.is_authenticated(method, headers),
+        };
+        if !is_authenticated {
             return Err((
                 StatusCode::UNAUTHORIZED,
                 "Open the link that `sdtd dashboard` printed last.",
@@ -142,10 +178,7 @@ impl AccessGuard {
         }
         match self.allows_permission(permission) {
             true => Ok(()),
-            false => Err((
-                StatusCode::FORBIDDEN,
-                "The options of `sdtd dashboard` do not allow this.",
-            )),
+            false => Err((StatusCode::FORBIDDEN, "This dashboard does not allow that.")),
         }
     }
 
@@ -156,13 +189,18 @@ impl AccessGuard {
         };
         let name = authority.host().to_ascii_lowercase();
         let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
+        let cluster_names = self
+            .cluster_names
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         // Nobody can rebind an address, so a server that others may reach accepts all.
         name == "localhost"
-            || address.is_ok_and(|address| address.is_loopback() || !self.is_loopback())
+            || address.is_ok_and(|address| address.is_loopback() || !self.uses_login_link())
             || self
                 .options
                 .names
                 .iter()
+                .chain(&*cluster_names)
                 .any(|known| known.eq_ignore_ascii_case(&name))
     }
 
@@ -177,6 +215,17 @@ impl AccessGuard {
             || is_same_secret(cookie, &self.session)
                 && (method.is_safe()
                     || is_same_secret(script_secret.unwrap_or_default(), &self.script_secret))
+    }
+
+    /// Whether a request has the token of the dashboards on the hosts (RFC 6750).
+    fn has_peer_token(&self, headers: &HeaderMap) -> bool {
+        let DashboardPlace::Host { peer_token } = &self.options.place else {
+            return false;
+        };
+        let header = headers
+            .get(AUTHORIZATION)
+            .and_then(|value| value.to_str().ok());
+        is_same_secret(header.unwrap_or_default(), &format!("Bearer {peer_token}"))
     }
 
     /// Returns the name of the session cookie. It has the port, since all ports of a host share their cookies.

@@ -87,20 +87,12 @@ impl ActionProcess {
 }
 
 /// Starts actions, and keeps the last one.
+#[derive(Default)]
 pub(super) struct ActionRunner {
-    invocation: SelfInvocation,
     current: Mutex<Option<Arc<Mutex<ActionProcess>>>>,
 }
 
 impl ActionRunner {
-    /// Creates a runner that starts sdtd in this way.
-    pub fn new(invocation: SelfInvocation) -> Self {
-        Self {
-            invocation,
-            current: Mutex::default(),
-        }
-    }
-
     /// Returns the progress of the last action; `None` if there was none.
     pub fn current_progress(&self) -> Option<ActionProgress> {
         lock_mutex(&self.current)
@@ -109,7 +101,11 @@ impl ActionRunner {
     }
 
     /// Starts sdtd with these arguments; fails while the last action runs.
-    pub fn start_action(&self, arguments: &[String]) -> io::Result<()> {
+    pub fn start_action(
+        &self,
+        invocation: &SelfInvocation,
+        arguments: &[String],
+    ) -> io::Result<()> {
         let mut current = lock_mutex(&self.current);
         if current
             .as_ref()
@@ -118,12 +114,12 @@ impl ActionRunner {
             return Err(io::Error::other("another action has not ended yet"));
         }
         let (mut reader, writer) = io::pipe()?;
-        let mut command = Command::new(&self.invocation.program);
+        let mut command = Command::new(&invocation.program);
         command
             .args(arguments)
             .arg("-i")
-            .arg(&self.invocation.inventory)
-            .args(&self.invocation.options);
+            .arg(&invocation.inventory)
+            .args(&invocation.options);
         let words: Vec<String> = command
             .get_args()
             .map(|word| quote_if_needed(&word.to_string_lossy()))

@@ -1,5 +1,7 @@
 //! The files in `web/`: templates, translations, scripts and styles. They are part of the binary.
 
+use include_dir::{Dir, include_dir};
+
 use sdtd_model::digest::sha256_hex;
 
 /// The files that make up the page's one script, in order.
@@ -11,14 +13,12 @@ pub(super) const SCRIPTS: &[&str] = &[
 /// The files that make up the page's one style sheet, in order.
 pub(super) const STYLES: &[&str] = &["vendor/uplot-1.6.32.min.css", "dashboard.css"];
 
-/// The embedded folder `web/`.
-#[derive(rust_embed::RustEmbed)]
-#[folder = "src/dashboard/web/"]
-pub(super) struct WebFiles;
+/// The folder `web/`. A debug build embeds it too, since it may run on a host.
+pub(super) static WEB_FILES: Dir = include_dir!("$CARGO_MANIFEST_DIR/src/dashboard/web");
 
 /// Returns the text of a file in `web/`; `None` if there is none.
 pub(super) fn read_web_file(path: &str) -> Option<String> {
-    WebFiles::get(path).map(|file| String::from_utf8_lossy(&file.data).into_owned())
+    Some(WEB_FILES.get_file(path)?.contents_utf8()?.to_owned())
 }
 
 /// Joins the texts of files in `web/`.

@@ -12,11 +12,13 @@ use sdtd_monitor::alerts::{Alert, AlertTracker};
 use sdtd_monitor::instance_logs::{ExitDiagnosis, diagnose_exit};
 use sdtd_monitor::timeline::ClusterTimeline;
 use sdtd_monitor::{ClusterSnapshot, Collector};
+use sdtd_plan::diagram::Diagram;
 use sdtd_plan::model::MemoryBudget;
 use sdtd_run::verify::Prober;
 
-use crate::diagram::Diagram;
 use crate::report::{PastRun, SecretMask, list_logs, summarize_run};
+
+use super::peers::PeerDashboards;
 
 /// The number of runs that are listed.
 const RUN_COUNT: usize = 50;
@@ -25,8 +27,10 @@ const SETTLING_S: u64 = 6;
 
 /// The connections to a cluster's hosts, and everything about the cluster that only a run of sdtd changes.
 pub struct ClusterConnection {
-    /// The collector, which samples all hosts, instances and brokers.
+    /// The collector. It samples all brokers, and all hosts or only the one on which it runs.
     pub collector: Collector,
+    /// The dashboards that sample the other hosts; none on the operator's machine.
+    pub peers: PeerDashboards,
     /// The instances, and the connections to their hosts.
     pub prober: Prober,
     /// The client for messages; `None` if no service has topics.
@@ -53,6 +57,8 @@ pub(super) struct ClusterState {
     pub alerts: Vec<Alert>,
     /// Why instances are down, by the key of their alert.
     pub diagnoses: BTreeMap<String, ExitDiagnosis>,
+    /// Those of the diagnoses that this dashboard has made itself.
+    pub own_diagnoses: BTreeMap<String, ExitDiagnosis>,
     /// The runs from this machine, the newest first.
     pub runs: Vec<PastRun>,
 }
@@ -74,10 +80,12 @@ impl StateBuilder {
         connection: &Arc<ClusterConnection>,
         timeline: &mut ClusterTimeline,
     ) -> ClusterState {
-        let (snapshot, now) = (
-            connection.collector.snapshot(),
-            sdtd_model::unix_time_seconds(),
-        );
+        let ClusterConnection {
+            collector, peers, ..
+        } = &**connection;
+        let snapshot =
+            collector.snapshot_with_reports(peers.merge_reports(collector.report_hosts()));
+        let now = sdtd_model::unix_time_seconds();
         timeline.add_snapshot(&snapshot, now);
         self.tracker.add_snapshot(&snapshot, now);
         let mut alerts = self.tracker.current_alerts().to_vec();
@@ -94,9 +102,14 @@ impl StateBuilder {
             alert.has_lasted(delay_s, now)
         });
         let runs = self.runs.values().rev().filter_map(|(_, run)| run.clone());
+        let runs = runs.collect();
+        let own_diagnoses = self.collect_diagnoses(connection, &alerts);
+        let mut diagnoses = own_diagnoses.clone();
+        diagnoses.extend(peers.current_reports().flat_map(|report| report.diagnoses));
         ClusterState {
-            runs: runs.collect(),
-            diagnoses: self.collect_diagnoses(connection, &alerts),
+            runs,
+            diagnoses,
+            own_diagnoses,
             connection: Some(Arc::clone(connection)),
             snapshot,
             alerts,
@@ -138,6 +151,7 @@ impl StateBuilder {
         let diagnoses = self.diagnoses.iter();
         diagnoses
             .filter_map(|(key, cell)| Some((key.clone(), cell.get()?.clone())))
+            .filter(|(_, diagnosis)| diagnosis.cause.is_some() || !diagnosis.log.is_empty())
             .collect()
     }
 }

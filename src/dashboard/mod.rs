@@ -1,4 +1,4 @@
-//! The web server of `sdtd dashboard`.
+//! The web server of `sdtd dashboard`, and of the service `dashboard` on the hosts.
 //!
 //! 1. Pages are rendered from the last snapshot, and wait for no host: they answer whatever is dead.
 //! 2. Every request passes one check, in `access.rs`. A GET changes nothing.
@@ -10,6 +10,7 @@
 mod access;
 mod action_form;
 mod action_runner;
+mod alert_sender;
 mod assets;
 mod cluster_state;
 mod log_lines;
@@ -17,11 +18,14 @@ mod message_search;
 mod page_renderer;
 mod page_values;
 mod pages;
+mod peers;
 mod routes;
 mod shared_state;
 mod translation;
 
-pub use access::{AccessGuard, AccessOptions};
+pub use access::{AccessGuard, AccessOptions, DashboardPlace};
+pub use alert_sender::send_alerts_forever;
 pub use cluster_state::ClusterConnection;
+pub use peers::PeerDashboards;
 pub use routes::{list_routes, serve_requests};
-pub use shared_state::Dashboard;
+pub use shared_state::{Dashboard, OperatorFiles};

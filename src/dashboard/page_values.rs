@@ -48,10 +48,28 @@ pub(super) fn status_values(state: &ClusterState) -> Value {
         is_sampled => state.connection.is_some() && snapshot.instances.iter().all(|instance| instance.status.is_some()),
         has_active_run => snapshot.has_active_run(),
         alerts => Value::from_iter(alerts),
+        unsampled_hosts => list_unsampled_hosts(state).join(", "),
         hosts => snapshot.hosts.len(),
         instances => snapshot.instances.len(),
         partitions => snapshot.all_partitions().count(),
     }
+}
+
+/// Lists the hosts that nothing samples, since the dashboard runs on the other hosts only.
+fn list_unsampled_hosts(state: &ClusterState) -> Vec<&str> {
+    let hosts = state
+        .connection
+        .iter()
+        .flat_map(|connection| &connection.diagram.hosts);
+    let mut names: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
+    names.retain(|name| {
+        state
+            .snapshot
+            .hosts
+            .iter()
+            .all(|host| host.name.as_str() != *name)
+    });
+    names
 }
 
 /// Lists the runs and the transitions of instances, the newest first.
@@ -149,6 +167,7 @@ fn instance_badge(
         Some(AlertKind::InstanceDown) => language.translate_text("down"),
         Some(AlertKind::InstanceFrozen) => language.translate_text("frozen"),
         Some(_) => language.translate_text("unhealthy"),
+        None if instance.process.is_none() => "?",
         None => role
             .filter(|role| role.len() > 1)
             .unwrap_or(language.translate_text("running")),

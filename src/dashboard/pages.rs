@@ -33,9 +33,9 @@ pub(super) const PAGES: [(&str, Permission); 11] = [
     ("groups", Permission::Read),
     ("group", Permission::Read),
     ("instances", Permission::Read),
-    ("logs", Permission::Read),
-    ("runs", Permission::Read),
-    ("run", Permission::Read),
+    ("logs", Permission::Logs),
+    ("runs", Permission::Logs),
+    ("run", Permission::Logs),
     ("actions", Permission::Actions),
 ];
 
@@ -100,6 +100,8 @@ impl PageRequest {
             theme => find_cookie(&self.headers, "sdtd-theme").map(str::to_owned),
             allows_actions => guard.allows_permission(Permission::Actions),
             shows_messages => guard.allows_permission(Permission::Messages),
+            shows_logs => guard.allows_permission(Permission::Logs),
+            delivery_failure => self.dashboard.find_delivery_failure(&state),
             status => status_values(&state),
             has_silent_source => !state.snapshot.missing.is_empty(),
             ..self.page_specific_values(&state, language)

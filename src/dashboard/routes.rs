@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
-use axum::extract::{Form, Request, State};
+use axum::extract::{Form, Query, Request, State};
 use axum::http::header::{self, HeaderName};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
@@ -29,6 +29,7 @@ use super::log_lines::send_log_lines;
 use super::message_search::{download_message, stream_search};
 use super::page_renderer::render_template;
 use super::pages::{PAGES, PageRequest, page_handler, send_charts};
+use super::peers::{PeerReport, REPORT_PATH};
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
 
@@ -69,13 +70,15 @@ fn build_route_table() -> Vec<RouteEntry> {
             get(async || send_asset("image/svg+xml", &["icon.svg"])),
         ),
         ("/login", Permission::Anonymous, post(log_in)),
+        ("/ready", Permission::Anonymous, get(send_readiness)),
+        (REPORT_PATH, Permission::Peer, get(send_peer_report)),
         (
             "/",
             Permission::Read,
             page_handler("overview", |request| request.render_page()),
         ),
         ("/charts", Permission::Read, get(send_charts)),
-        ("/log-lines", Permission::Read, get(send_log_lines)),
+        ("/log-lines", Permission::Logs, get(send_log_lines)),
         ("/metrics", Permission::Read, get(send_metrics)),
         ("/search", Permission::Messages, get(stream_search)),
         ("/message", Permission::Messages, get(download_message)),
@@ -180,7 +183,7 @@ fn refuse_request(dashboard: &Dashboard, headers: &HeaderMap, refusal: HttpRefus
     if status != StatusCode::UNAUTHORIZED {
         return refusal.into_response();
     }
-    if dashboard.guard.is_loopback() {
+    if dashboard.guard.uses_login_link() {
         return (
             status,
             Html(render_template(
@@ -240,6 +243,49 @@ async fn send_metrics(State(dashboard): State<Arc<Dashboard>>) -> Response {
     (content_type, format_metrics(&state.snapshot)).into_response()
 }
 
+/// Answers with 200 once the dashboard shows the cluster, and with 503 before; for probes and the load balancer.
+async fn send_readiness(State(dashboard): State<Arc<Dashboard>>) -> (StatusCode, &'static str) {
+    match dashboard.current_state().connection {
+        Some(_) => (StatusCode::OK, "ready"),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "starting"),
+    }
+}
+
+/// The parameters with which another dashboard requests a report.
+#[derive(Deserialize)]
+struct ReportQuery {
+    /// Whether it wants the numbers for Prometheus too.
+    exported: bool,
+}
+
+/// Answers with the report of this dashboard's host as JSON; with 503 while it starts.
+async fn send_peer_report(
+    State(dashboard): State<Arc<Dashboard>>,
+    Query(query): Query<ReportQuery>,
+) -> Result<String, StatusCode> {
+    let state = dashboard.current_state();
+    let reports = state
+        .connection
+        .as_ref()
+        .map(|connection| connection.collector.report_hosts());
+    let samples = reports
+        .unwrap_or_default()
+        .pop()
+        .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+    let exported = samples
+        .instances
+        .iter()
+        .map(|instance| (instance.id.clone(), instance.exported.clone()));
+    let report = PeerReport {
+        exported: query.exported.then(|| exported.collect()),
+        diagnoses: state.own_diagnoses.clone(),
+        sent_alerts: dashboard.sent_alerts.borrow().clone(),
+        delivery_failure: dashboard.delivery_failure.borrow().clone(),
+        samples,
+    };
+    serde_json::to_string(&report).or(Err(StatusCode::INTERNAL_SERVER_ERROR))
+}
+
 /// The form with which a browser redeems a token.
 #[derive(Deserialize)]
 struct LoginForm {
@@ -267,10 +313,17 @@ async fn start_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<ActionForm>,
 ) -> Response {
+    let Some(operator) = &dashboard.operator else {
+        return StatusCode::FORBIDDEN.into_response();
+    };
     match form.to_arguments(&ActionChoices::from_cluster_state(
         &dashboard.current_state(),
     )) {
-        Some(arguments) => action_response(dashboard.actions.start_action(&arguments)),
+        Some(arguments) => action_response(
+            dashboard
+                .actions
+                .start_action(&operator.invocation, &arguments),
+        ),
         None => (
             StatusCode::BAD_REQUEST,
             "the cluster has no such name; reload the page",

@@ -13,11 +13,20 @@ use sdtd_monitor::timeline::ClusterTimeline;
 use super::access::AccessGuard;
 use super::action_runner::ActionRunner;
 use super::cluster_state::{ClusterConnection, ClusterState, StateBuilder};
+use super::peers::SentAlerts;
 
 /// How often a snapshot is taken. Pages get every second one, and any in which the alerts have changed.
 const TICK: Duration = Duration::from_millis(500);
 /// The most searches for messages at a time; each buffers a response of every broker.
 const MAX_SEARCHES: usize = 4;
+
+/// The files on the operator's machine that a dashboard needs for actions, and to list runs.
+pub struct OperatorFiles {
+    /// The program, inventory and options of actions.
+    pub invocation: SelfInvocation,
+    /// The folder with the logs of the cluster's runs.
+    pub state_folder: PathBuf,
+}
 
 /// A dashboard of one cluster: who may use it, what it shows, and its current action.
 pub struct Dashboard {
@@ -27,29 +36,30 @@ pub struct Dashboard {
     pub(super) actions: ActionRunner,
     pub(super) state: watch::Sender<Arc<ClusterState>>,
     pub(super) search_slots: Arc<Semaphore>,
+    /// `None` on a host.
+    pub(super) operator: Option<OperatorFiles>,
+    pub(super) sent_alerts: watch::Sender<SentAlerts>,
+    /// Why this dashboard can't send an alert; `None` unless it is trying to.
+    pub(super) delivery_failure: watch::Sender<Option<String>>,
     timeline: Mutex<ClusterTimeline>,
-    state_folder: PathBuf,
     connection: watch::Sender<Option<Arc<ClusterConnection>>>,
     outdated: Notify,
 }
 
 impl Dashboard {
-    /// Creates a dashboard without a connection. `state_folder` has the logs of the cluster's runs.
+    /// Creates a dashboard without a connection. One on a host has no `operator`.
     #[must_use]
-    pub fn new(
-        cluster: String,
-        guard: AccessGuard,
-        invocation: SelfInvocation,
-        state_folder: PathBuf,
-    ) -> Self {
+    pub fn new(cluster: String, guard: AccessGuard, operator: Option<OperatorFiles>) -> Self {
         Self {
             guard,
             cluster,
-            actions: ActionRunner::new(invocation),
+            actions: ActionRunner::default(),
             state: watch::Sender::default(),
             search_slots: Arc::new(Semaphore::new(MAX_SEARCHES)),
             timeline: Mutex::default(),
-            state_folder,
+            operator,
+            sent_alerts: watch::Sender::default(),
+            delivery_failure: watch::Sender::default(),
             connection: watch::Sender::default(),
             outdated: Notify::new(),
         }
@@ -84,8 +94,8 @@ impl Dashboard {
             let Some(connection) = self.connection.borrow().clone() else {
                 continue;
             };
-            if is_due {
-                tokio::task::block_in_place(|| builder.refresh_runs(&self.state_folder));
+            if let Some(operator) = self.operator.as_ref().filter(|_| is_due) {
+                tokio::task::block_in_place(|| builder.refresh_runs(&operator.state_folder));
             }
             let state = builder.build_state(&connection, &mut self.lock_timeline());
             let previous = self.current_state();
@@ -114,6 +124,16 @@ impl Dashboard {
                 is_due || !are_alerts_same
             });
         }
+    }
+
+    /// Returns why this dashboard or one of its peers can't send an alert; `None` if none has such a failure.
+    pub(super) fn find_delivery_failure(&self, state: &ClusterState) -> Option<String> {
+        let mut reports = state
+            .connection
+            .iter()
+            .flat_map(|connection| connection.peers.current_reports());
+        let own_failure = self.delivery_failure.borrow().clone();
+        own_failure.or_else(|| reports.find_map(|report| report.delivery_failure))
     }
 
     /// Returns the newest state.

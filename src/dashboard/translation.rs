@@ -103,15 +103,15 @@ mod tests {
     use sdtd_monitor::instance_logs::EXIT_CAUSES;
     use sdtd_monitor::timeline::TransitionKind;
 
-    use super::super::assets::WebFiles;
+    use super::super::assets::WEB_FILES;
     use super::*;
 
     #[test]
     fn every_text_is_translated_with_the_same_values() {
         let call = Regex::new(r#"\b(?:t|translate_text)\("([^"]+)""#).unwrap();
-        let pages = WebFiles::iter().filter(|path| path.ends_with(".html"));
-        let mut sources: Vec<String> = pages.filter_map(|path| read_web_file(&path)).collect();
-        sources.push(include_str!("page_values.rs").to_owned());
+        let pages = WEB_FILES.get_dir("pages").unwrap().files();
+        let mut sources: Vec<&str> = pages.filter_map(|file| file.contents_utf8()).collect();
+        sources.push(include_str!("page_values.rs"));
         let calls = sources.iter().flat_map(|source| call.captures_iter(source));
         let mut texts: BTreeSet<&str> = calls.map(|call| call.get(1).unwrap().as_str()).collect();
         for definition in AlertKind::ALL.map(AlertKind::definition) {

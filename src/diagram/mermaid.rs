@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::Diagram;
+use sdtd_plan::diagram::Diagram;
 
 /// Formats a diagram as a Mermaid flowchart.
 #[must_use]

@@ -9,8 +9,7 @@ use std::fmt::Write as _;
 
 use sdtd_model::format::xml::escape;
 use sdtd_model::id::InstanceId;
-
-use super::{Diagram, DiagramHost, DiagramInstance, DiagramService};
+use sdtd_plan::diagram::{Diagram, DiagramHost, DiagramInstance, DiagramService};
 
 /// The space around the picture in pixels, as all sizes.
 const MARGIN: usize = 16;

@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use serde::Serialize;
 use tokio::io::AsyncWriteExt;
+use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_monitor::alerts::Alert;
+use sdtd_monitor::alerts::AlertChange;
 
 use super::secret_mask::SecretMask;
 use super::style::remove_control_characters;
@@ -38,7 +39,8 @@ pub struct AlertNotification {
 impl AlertNotification {
     /// Creates the message that an alert has begun, with its cause and help, or that it is over.
     #[must_use]
-    pub fn new(cluster: &str, alert: &Alert, is_over: bool) -> Self {
+    pub fn new(cluster: &str, change: &AlertChange) -> Self {
+        let (alert, is_over) = (&change.alert, change.is_over);
         let [sentence, subject, cause, help] = [
             &alert.sentence(),
             &alert.subject,
@@ -132,7 +134,15 @@ async fn post_to_webhook(
     let _ = rustls::crypto::ring::default_provider().install_default();
     // A redirect would drop the body, and might lead to a login page that answers 200.
     let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-    let request = client.timeout(DEADLINE).build()?.post(url.clone());
+    // Besides the system's own, of which a small host may have none.
+    let authorities = TLS_SERVER_ROOT_CERTS
+        .iter()
+        .filter_map(|der| reqwest::Certificate::from_der(der).ok());
+    let request = client
+        .tls_certs_merge(authorities)
+        .timeout(DEADLINE)
+        .build()?
+        .post(url.clone());
     let request = request
         .header("content-type", "application/json")
         .body(serde_json::to_string(notification)?);

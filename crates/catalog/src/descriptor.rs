@@ -20,8 +20,8 @@ pub use super::outside_listener::OutsideListener;
 pub use super::probe::{DriverAction, HttpMethod, Probe};
 pub use super::role_spec::{
     CountRule, DrainHooks, FileChangeAction, InitStepScope, InitStepSpec, InstanceNumberRule,
-    MemorySizeRule, MemorySpec, MetricsSpec, ProcessSpec, RestartSpec, RoleFileSpec, RoleSpec,
-    StatusProbes, UnhealthyRestartSpec,
+    MemorySizeRule, MemorySpec, MetricsSpec, MonitorSpec, ProcessSpec, RestartSpec, RoleFileSpec,
+    RoleSpec, StatusProbes, UnhealthyRestartSpec,
 };
 pub use super::scaling_spec::{MinimumMembersSpec, ScalingSpec};
 pub use super::security_spec::{RoleTlsSpec, ServiceSecuritySpec};
@@ -339,6 +339,9 @@ pub enum PackageSourceSpec {
         #[serde(default)]
         units: Vec<String>,
     },
+    /// The running sdtd itself as `bin/sdtd`, for hosts of the operator's architecture; write `own_program`.
+    /// For services that are a command of sdtd.
+    OwnProgram,
     /// A folder with files of this service, packed unchanged; files in its `bin` are executable.
     Folder {
         /// The folder, beside `service.yaml`.
@@ -356,6 +359,7 @@ impl PackageSourceSpec {
             Self::Pip { .. } => "pip",
             Self::Jlink { .. } => "jlink",
             Self::Distribution { .. } => "distribution",
+            Self::OwnProgram => "own_program",
             Self::Folder { .. } => "folder",
         }
     }

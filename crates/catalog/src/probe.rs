@@ -77,6 +77,17 @@ impl Probe {
             _ => None,
         }
     }
+
+    /// Whether it is or contains a hook, which only a program with root's privileges on the host can run.
+    #[must_use]
+    pub fn runs_hook(&self) -> bool {
+        match self {
+            Self::Exec { .. } => true,
+            Self::Others(probe) | Self::AnyOfRole { probe, .. } => probe.runs_hook(),
+            Self::AnyOf(probes) => probes.iter().any(Self::runs_hook),
+            _ => false,
+        }
+    }
 }
 
 /// The method of an HTTP probe.

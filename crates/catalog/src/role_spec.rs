@@ -52,6 +52,10 @@ pub struct RoleSpec {
     /// For services that forward the clients of others.
     #[serde(default)]
     pub load_balancer: bool,
+    /// Makes the role a monitor: its templates read `cluster.description`, and with security its certificate may look
+    /// at topics and groups. For services that watch the others.
+    #[serde(default)]
+    pub monitor: Option<MonitorSpec>,
     /// The names of ports whose addresses other members store in their data. These ports and the hosts' addresses can't
     /// change after the first deployment, unless the role has a `dynamic_quorum`, whose driver updates them.
     #[serde(default)]
@@ -528,6 +532,15 @@ pub struct StatusProbes {
     /// For roles whose members share their work.
     #[serde(default)]
     pub counted: Option<String>,
+}
+
+/// What a role that watches the cluster may see. For services that watch the others.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MonitorSpec {
+    /// The settings with which it may also read messages; never if not given.
+    #[serde(default)]
+    pub reads_messages_when: Option<SettingCondition>,
 }
 
 /// A probe that returns a text with numbers, and the patterns that find each number in it.

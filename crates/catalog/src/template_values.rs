@@ -66,6 +66,8 @@ pub struct SecurityValues {
 pub struct ClusterValues {
     /// Its name in the inventory.
     pub name: String,
+    /// Its hosts, instances and probes as JSON, in the format of `sdtd serve-dashboard`. Empty unless the role has `monitor`.
+    pub description: String,
 }
 
 /// The template values of the host on which an instance runs.

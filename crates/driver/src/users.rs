@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use sdtd_inventory::LoginPermissions;
 use sdtd_model::event::Problem;
-use sdtd_model::id::LoginName;
+use sdtd_model::id::{LoginName, ServiceName};
 use sdtd_plan::InstanceView;
 
 use crate::driver_request::DriverRequest;
@@ -48,6 +48,8 @@ pub struct LoginComparison {
     pub changes: BTreeMap<LoginName, String>,
     /// The logins that have a password or permissions, but are not wanted.
     pub unlisted: BTreeSet<String>,
+    /// The services with a monitor whose permissions must change.
+    pub outdated_monitors: BTreeSet<ServiceName>,
 }
 
 /// Everything that a program needs to log in.

@@ -4,6 +4,7 @@
 //! its ports. It does not know which of the three it is.
 
 pub mod dialer;
+mod direct_network;
 pub mod fake;
 #[cfg(test)]
 mod file_steps_tests;
@@ -38,6 +39,7 @@ pub mod step_script;
 mod steps_tests;
 
 pub use dialer::{BoxedStream, Dialer};
+pub use direct_network::DirectNetwork;
 pub use fake::FakeHost;
 pub use host_error::{DISK_FULL, HostError, host_problem, host_problems, remedy_for_message};
 pub use interactive_script::InteractiveScript;

@@ -12,6 +12,7 @@ use sdtd_model::format::shell::quote;
 use sdtd_plan::{InstanceView, Step};
 
 use super::dialer::{BoxedStream, Dialer};
+use super::direct_network::DirectNetwork;
 use super::host_error::HostError;
 use super::interactive_script::{InteractiveScript, READER};
 use super::local_machine::LocalMachine;
@@ -22,12 +23,14 @@ use super::ssh_connection::SshConnection;
 use super::step_result::{HookResult, StepResult};
 use super::step_script::{HostStatePaths, steps_script};
 
-/// How commands reach a host: over SSH, or as processes of this machine.
+/// How commands reach a host: over SSH, as processes of this machine, or not at all.
 pub enum CommandChannel {
     /// Over SSH.
     Ssh(SshConnection),
     /// This machine.
     Local(LocalMachine),
+    /// Only its ports can be opened, over the network.
+    PortsOnly(DirectNetwork),
 }
 
 /// The privileges of commands: those of the login user, or root's by sudo, with or without a password.
@@ -108,6 +111,11 @@ impl ShellHost {
         let mut process = match &self.channel {
             CommandChannel::Ssh(ssh) => ssh.spawn_command(&command).await?,
             CommandChannel::Local(local) => local.spawn_command(&command)?,
+            CommandChannel::PortsOnly(_) => {
+                return Err(HostError::Lost(
+                    "this sdtd can't run commands there".to_owned(),
+                ));
+            }
         };
         if let PrivilegeMethod::Password(password) = &self.rights {
             let first = format!("{password}\n{BEGIN}\n");
@@ -160,7 +168,7 @@ impl ShellHost {
     pub async fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
         let is_resumed = match &self.channel {
             CommandChannel::Ssh(ssh) => ssh.take_resumed_flag(),
-            CommandChannel::Local(_) => false,
+            CommandChannel::Local(_) | CommandChannel::PortsOnly(_) => false,
         };
         match self.request_facts(request).await {
             // Collecting facts changes nothing, so it is safe to repeat.
@@ -311,6 +319,7 @@ impl ShellHost {
         match &self.channel {
             CommandChannel::Ssh(ssh) => ssh.dial(address, port).await,
             CommandChannel::Local(local) => local.dial(address, port).await,
+            CommandChannel::PortsOnly(network) => network.dial(address, port).await,
         }
     }
 
@@ -458,7 +467,7 @@ impl ShellHost {
     pub async fn reconnect(&self) -> Result<(), HostError> {
         match &self.channel {
             CommandChannel::Ssh(ssh) => ssh.reconnect().await,
-            CommandChannel::Local(_) => Ok(()),
+            CommandChannel::Local(_) | CommandChannel::PortsOnly(_) => Ok(()),
         }
     }
 

@@ -62,6 +62,10 @@ async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Resu
             wait_for_all_brokers(request).await?;
             users::apply_login(request, login, permissions).await
         }
+        ServiceChange::Monitor(service, access) => {
+            wait_for_all_brokers(request).await?;
+            users::apply_monitor_access(request, service, *access).await
+        }
         ServiceChange::Replicas(change) => reassignment::apply_change(&client, change).await,
         ServiceChange::LeaderElection(LeaderElection::Preferred) => {
             reassignment::restore_all_preferred_leaders(&client).await
@@ -99,6 +103,7 @@ fn help_after_failure(change: &ServiceChange) -> Option<&'static str> {
         ServiceChange::FeatureLevels(_) => Some(features::BLOCKED),
         ServiceChange::Topic(_)
         | ServiceChange::Login(..)
+        | ServiceChange::Monitor(..)
         | ServiceChange::LeaderElection(_)
         | ServiceChange::ClusterSetting(_) => None,
     }

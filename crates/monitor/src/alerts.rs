@@ -86,6 +86,12 @@ impl Alert {
         now >= self.since + delay_s
     }
 
+    /// Returns the seconds for which the condition must hold before it is sent: `alert_after`, or else its kind's delay.
+    #[must_use]
+    pub fn effective_delay_s(&self, alert_after: Option<Duration>) -> u64 {
+        alert_after.map_or(self.kind.definition().delay_s, |delay| delay.as_secs())
+    }
+
     /// Whether a snapshot lacks the data to tell if the condition still holds.
     #[must_use]
     pub fn is_undecidable_in(&self, snapshot: &ClusterSnapshot) -> bool {
@@ -116,6 +122,57 @@ impl Alert {
                     })
             }
         }
+    }
+}
+
+/// That an alert has begun or is over.
+#[derive(Debug, Clone, PartialEq)]
+pub struct AlertChange {
+    /// The alert.
+    pub alert: Alert,
+    /// Whether it is over.
+    pub is_over: bool,
+}
+
+/// The alerts that were sent and are not over.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct OpenAlerts(pub Vec<Alert>);
+
+impl OpenAlerts {
+    /// Lists the current alerts that have lasted and were not sent yet, and the open ones that are over.
+    /// `alert_after` replaces the delays of all alerts.
+    #[must_use]
+    pub fn list_changes(
+        &self,
+        current: &[Alert],
+        snapshot: &ClusterSnapshot,
+        alert_after: Option<Duration>,
+    ) -> Vec<AlertChange> {
+        let now = sdtd_model::unix_time_seconds();
+        let begun = current.iter().filter(|alert| {
+            alert.has_lasted(alert.effective_delay_s(alert_after), now)
+                && self.0.iter().all(|open| open.key() != alert.key())
+        });
+        let ended = self.0.iter().filter(|alert| {
+            !alert.is_undecidable_in(snapshot)
+                && current.iter().all(|current| current.key() != alert.key())
+        });
+        let begun = begun.map(|alert| AlertChange {
+            alert: alert.clone(),
+            is_over: false,
+        });
+        begun
+            .chain(ended.map(|alert| AlertChange {
+                alert: alert.clone(),
+                is_over: true,
+            }))
+            .collect()
+    }
+
+    /// Records that a change was sent.
+    pub fn record_change(&mut self, change: AlertChange) {
+        self.0.retain(|open| open.key() != change.alert.key());
+        self.0.extend((!change.is_over).then_some(change.alert));
     }
 }
 

@@ -4,16 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use indexmap::IndexMap;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_plan::cluster_description::{HostDescription, RoleMetrics};
 use sdtd_run::session::Session;
 use sdtd_run::verify::{InstanceStatus, Prober};
 
 use crate::broker_sampler::BrokerSampler;
-use crate::host_sampler::HostSampler;
+use crate::host_sampler::{HostSampler, wait_for_connection};
 use crate::host_usage::{HostUsage, ProcessState, ProcessUsage};
 use crate::sample_history::MissingSource;
 use crate::service_metrics::MetricsSampler;
@@ -68,14 +69,13 @@ impl ClusterSnapshot {
 }
 
 /// A host with its present usage and its recent CPU load.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HostSnapshot {
     /// Its name.
     pub name: HostName,
     /// Its usage in the last second; `None` if it does not answer.
     pub usage: Option<HostUsage>,
     /// The busy fraction of its CPU in each of the last 60 samples, the oldest first.
-    #[serde(skip)]
     pub cpu_history: Vec<f64>,
     /// The age of `usage`; zero without one.
     #[serde(skip)]
@@ -94,7 +94,7 @@ impl HostSnapshot {
 }
 
 /// An instance with the usage of its processes and the metrics that its descriptor defines.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct InstanceSnapshot {
     /// Its ID.
     pub id: InstanceId,
@@ -103,23 +103,46 @@ pub struct InstanceSnapshot {
     /// Its gauges, and the rates of its counters as `NAME/s`.
     pub metrics: IndexMap<String, f64>,
     /// The highest normal values of its gauges.
-    #[serde(skip)]
     pub limits: IndexMap<String, f64>,
     /// Its numbers that Prometheus gets under their own names.
     #[serde(skip)]
     pub exported: IndexMap<String, f64>,
     /// Its role and health; `None` unless they are sampled and its processes run.
-    #[serde(skip)]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<InstanceStatus>,
 }
 
 impl InstanceSnapshot {
+    /// Creates the snapshot of an instance of which nothing is known.
+    #[must_use]
+    pub fn unsampled(id: InstanceId) -> Self {
+        Self {
+            id,
+            process: None,
+            metrics: IndexMap::new(),
+            limits: IndexMap::new(),
+            exported: IndexMap::new(),
+            status: None,
+        }
+    }
+
     /// Whether its host answers, and its processes run and are not frozen.
     #[must_use]
     pub fn is_running(&self) -> bool {
         self.process
             .is_some_and(|process| process.state == ProcessState::Running)
     }
+}
+
+/// The part of a snapshot that is sampled on one host.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct HostReport {
+    /// The host.
+    pub host: HostSnapshot,
+    /// Its instances.
+    pub instances: Vec<InstanceSnapshot>,
+    /// Those of the host and its instances that do not answer.
+    pub missing: Vec<MissingSource>,
 }
 
 /// Samples hosts and brokers in background tasks, which end when it is dropped.
@@ -134,23 +157,48 @@ pub struct Collector {
 impl Collector {
     /// Starts to sample all hosts of the session and the metrics of their instances.
     pub fn watch_hosts(&mut self, session: &Session, prober: &Prober) {
-        let paths = session.host_state_paths();
+        let (paths, view) = (session.host_state_paths(), &prober.view);
+        let metrics = RoleMetrics::collect_from_catalog(&session.catalog, view);
         for (name, host) in &session.cluster.hosts {
-            let sampler = Arc::new(HostSampler::new(session, &prober.view, host, &paths[name]));
+            let sampler = Arc::new(HostSampler::new(name, &paths[name].state, view, &metrics));
+            if let Some((_, error)) = session.missing.iter().find(|(missing, _)| missing == name) {
+                sampler.history.record_result(Err(error.to_string()));
+            }
             self.hosts.push(Arc::clone(&sampler));
+            let connection =
+                wait_for_connection(prober.clone(), host.clone(), session.host_connector.clone());
             self.tasks
-                .spawn(sampler.sample_forever(prober.clone(), session.host_connector.clone()));
+                .spawn(async move { sampler.sample_forever(connection.await).await });
         }
     }
 
-    /// Starts to sample the role and health of the instances on those hosts to which the prober is connected.
+    /// Starts to sample the host on which this program runs, and the metrics of its instances.
+    pub fn watch_own_host(
+        &mut self,
+        host: &HostDescription,
+        metrics: &RoleMetrics,
+        prober: &Prober,
+    ) {
+        let sampler = Arc::new(HostSampler::new(
+            &host.name,
+            &host.state_folder,
+            &prober.view,
+            metrics,
+        ));
+        self.hosts.push(Arc::clone(&sampler));
+        self.tasks.spawn(sampler.sample_forever(prober.clone()));
+    }
+
+    /// Starts to sample the role and health of the instances on those watched hosts to which the prober is connected.
     pub fn watch_statuses(&mut self, prober: &Prober) {
-        for instance in prober.view.members.iter().chain(&prober.view.leaving) {
-            if prober.connected_hosts.contains_key(&instance.id.host) {
-                let sampler = Arc::new(StatusSampler::new(instance));
-                self.statuses.push(Arc::clone(&sampler));
-                self.tasks.spawn(sampler.sample_forever(prober.clone()));
-            }
+        let connected = self
+            .hosts
+            .iter()
+            .filter(|host| prober.connected_hosts.contains_key(&host.host));
+        for instance in connected.flat_map(|host| &host.instances) {
+            let sampler = Arc::new(StatusSampler::new(instance));
+            self.statuses.push(Arc::clone(&sampler));
+            self.tasks.spawn(sampler.sample_forever(prober.clone()));
         }
     }
 
@@ -205,26 +253,39 @@ impl Collector {
     /// Returns what has been sampled so far, without asking any host.
     #[must_use]
     pub fn snapshot(&self) -> ClusterSnapshot {
+        self.snapshot_with_reports(self.report_hosts())
+    }
+
+    /// Returns what has been sampled so far of each watched host, with the roles and health of its running instances.
+    #[must_use]
+    pub fn report_hosts(&self) -> Vec<HostReport> {
+        let mut reports: Vec<HostReport> =
+            self.hosts.iter().map(|host| report_host(host)).collect();
+        let instances = reports.iter_mut().flat_map(|report| &mut report.instances);
+        for instance in instances.filter(|instance| instance.is_running()) {
+            let sampler = self
+                .statuses
+                .iter()
+                .find(|sampler| sampler.instance.id == instance.id);
+            let window = sampler.and_then(|sampler| sampler.history.current_window());
+            instance.status = window.map(|window| InstanceStatus::clone(&window.newest));
+        }
+        reports
+    }
+
+    /// Returns a snapshot of the hosts in these reports, with what has been sampled so far of the brokers.
+    #[must_use]
+    pub fn snapshot_with_reports(&self, reports: Vec<HostReport>) -> ClusterSnapshot {
         let windows = BrokerWindows::collect(&self.brokers);
         let mut snapshot = ClusterSnapshot {
             topics: windows.build_topic_snapshots(),
             groups: windows.build_group_snapshots(),
             ..ClusterSnapshot::default()
         };
-        for host in &self.hosts {
-            add_host(&mut snapshot, host);
-        }
-        for sampler in &self.statuses {
-            let instance = snapshot
-                .instances
-                .iter_mut()
-                .find(|instance| instance.id == sampler.instance.id);
-            if let Some(instance) = instance.filter(|instance| instance.is_running()) {
-                instance.status = sampler
-                    .history
-                    .current_window()
-                    .map(|window| InstanceStatus::clone(&window.newest));
-            }
+        for report in reports {
+            snapshot.hosts.push(report.host);
+            snapshot.instances.extend(report.instances);
+            snapshot.missing.extend(report.missing);
         }
         for sampler in &self.brokers {
             snapshot.brokers.push(sampler.broker.clone());
@@ -255,26 +316,25 @@ impl Collector {
     }
 }
 
-/// Adds a host and its instances to a snapshot, and lists those of them as missing that do not answer.
-fn add_host(snapshot: &mut ClusterSnapshot, sampler: &HostSampler) {
+/// Returns the last samples of a host and its instances, and lists those of them as missing that do not answer.
+fn report_host(sampler: &HostSampler) -> HostReport {
     let window = sampler.history.current_window();
     let usage = window
         .as_ref()
         .map(|window| HostUsage::clone(&window.newest));
-    snapshot
-        .missing
-        .extend(sampler.history.as_missing(&sampler.host.name));
+    let mut missing = Vec::from_iter(sampler.history.as_missing(&sampler.host));
+    let mut instances = Vec::new();
     for instance in &sampler.instances {
         let sources = sampler
             .metrics
             .iter()
             .filter(|metrics| metrics.instance.id == instance.id && usage.is_some());
-        snapshot.missing.extend(
+        missing.extend(
             sources
                 .clone()
                 .find_map(|metrics| metrics.history.as_missing(&instance.id)),
         );
-        snapshot.instances.push(InstanceSnapshot {
+        instances.push(InstanceSnapshot {
             id: instance.id.clone(),
             process: usage
                 .as_ref()
@@ -293,16 +353,16 @@ fn add_host(snapshot: &mut ClusterSnapshot, sampler: &HostSampler) {
                 .collect(),
         });
     }
-    let cpu_history = sampler
-        .history
-        .samples()
-        .iter()
-        .map(|usage| usage.cpu)
-        .collect();
-    snapshot.hosts.push(HostSnapshot {
-        name: sampler.host.name.clone(),
+    let samples = sampler.history.samples();
+    let host = HostSnapshot {
+        name: sampler.host.clone(),
         usage,
-        cpu_history,
+        cpu_history: samples.iter().map(|usage| usage.cpu).collect(),
         usage_age: window.map_or(Duration::ZERO, |window| window.newest_at.elapsed()),
-    });
+    };
+    HostReport {
+        host,
+        instances,
+        missing,
+    }
 }

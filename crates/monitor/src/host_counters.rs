@@ -218,7 +218,7 @@ mod tests {
             test.write("units/dead/pid", "99999999 1\n");
             test.write("lock/owner", "{}\n");
             let script = format!(
-                "units='live absent dead' state={} has_pid_files=yes; set -- / '/no such folder'\n{}",
+                "units='live absent dead' state={} has_pid_files=yes; set -- '/no such/folder'\n{}",
                 test.path_text(""),
                 include_str!("sample.sh")
             );

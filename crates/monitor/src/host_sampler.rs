@@ -6,12 +6,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use sdtd_catalog::hook_environment;
-use sdtd_host::step_script::HostStatePaths;
+
 use sdtd_host::{HostError, InteractiveScript, RemoteHost};
 use sdtd_inventory::Host;
 use sdtd_model::format::shell::quote;
+use sdtd_model::id::HostName;
+use sdtd_plan::cluster_description::RoleMetrics;
 use sdtd_plan::{ClusterView, InstanceView};
-use sdtd_run::session::{HostConnector, Session};
+use sdtd_run::session::HostConnector;
 use sdtd_run::verify::Prober;
 
 use crate::host_counters::HostCounters;
@@ -30,7 +32,7 @@ const SCRIPT_LIFETIME: Duration = Duration::from_secs(24 * 3600);
 
 /// A host with its instances, the script that samples it, and the samples so far.
 pub(crate) struct HostSampler {
-    pub host: Host,
+    pub host: HostName,
     pub instances: Vec<InstanceView>,
     pub history: SampleHistory<HostUsage>,
     pub metrics: Vec<MetricsSampler>,
@@ -38,48 +40,44 @@ pub(crate) struct HostSampler {
 }
 
 impl HostSampler {
-    /// Creates the sampler of a host, marked as failing if the session could not connect to it.
-    pub fn new(session: &Session, view: &ClusterView, host: &Host, paths: &HostStatePaths) -> Self {
-        let instances: Vec<InstanceView> = view
-            .members
-            .iter()
-            .chain(&view.leaving)
-            .filter(|instance| instance.id.host == host.name)
+    /// Creates the sampler of a host that keeps the cluster's lock in `state_folder`, without samples.
+    pub fn new(
+        host: &HostName,
+        state_folder: &str,
+        view: &ClusterView,
+        role_metrics: &RoleMetrics,
+    ) -> Self {
+        let all = view.members.iter().chain(&view.leaving);
+        let instances: Vec<InstanceView> = all
+            .filter(|instance| instance.id.host == *host)
             .cloned()
             .collect();
         let mut metrics = Vec::new();
         for instance in &instances {
-            let role = session
-                .catalog
-                .role_spec(&instance.id.service, &instance.id.role);
-            metrics.extend(
-                role.iter()
-                    .flat_map(|role| &role.metrics)
-                    .map(|spec| MetricsSampler::new(instance, spec)),
-            );
+            let specs = role_metrics.specs_of_instance(&instance.id);
+            metrics.extend(specs.map(|spec| MetricsSampler::new(instance, spec)));
         }
-        let history = SampleHistory::new(HISTORY_LENGTH);
-        if let Some((_, error)) = session.missing.iter().find(|(name, _)| name == &host.name) {
-            history.record_result(Err(error.to_string()));
-        }
+        let settings = format!(
+            "state={} has_pid_files={}",
+            quote(state_folder),
+            if view.roots.contains_key(host) {
+                "yes"
+            } else {
+                ""
+            }
+        );
         Self {
-            script: sampling_script(&instances, paths),
+            script: format!("{settings}\n{}", sampling_script(&instances, state_folder)),
             host: host.clone(),
             instances,
-            history,
+            history: SampleHistory::new(HISTORY_LENGTH),
             metrics,
         }
     }
 
-    /// Samples the host and its instances for ever. First waits for a connection if the prober has none to the host.
-    pub async fn sample_forever(self: Arc<Self>, mut prober: Prober, connector: HostConnector) {
-        while !prober.connected_hosts.contains_key(&self.host.name) {
-            tokio::time::sleep(SLOW_INTERVAL).await;
-            let (connected, _) = connector.connect(vec![self.host.clone()]).await;
-            let secrets = prober.credentials.secrets.clone();
-            prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, secrets);
-        }
-        let remote = &prober.connected_hosts[&self.host.name];
+    /// Samples the host and its instances for ever. The prober must be connected to the host.
+    pub async fn sample_forever(self: Arc<Self>, prober: Prober) {
+        let remote = &prober.connected_hosts[&self.host];
         let usage = async {
             loop {
                 let Err(error) = self.sample_until_failure(remote).await;
@@ -143,6 +141,21 @@ impl HostSampler {
     }
 }
 
+/// Returns a prober that is connected to a host: this one, or a new one as soon as the host answers.
+pub(crate) async fn wait_for_connection(
+    mut prober: Prober,
+    host: Host,
+    connector: HostConnector,
+) -> Prober {
+    while !prober.connected_hosts.contains_key(&host.name) {
+        tokio::time::sleep(SLOW_INTERVAL).await;
+        let (connected, _) = connector.connect(vec![host.clone()]).await;
+        let secrets = prober.credentials.secrets.clone();
+        prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, secrets);
+    }
+    prober
+}
+
 /// Asks the running script for one sample, and parses it.
 async fn read_counters(script: &mut InteractiveScript) -> Result<HostCounters, HostError> {
     script.send_lines("\n").await?;
@@ -161,7 +174,7 @@ fn script_ended() -> HostError {
 }
 
 /// Returns `sample.sh` with the units and data folders of these instances; without data, sdtd's own folder counts.
-fn sampling_script(instances: &[InstanceView], paths: &HostStatePaths) -> String {
+fn sampling_script(instances: &[InstanceView], state_folder: &str) -> String {
     let units: Vec<&str> = instances
         .iter()
         .map(|instance| instance.unit.as_str())
@@ -174,13 +187,11 @@ fn sampling_script(instances: &[InstanceView], paths: &HostStatePaths) -> String
         .map(|folder| quote(folder).to_string())
         .collect();
     if folders.is_empty() {
-        folders.push(quote(&paths.state).to_string());
+        folders.push(quote(state_folder).to_string());
     }
     format!(
-        "units={} state={} has_pid_files={}\nset -- {}\n{}",
+        "units={}\nset -- {}\n{}",
         quote(&units.join(" ")),
-        quote(&paths.state),
-        if paths.pidfiles { "yes" } else { "" },
         folders.join(" "),
         include_str!("sample.sh")
     )

@@ -37,7 +37,7 @@ pub struct HostUsage {
     /// The temperature in degrees Celsius, if the host has a sensor.
     pub temperature_c: Option<f64>,
     /// Whether a run of sdtd holds the cluster's lock on this host.
-    #[serde(skip)]
+    #[serde(default)]
     pub is_locked: bool,
     /// The processes of each unit.
     #[serde(skip)]
@@ -45,7 +45,7 @@ pub struct HostUsage {
 }
 
 /// Whether the processes of an instance run, are stopped by a signal, or do not exist.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ProcessState {
     /// They run.
@@ -58,7 +58,7 @@ pub enum ProcessState {
 }
 
 /// The state, CPU and memory of all processes of an instance together.
-#[derive(Debug, Clone, Copy, Default, Serialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 pub struct ProcessUsage {
     /// Whether they run.
     pub state: ProcessState,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use sdtd_model::format::shell::quote;
 use sdtd_plan::InstanceView;
@@ -24,10 +24,10 @@ pub const EXIT_CAUSES: [(&str, &str); 5] = [
 ];
 
 /// How the processes of an instance ended, and the lines of its log that may say why.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ExitDiagnosis {
     /// A sentence of [`EXIT_CAUSES`]; `None` if unknown, as on hosts without systemd.
-    pub cause: Option<&'static str>,
+    pub cause: Option<String>,
     /// The last errors and warnings of its log, or else its last lines.
     pub log: Vec<String>,
 }
@@ -84,7 +84,7 @@ pub async fn diagnose_exit(prober: &Prober, instance: &InstanceView) -> ExitDiag
         if lines.iter().any(|line| line == "LoadState=loaded") {
             let result = lines.iter().find_map(|line| line.strip_prefix("Result="));
             let known = EXIT_CAUSES.iter().find(|(name, _)| result == Some(name));
-            diagnosis.cause = known.map(|(_, sentence)| *sentence);
+            diagnosis.cause = known.map(|(_, sentence)| (*sentence).to_owned());
         }
     }
     let log = fetch_log_lines(prober, instance, 50).await;

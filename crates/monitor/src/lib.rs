@@ -24,7 +24,7 @@ mod tests;
 pub mod timeline;
 mod topic_snapshots;
 
-pub use collector::{ClusterSnapshot, Collector, HostSnapshot, InstanceSnapshot};
+pub use collector::{ClusterSnapshot, Collector, HostReport, HostSnapshot, InstanceSnapshot};
 pub use host_usage::{HostUsage, ProcessState, ProcessUsage};
 pub use sample_history::MissingSource;
 pub use topic_snapshots::{GroupPartition, GroupSnapshot, PartitionSnapshot, TopicSnapshot};

@@ -1,5 +1,5 @@
 # Prints the host's counters for each line of its input; host_counters.rs reads them. A sample starts one process.
-# The caller sets `units`, `state`, `has_pid_files`, and the data folders as arguments.
+# The caller sets `units`, `state`, `has_pid_files`, and the absolute paths of the data folders as arguments.
 # shellcheck shell=sh disable=SC2154,SC2086 # see above; lists of names are split on purpose
 exec 2>/dev/null
 export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
@@ -25,6 +25,13 @@ describe_devices() {
   grep -H '' /sys/class/net/*/speed
   tc qdisc show
 }
+
+# A folder that does not exist yet, or that this user may not look into, counts as the nearest one above it.
+for folder; do
+  while [ -n "$folder" ] && [ ! -e "$folder" ]; do folder=${folder%/*}; done
+  shift
+  set -- "$@" "${folder:-/}"
+done
 
 count=0
 while read -r _; do

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tokio::time::{Interval, MissedTickBehavior};
 
 /// How often hosts and end offsets are sampled.
@@ -21,7 +21,7 @@ pub(crate) fn sampling_timer(period: Duration) -> Interval {
 }
 
 /// A host, broker or instance that does not answer, with the cause.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct MissingSource {
     /// The name of the host or instance.
     pub source: String,

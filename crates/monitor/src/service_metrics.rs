@@ -109,7 +109,9 @@ fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<MetricsSample, Stri
             .map_err(|error| format!("the pattern `export` is not valid: {error}"))?;
         exported.extend(pattern.captures_iter(text).filter_map(|found| {
             let number = found.get(2)?.as_str().parse::<f64>().ok()?;
-            Some((found.get(1)?.as_str().to_owned(), number))
+            number
+                .is_finite()
+                .then_some((found.get(1)?.as_str().to_owned(), number))
         }));
     }
     Ok(MetricsSample { values, exported })

@@ -47,6 +47,16 @@ pub enum PackageError {
         /// The architecture that is wanted.
         wanted: CpuArchitecture,
     },
+    /// The package would be the running program, which the hosts can't run.
+    #[error(
+        "this sdtd is built for {} on {}, so it can't run on hosts with Linux on {wanted}",
+        std::env::consts::OS,
+        std::env::consts::ARCH
+    )]
+    ForeignProgram {
+        /// The architecture of the hosts.
+        wanted: CpuArchitecture,
+    },
     /// A file is no archive of a kind that is understood, or it is cut short.
     #[error("{}: {why}", path.display())]
     Layout {
@@ -128,7 +138,7 @@ impl PackageError {
         match self {
             Self::Checksum { .. } => ErrorCode::ChecksumMismatch,
             Self::NotFound { .. } | Self::Ambiguous { .. } => ErrorCode::PackageNotFound,
-            Self::Architecture { .. } => ErrorCode::WrongArchitecture,
+            Self::Architecture { .. } | Self::ForeignProgram { .. } => ErrorCode::WrongArchitecture,
             Self::Layout { .. } | Self::Bundle { .. } => ErrorCode::PackageDamaged,
             Self::Sum { .. } | Self::Lock(_) => ErrorCode::CatalogInvalid,
             Self::Unreachable { .. } | Self::Refused { .. } | Self::Offline => {
@@ -149,6 +159,11 @@ impl PackageError {
             Self::Bundle { .. } => {
                 "copy it again, or make a new one with `sdtd bundle`; `--packages` takes a bundle or a folder of package files"
             }
+            Self::ForeignProgram { wanted } => {
+                return Some(format!(
+                    "run `scripts/release {wanted}` in sdtd's sources, and add `--packages target/dist`; or leave these hosts out with `on:`"
+                ));
+            }
             Self::Checksum { .. } => "the file was not used; get it again from its original place",
             _ => return None,
         };
@@ -164,6 +179,7 @@ impl PackageError {
             | Self::Offline
             | Self::Architecture { .. } => true,
             Self::Checksum { .. }
+            | Self::ForeignProgram { .. }
             | Self::NotFound { .. }
             | Self::Layout { .. }
             | Self::Bundle { .. }

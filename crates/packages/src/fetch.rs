@@ -15,7 +15,7 @@ use super::cached_checksum::CachedChecksum;
 use super::checksums::{self, ExpectedChecksum, FileChecksums};
 use super::jar_lock_file::JarLockFile;
 use super::maven::MavenClient;
-use super::package_cache::PackageCache;
+use super::package_cache::{PackageCache, find_own_program};
 use super::remote_file::delete_partial_file;
 use super::{
     PackageArchive, PackageError, PackageRequest, PackageSource, ProgressListener, archive_writer,
@@ -50,7 +50,14 @@ impl PackageCache {
                 self.assemble_jars(&lock, into, &place, progress).await
             }
             PackageSource::Files { texts, others } => {
-                self.pack_catalog_files((texts, others), &place).await
+                let origin = format!("catalog ({} files)", texts.len() + others.len());
+                self.pack_files((texts, others), &place, origin).await
+            }
+            PackageSource::OwnProgram => {
+                let program = find_own_program(package_request.arch)?;
+                let files = BTreeMap::from([("bin/sdtd".to_owned(), program)]);
+                self.pack_files((&BTreeMap::new(), &files), &place, source.describe())
+                    .await
             }
             PackageSource::Pip(_) if !self.may_use_network() => Err(PackageError::Offline),
             PackageSource::Pip(distribution) => {
@@ -181,11 +188,12 @@ impl PackageCache {
         .await
     }
 
-    /// Packs files of the catalog into a package in the cache; those in `bin/` are executable.
-    async fn pack_catalog_files(
+    /// Packs texts and files into a package in the cache; those in `bin/` are executable.
+    async fn pack_files(
         &self,
         (texts, others): (&BTreeMap<String, String>, &BTreeMap<String, PathBuf>),
         place: &Path,
+        origin: String,
     ) -> Result<PackageArchive, PackageError> {
         let work = create_work_folder(&self.cache)?;
         let root = work.path().join("tree");
@@ -202,14 +210,14 @@ impl PackageCache {
         for (path, from) in others {
             put(path, &|file| fs::copy(from, file).map(|_| ()))?;
         }
-        let count = texts.len() + others.len();
+
         run_blocking(move || {
             let tree = archive_writer::files_below(&root).map_err(PackageError::io(&root))?;
             let into = root.with_file_name("package");
             archive_writer::write_file(&into, |file| archive_writer::write_tar(&tree, file))
         })
         .await?;
-        store_built_package(work, place, format!("catalog ({count} files)")).await
+        store_built_package(work, place, origin).await
     }
 
     /// Builds a Java runtime from the local JDK with `jlink`, and stores it in the cache.

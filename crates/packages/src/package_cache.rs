@@ -328,6 +328,12 @@ impl PackageCache {
                 }
                 (format!("{texts:?} {states:?}"), "tar")
             }
+            PackageSource::OwnProgram => {
+                let program = find_own_program(package_request.arch)?;
+                let state = cached_checksum::length_and_mtime(&program)
+                    .map_err(PackageError::io(&program))?;
+                (format!("{program:?} {state:?}"), "tar")
+            }
             PackageSource::Pip(pip) => (format!("{} {}", pip.sha256, pip.folder), "tar"),
             PackageSource::Jlink { modules } => {
                 let version = self.find_jdk_for(package_request)?.version;
@@ -361,4 +367,12 @@ impl PackageCache {
         jdk::find_jdk(&package_request.version, &self.jdks)
             .map_err(|why| PackageError::Tool { why })
     }
+}
+
+/// Returns the path of the running program; fails if hosts of this architecture can't run it.
+pub(super) fn find_own_program(arch: CpuArchitecture) -> Result<PathBuf, PackageError> {
+    if CpuArchitecture::current() != Some(arch) || !cfg!(target_os = "linux") {
+        return Err(PackageError::ForeignProgram { wanted: arch });
+    }
+    std::env::current_exe().map_err(PackageError::io(Path::new("sdtd")))
 }

@@ -87,6 +87,8 @@ pub enum PackageSource {
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         others: BTreeMap<String, PathBuf>,
     },
+    /// The running program as `bin/sdtd`, for the operator's own architecture.
+    OwnProgram,
     /// A Java runtime linked from the operator's own JDK, for the operator's own architecture.
     Jlink {
         /// The modules it has; those they need are added.
@@ -118,6 +120,7 @@ impl PackageSource {
             Self::Maven { .. } => "Maven repository".into(),
             Self::Pip(_) => "pip".into(),
             Self::Files { .. } => "the catalog".into(),
+            Self::OwnProgram => "this program".into(),
             Self::Jlink { .. } => "jlink of the local JDK".into(),
         }
     }

@@ -1,14 +1,16 @@
 //! Creates the view of the cluster that probes and drivers get: members, addresses, ports and the probes of roles.
 
 use sdtd_catalog::RoleSpec;
-use sdtd_inventory::Host;
-use sdtd_model::id::{RoleName, ServiceName};
+use sdtd_inventory::{Host, Service};
+use sdtd_model::id::RoleName;
 
 use crate::host_paths::HostPaths;
 use crate::model::{ClusterView, RoleRef, RoleView};
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 use crate::planning_context::{package_trees, planned_placement, render_context};
+use crate::render_context::RenderContext;
+use crate::service_change::MonitorAccess;
 
 /// Returns the cluster as probes and drivers see it, from the inventory and the hosts' records.
 #[must_use]
@@ -20,48 +22,60 @@ pub fn cluster_view(input: PlanInput<'_>) -> ClusterView {
 /// Returns the cluster as probes and drivers see it, with the instances of this placement.
 pub(super) fn view_of_placement(input: PlanInput<'_>, placement: &Placement) -> ClusterView {
     let trees = package_trees(input, &placement.with_leaving());
-    let context = render_context(input, placement, &trees);
+    view_of_context(&render_context(input, placement, &trees))
+}
+
+/// Returns the cluster as probes and drivers see it, with the instances for which a context renders files.
+pub(super) fn view_of_context(context: &RenderContext<'_>) -> ClusterView {
     let mut roles = Vec::new();
     let mut verify = Vec::new();
-    for (service, wanted) in &input.cluster.services {
-        let Some(folder) = input.catalog.service_folder(service) else {
+    for (service, wanted) in &context.cluster.services {
+        let Some(folder) = context.catalog.service_folder(service) else {
             continue;
         };
         for (role, role_spec) in folder.descriptor.roles_with(&wanted.settings) {
-            roles.push(role_view(service, role, role_spec));
+            roles.push(role_view(wanted, role, role_spec));
         }
         verify.push((service.clone(), folder.descriptor.verify.clone()));
     }
-    let root = |host: &Host| HostPaths::new(input.cluster, host).root;
-    let roots = input
+    let root = |host: &Host| HostPaths::new(context.cluster, host).root;
+    let roots = context
         .cluster
         .hosts
         .values()
         .map(|host| (host.name.clone(), root(host)));
     let roots = roots.filter(|(_, root)| !root.is_empty()).collect();
     ClusterView {
-        cluster: input.cluster.name.clone(),
+        cluster: context.cluster.name.clone(),
         members: context.planned_instances().cloned().collect(),
         leaving: context.leaving_instances(),
-        absent: input
+        absent: context
             .cluster
             .hosts
             .keys()
-            .filter(|h| !input.facts.contains_key(*h))
+            .filter(|h| !context.facts.contains_key(*h))
             .cloned()
             .collect(),
         roles,
-        security: input.cluster.security.state.clone(),
+        security: context.cluster.security.state.clone(),
         roots,
         verify,
     }
 }
 
 /// Returns the probes and time limits of a role, from its descriptor.
-fn role_view(service: &ServiceName, role: &RoleName, role_spec: &RoleSpec) -> RoleView {
+fn role_view(service: &Service, role: &RoleName, role_spec: &RoleSpec) -> RoleView {
+    let monitor = role_spec
+        .monitor
+        .as_ref()
+        .map(|spec| match &spec.reads_messages_when {
+            Some(condition) if condition.holds_with(&service.settings) => MonitorAccess::Messages,
+            _ => MonitorAccess::Metadata,
+        });
     RoleView {
+        monitor,
         role: RoleRef {
-            service: service.clone(),
+            service: service.name.clone(),
             role: role.clone(),
         },
         quorum: role_spec.lifecycle.quorum_state().cloned(),

@@ -3,12 +3,14 @@
 pub mod addresses;
 pub mod certificates;
 pub mod check;
+pub mod cluster_description;
 pub mod cluster_view;
 mod command_line;
 pub mod compare;
 mod config_fingerprint;
 pub mod current_instances;
 pub mod desired;
+pub mod diagram;
 pub mod drift;
 pub mod dynamic_config;
 pub mod dynamic_config_questions;

@@ -16,7 +16,7 @@ use sdtd_model::id::{ClusterName, HostName, InstanceId, RoleName, ServiceName};
 use sdtd_model::security::{CertificateSpec, SecurityState};
 
 use crate::job_model::JobChange;
-use crate::service_change::{LeaderElection, ServiceChange, VoterChange};
+use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterChange};
 
 /// The version of the plan format. A saved plan of another version is refused.
 pub const FORMAT: u32 = 4;
@@ -468,6 +468,13 @@ pub struct ClusterView {
 }
 
 impl ClusterView {
+    /// Returns the services that have a monitor, each with what it may see.
+    pub fn list_monitors(&self) -> impl Iterator<Item = (&ServiceName, MonitorAccess)> {
+        self.roles
+            .iter()
+            .filter_map(|role| Some((&role.role.service, role.monitor?)))
+    }
+
     /// Returns the members of a role, without leaving ones.
     pub fn members_of_role<'a>(
         &'a self,
@@ -567,6 +574,9 @@ pub struct RoleView {
     /// Patterns of lines that probes leave in its log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hidden_log_lines: Vec<String>,
+    /// What its instances may see of topics; `None` unless the role is a monitor.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub monitor: Option<MonitorAccess>,
 }
 
 /// An instance as probes and drivers see it: addresses, ports, version, unit and files.

@@ -462,6 +462,7 @@ pub fn package_request(
             descriptor::PackageSourceSpec::Jlink { modules } => artifact::PackageSource::Jlink {
                 modules: modules.clone(),
             },
+            descriptor::PackageSourceSpec::OwnProgram => artifact::PackageSource::OwnProgram,
             descriptor::PackageSourceSpec::Distribution { .. } => continue,
             descriptor::PackageSourceSpec::Folder { path } => {
                 let prefix = format!("{}/", text(path)?);

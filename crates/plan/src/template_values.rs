@@ -13,6 +13,7 @@ use sdtd_inventory::Host;
 use sdtd_model::security::SecurityPhase;
 
 use crate::certificates::certificate_paths;
+use crate::cluster_description::describe_cluster;
 use crate::finalization::pinned_settings;
 use crate::host_paths::HostPaths;
 use crate::model::{InstanceView, RoleRef};
@@ -33,6 +34,7 @@ impl RenderContext<'_> {
         let values = TemplateValues {
             cluster: ClusterValues {
                 name: self.cluster.name.to_string(),
+                description: self.description_for(member),
             },
             host: self.host_values(host),
             service: self.service_values(service_context, host, member),
@@ -53,6 +55,18 @@ impl RenderContext<'_> {
         // Templates of earlier versions know two of the values by other names.
         let held = Value::from(Serde(&values.pinned));
         context! { held, fronts => self.earlier_endpoints_value(), ..present }
+    }
+
+    /// Returns the description of the cluster as JSON if an instance is a monitor; else an empty text.
+    fn description_for(&self, member: &InstanceView) -> String {
+        let role_spec = self.catalog.role_spec(&member.id.service, &member.id.role);
+        if role_spec.is_none_or(|role_spec| role_spec.monitor.is_none()) {
+            return String::new();
+        }
+        let description = self.shared.description.get_or_init(|| {
+            serde_json::to_string_pretty(&describe_cluster(self)).unwrap_or_default()
+        });
+        description.clone()
     }
 
     /// Returns the security phase and the files of an instance's certificate as templates read them (`security`).

@@ -155,6 +155,15 @@ impl Credentials {
         Self { secrets, identity }
     }
 
+    /// Creates credentials without secrets, from the certificate of an instance; `None` for a cluster without TLS.
+    #[must_use]
+    pub fn from_identity(identity: Option<ClientIdentity>) -> Self {
+        Self {
+            secrets: ClusterSecrets::default(),
+            identity: identity.map(Ok),
+        }
+    }
+
     /// Returns sdtd's certificate; `None` if the cluster has no TLS.
     ///
     /// # Errors

@@ -149,11 +149,13 @@
 
   let updates;
   let lastUpdate = Date.now();
+  let lastOpened = 0;
 
   /** Opens the page's stream of updates while the tab is visible: a browser has only six connections to a server. */
   function followUpdates() {
     updates?.close();
     if (document.hidden) return;
+    lastOpened = Date.now();
     updates = new EventSource(`${page}.events${location.search}`);
     updates.onopen = async () => charts.length && addToCharts(await (await fetch("charts")).json());
     // The browser gives up only if the server refuses, as one does that was started again and wants a new token.
@@ -170,11 +172,11 @@
     });
   }
 
-  /** Says whether the page is out of date, and opens a stream again that a proxy has refused. */
+  /** Says whether the page is out of date, and replaces a silent stream: a dead host does not close it. */
   function checkSilence() {
     if (document.hidden || byId("status").dataset.connected === "0") lastUpdate = Date.now();
     byId("offline").hidden = Date.now() - lastUpdate < SILENCE;
-    if (!byId("offline").hidden && updates?.readyState === EventSource.CLOSED) followUpdates();
+    if (!byId("offline").hidden && Date.now() - lastOpened >= SILENCE) followUpdates();
   }
 
   /** Reads the logs every three seconds, except while the tab is hidden or text is selected. */

@@ -14,7 +14,7 @@ const EXCEPTIONS: [(&str, &str); 1] = [(
 )];
 
 /// Names that are words of the engine's own as well.
-const WORDS: [&str; 2] = ["java", "python"];
+const WORDS: [&str; 3] = ["dashboard", "java", "python"];
 
 fn names() -> Vec<String> {
     let parent = project("templates");

@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::server::wait_for;
 
-/// It reads descriptor 3 and writes 4. No name resolves, so it can reach nothing but loopback addresses.
+/// It reads descriptor 3 and writes 4. No name resolves, so it can reach nothing but loopback and the lab.
 const START: &str = "exec chromium --headless --no-sandbox --disable-gpu --remote-debugging-pipe --no-proxy-server \
-    --hide-scrollbars --disable-background-networking --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' \
+    --hide-scrollbars --disable-background-networking --host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 10.77.0.*' \
     --user-data-dir=\"$0\" about:blank 3<&0 4>&1 </dev/null >/dev/null 2>&1";
 
 /// A browser with one tab, which ends when this is dropped.
@@ -94,6 +94,25 @@ impl Browser {
         }
     }
 
+    /// Adds a header such as `Name: value` to all requests.
+    pub fn send_header(&mut self, header: &str) {
+        let (name, value) = header.split_once(": ").unwrap();
+        self.call("Network.enable", json!({}));
+        self.call(
+            "Network.setExtraHTTPHeaders",
+            json!({ "headers": { name: value } }),
+        );
+    }
+
+    /// Sets a cookie such as `name=value` for the server at `address:port`.
+    pub fn set_cookie(&mut self, address: &str, cookie: &str) {
+        let (name, value) = cookie.split_once('=').unwrap();
+        self.call(
+            "Network.setCookie",
+            json!({ "name": name, "value": value, "url": format!("http://{address}/") }),
+        );
+    }
+
     /// Evaluates JavaScript in the page; `null` if that fails, as while a page loads.
     pub fn evaluate(&mut self, script: &str) -> Value {
         self.call(
@@ -166,7 +185,12 @@ impl Browser {
 
     /// Checks that the page has no error and fits 380 pixels. Saves pictures of it in `$SDTD_SCREENSHOTS`, if that is set.
     pub fn check_appearance(&mut self, name: &str) {
-        for (width, theme) in [(380, "dark"), (1280, "dark"), (1280, "light")] {
+        for (width, theme) in [
+            (380, "dark"),
+            (380, "light"),
+            (1280, "dark"),
+            (1280, "light"),
+        ] {
             self.set_screen(width, theme);
             wait_for(&format!("{name} fits {width} px"), 5, || {
                 let used = self.evaluate("document.documentElement.scrollWidth");

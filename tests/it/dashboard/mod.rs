@@ -1,6 +1,7 @@
 //! `sdtd dashboard` and `sdtd watch` for a cluster whose instances are all down. The lab has the running ones.
 
 pub mod browser;
+pub mod hosted;
 pub mod server;
 
 use std::io::{Read, Write};
@@ -13,7 +14,13 @@ use crate::lab::laptop::{Laptop, run_for};
 use server::{DashboardProcess, PASSWORD_HEADER};
 
 /// The routes that tell nothing of the cluster.
-const ANONYMOUS: [&str; 4] = ["/dashboard.js", "/dashboard.css", "/icon.svg", "/login"];
+const ANONYMOUS: [&str; 5] = [
+    "/dashboard.js",
+    "/dashboard.css",
+    "/icon.svg",
+    "/login",
+    "/ready",
+];
 
 /// Returns a machine with the inventory of a local cluster that was never deployed.
 fn laptop_with_cluster() -> Laptop {

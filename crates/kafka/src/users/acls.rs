@@ -8,6 +8,7 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
 use sdtd_inventory::LoginPermissions;
+use sdtd_plan::service_change::MonitorAccess;
 
 use crate::client::{KafkaClient, to_str_bytes};
 use crate::error::{BrokerRefusal, Result, check_refusals};
@@ -16,11 +17,13 @@ use crate::error::{BrokerRefusal, Result, check_refusals};
 const ANY: i8 = 1;
 const TOPIC: i8 = 2;
 const GROUP: i8 = 3;
+const CLUSTER: i8 = 4;
 const TRANSACTIONAL_ID: i8 = 5;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const READ: i8 = 3;
 const WRITE: i8 = 4;
+const DESCRIBE: i8 = 8;
 const ALLOW: i8 = 3;
 
 /// An entry that allows an operation on a resource, from a host.
@@ -86,6 +89,28 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
         }
     }
     entries
+}
+
+/// Returns the entries with which a monitor can describe the cluster, all topics and all groups, and perhaps read.
+pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
+    let mut allowed = vec![
+        (CLUSTER, "kafka-cluster", DESCRIBE),
+        (TOPIC, "*", DESCRIBE),
+        (GROUP, "*", DESCRIBE),
+    ];
+    if access == MonitorAccess::Messages {
+        allowed.push((TOPIC, "*", READ));
+    }
+    let entries = allowed
+        .into_iter()
+        .map(|(resource_type, name, operation)| AclEntry {
+            resource_type,
+            operation,
+            name: name.to_owned(),
+            pattern_type: LITERAL,
+            host: "*".to_owned(),
+        });
+    entries.collect()
 }
 
 /// Fetches the entries of all logins, by name.

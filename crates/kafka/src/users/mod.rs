@@ -21,8 +21,9 @@ use sdtd_driver::{ClientAccess, DriverRequest, LoginComparison, Users};
 use sdtd_inventory::LoginPermissions;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::LoginName;
+use sdtd_model::id::{LoginName, ServiceName};
 use sdtd_plan::InstanceView;
+use sdtd_plan::service_change::MonitorAccess;
 
 use crate::client::{KafkaClient, to_str_bytes};
 use crate::driver::KafkaDriver;
@@ -144,6 +145,30 @@ pub(super) async fn apply_login(
     .await
 }
 
+/// Gives the certificates of a service the permissions of a monitor, and waits until each broker has them.
+pub(super) async fn apply_monitor_access(
+    request: DriverRequest<'_>,
+    service: &ServiceName,
+    access: MonitorAccess,
+) -> Result<()> {
+    let entries = acls::monitor_entries(access);
+    acls::set_entries(
+        &client_of_service(request),
+        &certificate_user(service),
+        &entries,
+    )
+    .await?;
+    wait_for_each_broker(request, &BTreeMap::new(), |found| {
+        !found.outdated_monitors.contains(service)
+    })
+    .await
+}
+
+/// Returns the user's name under which brokers know a service's instances: the subject of their certificates.
+fn certificate_user(service: &ServiceName) -> String {
+    format!("CN={service}")
+}
+
 /// Waits until `is_done` holds for the comparison at each broker: they learn of a change one by one.
 async fn wait_for_each_broker(
     request: DriverRequest<'_>,
@@ -212,8 +237,18 @@ async fn compare_at_brokers(
             changes.insert(login.clone(), parts.join(", "));
         }
     }
+    let mut outdated_monitors = BTreeSet::new();
+    for (service, access) in request.view.list_monitors() {
+        if entries.remove(&certificate_user(service)) != Some(acls::monitor_entries(access)) {
+            outdated_monitors.insert(service.clone());
+        }
+    }
     unlisted.extend(entries.into_keys());
-    Ok(LoginComparison { changes, unlisted })
+    Ok(LoginComparison {
+        changes,
+        unlisted,
+        outdated_monitors,
+    })
 }
 
 /// Creates a dialer that logs in with a login's password from the secrets; fails if they have none.

@@ -67,7 +67,7 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
         f64::from(snapshot.has_active_run()),
     );
     for host in &snapshot.hosts {
-        add_host_metrics(&mut families, host);
+        add_host_metrics(&mut families, host, snapshot);
     }
     for instance in &snapshot.instances {
         add_instance_metrics(&mut families, instance);
@@ -86,12 +86,16 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
 }
 
 /// Adds whether a host answers, and its usage.
-fn add_host_metrics(families: &mut MetricFamilies, host: &HostSnapshot) {
+fn add_host_metrics(
+    families: &mut MetricFamilies,
+    host: &HostSnapshot,
+    snapshot: &ClusterSnapshot,
+) {
     let mut writer = families.writer_for("sdtd_host_", &[("host", host.name.as_str())]);
     writer.add_sample(
         "up",
         "Whether the host answers",
-        f64::from(host.usage.is_some()),
+        f64::from(snapshot.find_silence_cause(host.name.as_str()).is_none()),
     );
     let Some(usage) = &host.usage else { return };
     #[rustfmt::skip]

@@ -112,6 +112,18 @@ async fn real_jars_are_assembled() {
 }
 
 #[tokio::test]
+async fn the_own_program_is_refused_for_another_architecture() {
+    let mut wanted = request("mill", "1");
+    (wanted.arch, wanted.sources) = (CpuArchitecture::Armhf, vec![PackageSource::OwnProgram]);
+    let error = Bench::new().resolve(&wanted).await.unwrap_err();
+    assert_eq!(
+        error.code(),
+        sdtd_model::error_code::ErrorCode::WrongArchitecture
+    );
+    assert!(error.help().unwrap().contains("`scripts/release armhf`"));
+}
+
+#[tokio::test]
 async fn a_runtime_of_the_local_jdk_is_linked() {
     let bench = Bench::new();
     let mut wanted = request("java", "17");

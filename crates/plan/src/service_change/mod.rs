@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_catalog::DynamicKey;
 use sdtd_inventory::LoginPermissions;
-use sdtd_model::id::{InstanceId, LoginName};
+use sdtd_model::id::{InstanceId, LoginName, ServiceName};
 
 pub use replica_change::{
     MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle, ThrottledReplicas, format_bytes,
@@ -32,6 +32,8 @@ pub enum ServiceChange {
     Topic(TopicChange),
     /// Gives a login its password from the secrets, and exactly these permissions.
     Login(LoginName, LoginPermissions),
+    /// Gives the certificates of a service that watches the cluster exactly this access.
+    Monitor(ServiceName, MonitorAccess),
     /// Moves replicas of partitions, or changes settings that belong to such moves.
     Replicas(ReplicaChange),
     /// Elects leaders of partitions.
@@ -44,6 +46,16 @@ pub enum ServiceChange {
     BrokerSettings(DynamicConfig),
     /// Changes a setting that the cluster stores for all brokers.
     ClusterSetting(ClusterSettingChange),
+}
+
+/// What a service that watches the cluster may see. It may change nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum MonitorAccess {
+    /// Brokers, topics, groups and offsets.
+    Metadata,
+    /// The contents of messages too.
+    Messages,
 }
 
 /// An election of partition leaders: preferred for all partitions, or unclean for some that have no leader.

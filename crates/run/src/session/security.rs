@@ -20,6 +20,7 @@ use sdtd_plan::check::{CheckVerdict, HostCheck, problems_with_verdict};
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::security_notes::pending_security_notes;
 use sdtd_plan::security_steps::{final_security_state, recorded_security, security_change_refusal};
+use sdtd_plan::service_change::MonitorAccess;
 use sdtd_plan::{InstanceView, PlanError, ResourceChange, ServiceChange};
 
 use crate::verify::Prober;
@@ -291,7 +292,7 @@ impl Session {
 }
 
 impl RequestPlanner<'_> {
-    /// Returns the changes that logins need, and a note on logins that the inventory does not list.
+    /// Returns the changes that logins and monitors need, and a note on logins that the inventory does not list.
     /// If the service can't be asked yet, each login is compared when its change is applied.
     pub(super) async fn plan_logins(&self) -> (Vec<ResourceChange>, Option<Problem>) {
         let session = self.session;
@@ -301,7 +302,8 @@ impl RequestPlanner<'_> {
         if final_security_state(self.input()).is_plain() {
             return (Vec::new(), None);
         }
-        let found = session.compare_logins(&self.create_prober()).await;
+        let prober = self.create_prober();
+        let found = session.compare_logins(&prober).await;
         let mut changes = Vec::new();
         for (login, permissions) in &session.cluster.security.logins {
             let text = match &found {
@@ -314,6 +316,23 @@ impl RequestPlanner<'_> {
                 text: format!("login {login}: {text}"),
                 change: ServiceChange::Login(login.clone(), permissions.clone()),
             }));
+        }
+        for (monitor, access) in prober.view.list_monitors() {
+            let visible = match access {
+                MonitorAccess::Metadata => "topics and groups, but no messages",
+                MonitorAccess::Messages => "topics, groups and messages",
+            };
+            if found
+                .as_ref()
+                .is_none_or(|found| found.outdated_monitors.contains(monitor))
+            {
+                changes.push(ResourceChange {
+                    service: service.clone(),
+                    action: action.clone(),
+                    text: format!("{monitor}: let it see {visible}"),
+                    change: ServiceChange::Monitor(monitor.clone(), access),
+                });
+            }
         }
         (changes, found.as_ref().and_then(unlisted_login_note))
     }

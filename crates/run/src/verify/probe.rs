@@ -48,7 +48,19 @@ impl Prober {
         drivers: DriverRegistry,
         secrets: ClusterSecrets,
     ) -> Self {
-        let credentials = Arc::new(Credentials::new(secrets, &view.security));
+        let credentials = Credentials::new(secrets, &view.security);
+        Self::from_credentials(view, connected_hosts, drivers, credentials)
+    }
+
+    /// Creates a prober that connects with these credentials, instead of issuing a certificate for itself.
+    #[must_use]
+    pub fn from_credentials(
+        view: Arc<ClusterView>,
+        connected_hosts: ConnectedHosts,
+        drivers: DriverRegistry,
+        credentials: Credentials,
+    ) -> Self {
+        let credentials = Arc::new(credentials);
         let dial = Arc::new(ClusterDialer {
             view: Arc::clone(&view),
             credentials: Arc::clone(&credentials),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::StatusProbes;
@@ -16,7 +16,7 @@ use super::probe::Prober;
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Role, version and health of an instance, as its probes report them.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct InstanceStatus {
     /// Its role in the service, such as `leader`; empty if it has none, and `-` if it does not say.
     pub role: String,

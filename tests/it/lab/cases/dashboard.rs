@@ -68,7 +68,7 @@ fn with_watched_cluster(lab: &mut Lab, test: fn(&mut Lab, &mut WatchedCluster)) 
 }
 
 /// Waits until a page names no outage and no partition. The lab's machine may be busy or full, which a page then says.
-fn wait_until_page_is_well(mut read_page: impl FnMut() -> String) {
+pub(super) fn wait_until_page_is_well(mut read_page: impl FnMut() -> String) {
     wait_for("all is well", 180, || {
         let page = read_page();
         let sentence = page
@@ -274,12 +274,15 @@ pub fn outages(lab: &mut Lab) -> Done {
         lab.on("pi4", "systemctl kill -s KILL kafka-broker");
         cluster.expect_culprit("killed", "kafka.broker@pi4 is down");
         cluster.wait_until_well();
-        for host in HOSTS {
-            lab.on(
-                host,
+        std::thread::scope(|threads| {
+            let (lab, command) = (
+                &*lab,
                 "systemctl kill -s KILL kafka-broker; systemctl stop kafka-broker",
             );
-        }
+            for host in HOSTS {
+                threads.spawn(move || lab.on(host, command));
+            }
+        });
         cluster.expect_culprit("all-down", "kafka.broker@pi1 is down");
         cluster
             .browser

@@ -21,6 +21,7 @@ mod folder;
 mod foreign;
 mod grow;
 mod guide;
+mod hosted_dashboard;
 mod instead;
 mod jobs;
 mod kept;
@@ -66,6 +67,7 @@ pub const LONG: &[(&str, u32)] = &[
     ("instead", 5),
     ("dashboard-outages", 4),
     ("dashboard-actions", 4),
+    ("dashboard-hosted", 5),
     ("lost", 1),
     ("replace", 3),
     ("maintain", 4),
@@ -113,6 +115,7 @@ pub const FULL: &[&str] = &[
     "security-operations",
     "security-stack",
     "security-spark",
+    "security-dashboard",
 ];
 
 /// All of them.
@@ -160,6 +163,7 @@ pub const ALL: &[Case] = &[
     ("upgrade", upgrade::upgrade),
     ("migrate", migrate::migrate),
     ("alerts", alerts::alerts),
+    ("dashboard-hosted", hosted_dashboard::hosted),
     ("way", way::way),
     ("guide", guide::guide),
     ("security-zookeeper", security::phases::with_zookeeper),
@@ -175,6 +179,7 @@ pub const ALL: &[Case] = &[
     ("security-operations", security::operations::operations),
     ("security-stack", security::stack::stack),
     ("security-spark", security::stack::spark),
+    ("security-dashboard", security::dashboard::dashboard),
     ("cassandra", cassandra::cassandra),
     ("flink-faults", jobs::flink::faults),
     ("flink-changes", jobs::flink::changes),

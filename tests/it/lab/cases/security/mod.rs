@@ -2,6 +2,7 @@
 
 pub mod closed;
 mod cluster;
+pub mod dashboard;
 mod leaks;
 pub mod operations;
 pub mod other_services;

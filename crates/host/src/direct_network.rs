@@ -1,0 +1,92 @@
+//! Opens ports of other hosts over the network, for a program that runs on a host and has no SSH.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::IpAddr;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use tokio::process::Command;
+
+use super::dialer::{BoxedStream, Dialer};
+use super::local_machine::LocalMachine;
+
+/// Connects to hosts by TCP. It keeps the address of each name for as long as a host answers there.
+#[derive(Default)]
+pub struct DirectNetwork {
+    addresses: Mutex<BTreeMap<String, IpAddr>>,
+}
+
+impl DirectNetwork {
+    /// Locks the known addresses, also after a panic in another thread.
+    fn lock_addresses(&self) -> MutexGuard<'_, BTreeMap<String, IpAddr>> {
+        self.addresses
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[async_trait::async_trait]
+impl Dialer for DirectNetwork {
+    /// Opens a TCP connection; looks the name up first unless the last attempt got an answer.
+    async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
+        // Removed first, since the caller drops an attempt that takes too long.
+        let known = self.lock_addresses().remove(host);
+        let address = match known.or(host.parse().ok()) {
+            Some(address) => Some(address),
+            None => look_up_with_getent(host).await,
+        };
+        let Some(address) = address else {
+            return LocalMachine.dial(host, port).await;
+        };
+        let result = LocalMachine.dial(&address.to_string(), port).await;
+        if result
+            .as_ref()
+            .err()
+            .is_none_or(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+        {
+            self.lock_addresses().insert(host.to_owned(), address);
+        }
+        result
+    }
+}
+
+/// Returns the IPv4 address of a name as the system resolves it; `None` if it does not, or has no `getent`.
+/// A static program can't load the modules of nsswitch.conf(5) itself, such as that for `.local` names.
+async fn look_up_with_getent(name: &str) -> Option<IpAddr> {
+    let mut command = Command::new("getent");
+    let output = command
+        .args(["ahostsv4", name])
+        .kill_on_drop(true)
+        .output()
+        .await
+        .ok()?;
+    String::from_utf8_lossy(&output.stdout)
+        .split_whitespace()
+        .next()?
+        .parse()
+        .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_address_is_kept_as_long_as_its_host_answers() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (network, address) = (DirectNetwork::default(), listener.local_addr().unwrap());
+        assert!(network.dial("localhost", address.port()).await.is_ok());
+        drop(listener);
+        assert!(network.dial("localhost", address.port()).await.is_err());
+        assert_eq!(
+            network.lock_addresses().get("localhost"),
+            Some(&address.ip())
+        );
+        // The kernel refuses TCP to a multicast address without sending anything.
+        network
+            .lock_addresses()
+            .insert("localhost".to_owned(), [224, 0, 0, 1].into());
+        assert!(network.dial("localhost", address.port()).await.is_err());
+        assert!(network.lock_addresses().is_empty());
+    }
+}

@@ -1,0 +1,170 @@
+//! The contents of a cluster's diagram: hosts, their instances and ports, and which service connects to which.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_catalog::Catalog;
+use sdtd_inventory::Cluster;
+use sdtd_model::id::{InstanceId, ServiceName};
+
+use crate::model::{ClusterView, InstanceView};
+
+/// The contents of a cluster diagram: services with their connections, and hosts with their instances.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Diagram {
+    /// The cluster's name.
+    pub title: String,
+    /// The services that have instances, each after those that it needs.
+    pub services: Vec<DiagramService>,
+    /// The hosts in the inventory's order.
+    pub hosts: Vec<DiagramHost>,
+}
+
+/// A service in a diagram, with its connections to other services.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiagramService {
+    /// Its name.
+    pub name: String,
+    /// Its version.
+    pub version: String,
+    /// The connections to other services.
+    pub talks_to: Vec<DiagramLink>,
+}
+
+/// A connection from one service to another in a diagram.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiagramLink {
+    /// The other service, as its index in [`Diagram::services`].
+    pub to: usize,
+    /// The client port, if all instances share one; for a load balancer, each of its ports with the backend's port.
+    pub ports: Vec<String>,
+}
+
+/// A host in a diagram, with its instances.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiagramHost {
+    /// Its name.
+    pub name: String,
+    /// The address at which others reach it.
+    pub address: String,
+    /// Its instances.
+    pub instances: Vec<DiagramInstance>,
+}
+
+/// An instance in a diagram, with its ports.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiagramInstance {
+    /// Its ID.
+    pub id: InstanceId,
+    /// Its ports.
+    pub ports: Vec<String>,
+}
+
+impl DiagramInstance {
+    /// Returns its role, with a number if the host has several of it.
+    #[must_use]
+    pub fn role_label(&self) -> String {
+        format!("{}{}", self.id.role, self.id.name_suffix())
+    }
+}
+
+impl Diagram {
+    /// Creates the diagram of a cluster from its inventory and the view of its instances.
+    #[must_use]
+    pub fn new(cluster: &Cluster, catalog: &Catalog, view: &ClusterView) -> Self {
+        let services = diagram_services(cluster, catalog, view);
+        let hosts = cluster.listed_hosts().map(|(name, host)| {
+            let here = view.members.iter().filter(|m| &m.id.host == name);
+            let instances = here.map(|member| DiagramInstance {
+                id: member.id.clone(),
+                ports: member.ports.values().map(u16::to_string).collect(),
+            });
+            let address = host.address.clone();
+            let (name, instances) = (name.to_string(), instances.collect());
+            DiagramHost {
+                name,
+                address,
+                instances,
+            }
+        });
+        let hosts = hosts.collect();
+        Self {
+            title: cluster.name.to_string(),
+            services,
+            hosts,
+        }
+    }
+}
+
+/// Returns the services that have instances, in dependency order, with their connections.
+fn diagram_services(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    view: &ClusterView,
+) -> Vec<DiagramService> {
+    let mut seen = BTreeSet::new();
+    let names = view.members.iter().map(|m| &m.id.service);
+    let names: Vec<&ServiceName> = names.filter(|name| seen.insert(*name)).collect();
+    let service = |name: &&ServiceName| {
+        let service = cluster.services.get(*name);
+        let mut talks_to = dependency_links(cluster, view, &names, name);
+        let folder = catalog.service_folder(name);
+        if folder.is_some_and(|folder| folder.descriptor.is_load_balancer()) {
+            talks_to.extend(load_balancer_links(cluster, catalog, &names));
+        }
+        DiagramService {
+            name: name.to_string(),
+            version: service.map(|w| w.version.clone()).unwrap_or_default(),
+            talks_to,
+        }
+    };
+    names.iter().map(service).collect()
+}
+
+/// Returns the connections from service `name` to the services in `names` that it needs, with their client ports.
+fn dependency_links(
+    cluster: &Cluster,
+    view: &ClusterView,
+    names: &[&ServiceName],
+    name: &ServiceName,
+) -> Vec<DiagramLink> {
+    let service = cluster.services.get(name);
+    let needs = service.into_iter().flat_map(|spec| &spec.needs);
+    let link = |need| {
+        let ports = view
+            .instances_of_service(need)
+            .map(InstanceView::client_port);
+        let ports: BTreeSet<u16> = ports.flatten().collect();
+        Some(DiagramLink {
+            to: names.iter().position(|name| *name == need)?,
+            ports: match ports.first() {
+                Some(port) if ports.len() == 1 => vec![port.to_string()],
+                _ => Vec::new(),
+            },
+        })
+    };
+    needs.filter_map(link).collect()
+}
+
+/// Returns the connections from the load balancer to the services behind it, with the ports on both sides.
+fn load_balancer_links(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    names: &[&ServiceName],
+) -> Vec<DiagramLink> {
+    let mut ports: BTreeMap<usize, Vec<String>> = BTreeMap::new();
+    for endpoint in cluster.balanced_endpoints(catalog) {
+        let service = &endpoint.service.name;
+        let to = names.iter().position(|name| *name == service);
+        let (Some(to), Some(port)) = (to, endpoint.backend_port(catalog)) else {
+            continue;
+        };
+        ports
+            .entry(to)
+            .or_default()
+            .push(format!("{} to {port}", endpoint.listen_port()));
+    }
+    let links = ports.into_iter();
+    links.map(|(to, ports)| DiagramLink { to, ports }).collect()
+}

@@ -1,0 +1,249 @@
+//! Exchanges reports with the dashboards on the other hosts. Each samples only its own host, and needs no SSH.
+//!
+//! A host is down if it does not answer a connection at all. If it refuses or accepts one, only its dashboard is faulty.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use indexmap::IndexMap;
+use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+
+use sdtd_host::BoxedStream;
+use sdtd_model::id::InstanceId;
+use sdtd_monitor::alerts::OpenAlerts;
+use sdtd_monitor::instance_logs::ExitDiagnosis;
+use sdtd_monitor::{
+    HostReport, HostSnapshot, InstanceSnapshot, MissingSource, ProcessState, ProcessUsage,
+};
+use sdtd_plan::InstanceView;
+use sdtd_run::verify::Prober;
+
+/// The path of the route at which a dashboard answers with its [`PeerReport`].
+pub(super) const REPORT_PATH: &str = "/peer-report";
+/// How long a host may take to accept a connection. TCP repeats a lost first packet after one second.
+const CONNECT_WITHIN: Duration = Duration::from_millis(1500);
+/// How long a dashboard may take to answer.
+const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+/// The most bytes of an answer that are read.
+const ANSWER_LIMIT: u64 = 4 << 20;
+/// How often the numbers are fetched that only Prometheus gets. They are ten times the rest of a report.
+const EXPORT_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What a dashboard tells the others each second.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct PeerReport {
+    pub samples: HostReport,
+    /// The numbers of each instance that Prometheus gets under their own names; `None` unless they were requested.
+    pub exported: Option<BTreeMap<InstanceId, IndexMap<String, f64>>>,
+    /// Why instances are down, by the key of their alert.
+    pub diagnoses: BTreeMap<String, ExitDiagnosis>,
+    pub sent_alerts: SentAlerts,
+    /// Why it can't send an alert.
+    pub delivery_failure: Option<String>,
+}
+
+/// The alerts that are open, as a dashboard knows them. The list with the highest revision counts.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct SentAlerts {
+    pub revision: u64,
+    pub open: OpenAlerts,
+}
+
+/// Why the dashboard of a host has given no report.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum PeerFailure {
+    NotAskedYet,
+    HostSilent(String),
+    DashboardDown,
+    DashboardFaulty(String),
+}
+
+/// The dashboard on another host, with its last answer.
+struct PeerDashboard {
+    instance: InstanceView,
+    /// All instances on its host.
+    host_instances: Vec<InstanceId>,
+    answer: watch::Sender<Result<PeerReport, PeerFailure>>,
+}
+
+impl PeerDashboard {
+    /// Fetches a report each second for ever, and keeps the last one or the failure.
+    async fn poll_forever(self: Arc<Self>, prober: Prober, token: String) {
+        let mut timer = tokio::time::interval(Duration::from_secs(1));
+        timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let (mut exported, mut export_due) = (BTreeMap::new(), Instant::now());
+        loop {
+            timer.tick().await;
+            let path = format!("{REPORT_PATH}?exported={}", Instant::now() >= export_due);
+            let mut answer = self.fetch_report(&prober, &path, &token).await;
+            if let Ok(report) = &mut answer {
+                if let Some(newest) = report.exported.take() {
+                    (exported, export_due) = (newest, Instant::now() + EXPORT_INTERVAL);
+                }
+                for instance in report
+                    .samples
+                    .instances
+                    .iter_mut()
+                    .filter(|instance| instance.is_running())
+                {
+                    instance.exported = exported.get(&instance.id).cloned().unwrap_or_default();
+                }
+            }
+            self.answer.send_modify(|last| *last = answer);
+        }
+    }
+
+    /// Requests a report on a new connection, which tells a dead host from a dead or frozen dashboard.
+    async fn fetch_report(
+        &self,
+        prober: &Prober,
+        path: &str,
+        token: &str,
+    ) -> Result<PeerReport, PeerFailure> {
+        let InstanceView { id, address, .. } = &self.instance;
+        let port = self.instance.client_port().unwrap_or_default();
+        let connection = prober.connected_hosts[&id.host].dial(address, port);
+        let stream = match tokio::time::timeout(CONNECT_WITHIN, connection).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                return Err(PeerFailure::DashboardDown);
+            }
+            _ => {
+                return Err(PeerFailure::HostSilent(format!(
+                    "it is off or cut off, or a firewall blocks its port {port}"
+                )));
+            }
+        };
+        let request = format!(
+            "GET {path} HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\n\r\n"
+        );
+        let report = tokio::time::timeout(ANSWER_WITHIN, request_report(stream, &request)).await;
+        let report = report.unwrap_or_else(|_| Err(io::Error::other("it does not answer")));
+        report.map_err(|error| PeerFailure::DashboardFaulty(error.to_string()))
+    }
+
+    /// Returns the last samples of the host; without a report, only what is known to be wrong.
+    fn current_samples(&self) -> HostReport {
+        let failure = match &*self.answer.borrow() {
+            Ok(report) => return report.samples.clone(),
+            Err(failure) => failure.clone(),
+        };
+        let id = &self.instance.id;
+        let (state, missing) = match failure {
+            PeerFailure::NotAskedYet => (None, None),
+            PeerFailure::HostSilent(cause) => (None, Some((id.host.to_string(), cause))),
+            PeerFailure::DashboardDown => (Some(ProcessState::Down), None),
+            PeerFailure::DashboardFaulty(cause) => {
+                (Some(ProcessState::Running), Some((id.to_string(), cause)))
+            }
+        };
+        let process = state.map(|state| ProcessUsage {
+            state,
+            ..ProcessUsage::default()
+        });
+        let instances = self.host_instances.iter().map(|instance| InstanceSnapshot {
+            process: process.filter(|_| instance == id),
+            ..InstanceSnapshot::unsampled(instance.clone())
+        });
+        HostReport {
+            host: HostSnapshot {
+                name: id.host.clone(),
+                usage: None,
+                cpu_history: Vec::new(),
+                usage_age: Duration::ZERO,
+            },
+            instances: instances.collect(),
+            missing: Vec::from_iter(missing.map(|(source, cause)| MissingSource {
+                source,
+                cause,
+                silent_for_s: None,
+            })),
+        }
+    }
+}
+
+/// Sends an HTTP request, and parses the body of the response; fails with its status line unless that is 200.
+async fn request_report(mut stream: BoxedStream, request: &str) -> io::Result<PeerReport> {
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    stream
+        .take(ANSWER_LIMIT)
+        .read_to_string(&mut response)
+        .await?;
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
+    let status = head.lines().next().unwrap_or_default();
+    if status.split(' ').nth(1) != Some("200") {
+        return Err(io::Error::other(format!("it answers `{status}`")));
+    }
+    Ok(serde_json::from_str(body)?)
+}
+
+/// The dashboards on the other hosts, which are polled until this is dropped.
+#[derive(Default)]
+pub struct PeerDashboards {
+    peers: Vec<Arc<PeerDashboard>>,
+    /// How many of them come before this dashboard in the order of the instances.
+    own_position: usize,
+    tasks: JoinSet<()>,
+}
+
+impl PeerDashboards {
+    /// Starts to poll the other instances of this dashboard's role; `token` is their shared secret.
+    #[must_use]
+    pub fn start_polling(prober: &Prober, own: &InstanceView, token: &str) -> Self {
+        let mut dashboards = Self::default();
+        for instance in prober.view.peers(own) {
+            if instance.id == own.id {
+                dashboards.own_position = dashboards.peers.len();
+                continue;
+            }
+            let ids = prober.view.members.iter().map(|member| &member.id);
+            let peer = Arc::new(PeerDashboard {
+                instance: instance.clone(),
+                host_instances: ids
+                    .filter(|id| id.host == instance.id.host)
+                    .cloned()
+                    .collect(),
+                answer: watch::Sender::new(Err(PeerFailure::NotAskedYet)),
+            });
+            dashboards.peers.push(Arc::clone(&peer));
+            dashboards
+                .tasks
+                .spawn(peer.poll_forever(prober.clone(), token.to_owned()));
+        }
+        dashboards
+    }
+
+    /// Returns the last samples of the other hosts, with this dashboard's own reports at their place among them.
+    pub(super) fn merge_reports(&self, own: Vec<HostReport>) -> Vec<HostReport> {
+        let mut reports: Vec<HostReport> = self
+            .peers
+            .iter()
+            .map(|peer| peer.current_samples())
+            .collect();
+        reports.splice(self.own_position..self.own_position, own);
+        reports
+    }
+
+    /// Returns the last report of each dashboard that answers.
+    pub(super) fn current_reports(&self) -> impl Iterator<Item = PeerReport> {
+        let peers = self.peers.iter();
+        peers.filter_map(|peer| peer.answer.borrow().clone().ok())
+    }
+
+    /// Whether all dashboards before this one are known not to answer.
+    pub(super) fn is_first_that_answers(&self) -> bool {
+        let mut earlier = self.peers[..self.own_position].iter();
+        earlier.all(|peer| {
+            peer.answer
+                .borrow()
+                .as_ref()
+                .is_err_and(|failure| *failure != PeerFailure::NotAskedYet)
+        })
+    }
+}

@@ -1,0 +1,43 @@
+title: sdtd dashboard
+# The version of sdtd itself. A test keeps both the same.
+versions: { "0.1.0": {} }
+user: sdtd-dashboard
+folder_name: sdtd-dashboard
+package:
+  link: /opt/sdtd-dashboard
+  # As `scripts/release` names them.
+  file_names: ["sdtd-{{ version }}-{{ arch.name }}.tar.gz"]
+  sources: [own_program]
+settings:
+  password: { type: secret, help: "the password of the pages and of `/metrics`, with at least 12 characters" }
+  peer_token: { type: secret, help: "the secret with which the instances fetch each other's samples" }
+  messages: { type: boolean, help: "whether the pages show the contents of messages", default: false }
+  names: { type: text, help: "host names under which it is opened besides those of the hosts, separated by blanks", default: "" }
+  webhook: { type: text, help: "the URL to which alerts are posted as JSON; without it none are sent", default: "" }
+  alert_after_s: { type: integer, help: "seconds that replace the delays of all alerts, to try them out; 0 leaves them", default: 0 }
+roles:
+  server:
+    # Each samples the host on which it runs.
+    count: everywhere
+    monitor: { reads_messages_when: { messages: true } }
+    ports: { http: 7381 }
+    # Each has charts of its own, which begin when it starts.
+    endpoints: { web: { port: http, balancer_port: 7380, balance: sticky, check: &ready { http: { port: http, path: /ready } } } }
+    tls:
+      reloads: true
+      stays_open: { http: "the pages need the password, but whoever can read the network can read both" }
+    memory: { overhead: 40 }
+    files:
+      - { template: settings.json.j2, path: "{{ paths.config }}/settings.json", mode: "0600" }
+      - { template: cluster.json.j2, path: "{{ paths.config }}/cluster.json", on_change: reload }
+      - { template: start.sh.j2, path: "{{ paths.config }}/start.sh", mode: "0755" }
+    run:
+      command: [/bin/sh, "{{ paths.config }}/start.sh"]
+      env: { MALLOC_ARENA_MAX: "2", TOKIO_WORKER_THREADS: "2" }
+      reload_signal: HUP
+      stop_within: 10
+      ready_within: 60
+    ready: [*ready]
+    restart: { within: 60 }
+    status: { health: [*ready] }
+    verify: [*ready]

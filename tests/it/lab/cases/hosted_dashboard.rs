@@ -1,0 +1,149 @@
+//! The service `dashboard` behind HAProxy, in a real browser, while brokers and hosts die.
+
+use std::time::Instant;
+
+use crate::dashboard::browser::Browser;
+use crate::dashboard::hosted::{HostedDashboard, WebhookReceiver};
+use crate::dashboard::server::{PASSWORD, PASSWORD_HEADER, send_request, wait_for};
+use crate::lab::hosts::{HOSTS, Lab, address};
+use crate::lab::inventory::Inventory;
+use crate::lab::laptop::{Laptop, Running, run_for};
+use crate::lab::load::slack;
+use crate::lab::say;
+
+use super::Done;
+use super::dashboard::wait_until_page_is_well;
+
+/// The address of this machine in the lab's network.
+const OPERATOR_ADDRESS: &str = "10.77.0.254";
+
+/// The page shows the whole cluster without SSH, outlives the host that serves it, and each alert is sent once.
+pub fn hosted(lab: &mut Lab) -> Done {
+    lab.bare();
+    lab.spoiled();
+    let (laptop, webhook) = (Laptop::new(), WebhookReceiver::start(OPERATOR_ADDRESS));
+    let services = format!(
+        "services:\n  zookeeper: {{ servers: [pi1, pi2, pi3] }}\n  kafka: {{ brokers: [pi2, pi3, pi4] }}\n  \
+         haproxy: {{ on: [pi4, pi5] }}\n  \
+         dashboard: {{ password: {PASSWORD}, messages: true, webhook: '{}', alert_after_s: 10 }}\n\
+         topics:\n  clicks: {{ partitions: 3, replication: 3 }}\n",
+        webhook.url
+    );
+    let inventory = laptop.inventory(&Inventory::new().with_services(&services));
+    laptop.deploy(&inventory).expect(0);
+    laptop.expect_settled(&inventory);
+    let traffic = "sdtd produce clicks --sample clicks --count 30; sdtd consume clicks --group shop --count 10";
+    run_for(&mut laptop.shell(traffic), 120).expect(0);
+
+    let balancer = HostedDashboard(format!("{}:7380", address("pi5")));
+    for host in HOSTS {
+        let dashboard = HostedDashboard(format!("{}:7381", address(host)));
+        wait_until_page_is_well(|| dashboard.fetch("/").text());
+        dashboard.wait_for_text(
+            "/metrics",
+            "kafka_consumergroup_lag_sum{consumergroup=\"shop\",topic=\"clicks\"} 20",
+        );
+        let metrics =
+            dashboard.wait_for_text("/metrics", "zk_znode_count{member=\"zookeeper.server@pi3\"");
+        assert_eq!(
+            metrics.matches("\nsdtd_host_disk_free_bytes{").count(),
+            5,
+            "{metrics}"
+        );
+    }
+    let Some(mut browser) = Browser::open("about:blank") else {
+        return Done::Skipped("chromium is not installed".to_owned());
+    };
+    browser.send_header(PASSWORD_HEADER);
+    browser.visit(&format!("http://{}/messages?topic=clicks", balancer.0));
+    browser.wait_for_text("#search-progress", "Reached the end", 30);
+    browser.visit("instances");
+    browser.wait_for_text("main", "leader", 30);
+    browser.check_appearance("hosted-instances");
+    browser.visit("overview");
+    browser.check_appearance("hosted-overview");
+
+    lab.on(
+        "pi3",
+        "systemctl kill -s KILL kafka-broker; systemctl stop kafka-broker",
+    );
+    expect_sentence(&mut browser, "kafka.broker@pi3 is down", 3);
+    browser.wait_for_text("#status", "It was killed.", 20);
+    webhook.expect_messages("kafka.broker@pi3", &["firing InstanceDown"]);
+
+    lose_serving_host(lab, &balancer, &mut browser);
+    webhook.expect_messages("pi1", &["firing HostDown"]);
+    lab.on("pi3", "systemctl start kafka-broker");
+    lab.run(&["join", "pi1"]);
+    webhook.expect_messages(
+        "kafka.broker@pi3",
+        &["firing InstanceDown", "resolved InstanceDown"],
+    );
+    webhook.expect_messages("pi1", &["firing HostDown", "resolved HostDown"]);
+    wait_until_page_is_well(|| browser.text_of("#sentence"));
+
+    lab.on("pi2", "systemctl kill -s STOP dashboard-server");
+    expect_sentence(&mut browser, "dashboard.server@pi2 is not healthy", 20);
+    lab.on("pi2", "systemctl kill -s CONT dashboard-server");
+    wait_until_page_is_well(|| browser.text_of("#sentence"));
+
+    expect_new_broker_without_restart(lab, &laptop, &balancer);
+    let memory = lab.on(
+        "pi5",
+        "grep RssAnon /proc/$(systemctl show -P MainPID dashboard-server)/status",
+    );
+    say(&format!("dashboard: {}", memory.trim()));
+    laptop.run(&["destroy", "--yes"]).expect(0);
+    assert_eq!(lab.on("pi5", "find /etc /opt /var -name '*dashboard*'"), "");
+    Done::Passed
+}
+
+/// Waits until the page has a sentence, for so many seconds on a quiet machine, and says how long that took.
+fn expect_sentence(browser: &mut Browser, sentence: &str, seconds: u64) {
+    let began = Instant::now();
+    browser.wait_for_text("#sentence", sentence, seconds * slack() + 1);
+    say(&format!(
+        "dashboard: `{sentence}` after {:.1?}",
+        began.elapsed()
+    ));
+}
+
+/// Cuts off pi1, which serves the open page and sends the alerts. The page goes on by itself, and names the host.
+fn lose_serving_host(lab: &mut Lab, balancer: &HostedDashboard, browser: &mut Browser) {
+    let cookie = "sdtd-dashboard-web=pi1";
+    browser.set_cookie(&balancer.0, cookie);
+    browser.visit("overview");
+    wait_for("pi1 streams to the browser", 20, || {
+        let streams = lab.on("pi1", "ss -Htn state established src :7381 dst 10.77.0.5");
+        (!streams.is_empty()).then_some(()).ok_or(streams)
+    });
+    lab.run(&["cut", "pi1"]);
+    let began = Instant::now();
+    let answer = send_request(
+        &balancer.0,
+        "GET /",
+        &[PASSWORD_HEADER, &format!("Cookie: {cookie}")],
+        "",
+    );
+    assert_eq!(answer.status, 200);
+    say(&format!(
+        "dashboard: a request for the dead host was answered after {:.1?}",
+        began.elapsed()
+    ));
+    expect_sentence(browser, "Host pi1 does not answer", 10);
+    browser.check_appearance("hosted-host-off");
+}
+
+/// Adds a broker. The dashboards show the run and then the broker, and none of them restarts.
+fn expect_new_broker_without_restart(lab: &Lab, laptop: &Laptop, balancer: &HostedDashboard) {
+    let read_pids = || HOSTS.map(|host| lab.on(host, "systemctl show -P MainPID dashboard-server"));
+    let pids = read_pids();
+    let inventory = std::fs::read_to_string(laptop.path("inventory.yaml")).unwrap();
+    let inventory = laptop.inventory(&inventory.replace("[pi2, pi3, pi4]", "[pi2, pi3, pi4, pi5]"));
+    let deploy = Running::start(&mut laptop.sdtd(&["deploy", "--yes"]));
+    balancer.wait_for_text("/", "A run of sdtd is under way");
+    deploy.wait(600).expect(0);
+    laptop.expect_settled(&inventory);
+    balancer.wait_for_text("/metrics", "kafka_brokers 4");
+    assert_eq!(read_pids(), pids);
+}
