@@ -244,6 +244,7 @@ async fn open_connection(run: &mut CommandRun) -> ClusterConnection {
     });
     let mut drills = DrillSpec::load_all(&session.catalog).unwrap_or_default();
     drills.retain(|drill| session.cluster.drills && drill.fault != FaultSpec::Lose);
+    let budgets = planned_memory_budgets(session.plan_input(&facts)).into_iter();
     ClusterConnection {
         collector: start_health_collector(run, &facts),
         peers: PeerDashboards::default(),
@@ -251,7 +252,9 @@ async fn open_connection(run: &mut CommandRun) -> ClusterConnection {
             .ok()
             .map(|service| service.client),
         absent_hosts: failed.into_iter().map(|(host, _)| host).collect(),
-        memory_budgets: planned_memory_budgets(session.plan_input(&facts)),
+        planned_memory_mb: budgets
+            .map(|budget| (budget.host, budget.planned_mb))
+            .collect(),
         diagram: Diagram::new(&session.cluster, &session.catalog, &prober.view),
         scalable_roles: scalable.map(ToString::to_string).collect(),
         drills,

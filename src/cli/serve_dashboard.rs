@@ -67,7 +67,7 @@ struct HostedSettings {
 /// Runs `sdtd serve-dashboard`: serves the read-only page until a signal ends it. SIGHUP reads the cluster's files again.
 ///
 /// # Errors
-/// When a file can't be read at the start, a setting is invalid, or the address is taken.
+/// When a file can't be read, a setting is invalid, or the address is taken.
 pub async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
     let mut reloads = signal(SignalKind::hangup()).map_err(output_error)?;
     let settings: HostedSettings = read_json_file(&args.settings)?;
@@ -78,7 +78,7 @@ pub async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
         .map(|url| url.parse());
     let webhook = webhook
         .transpose()
-        .context("`webhook:` in the inventory is not a URL")?;
+        .context("the webhook in the inventory is not a URL")?;
     let connection = open_connection(&settings).await?;
     let listener = TcpListener::bind(settings.listen).await.map_err(|error| {
         let cause = format!("the dashboard can't listen on {}: {error}", settings.listen);
@@ -104,21 +104,17 @@ pub async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
     print_note(&format!("listening on {}", settings.listen));
     let reload_forever = async {
         while reloads.recv().await.is_some() {
-            match open_connection(&settings).await {
-                Ok(connection) => {
-                    // The previous connection serves until the new one knows its rates, so that the charts have no gap.
-                    connection.collector.snapshot_with_rates().await;
-                    show_connection(&dashboard, connection);
-                }
-                Err(failure) => print_note(&format!(
-                    "the dashboard keeps the previous description: {failure}"
-                )),
-            }
+            // A failure ends the process: a deploy notices that, but not a page that shows the previous cluster.
+            let connection = open_connection(&settings).await?;
+            // The previous connection serves until the new one knows its rates, so that the charts have no gap.
+            connection.collector.snapshot_with_rates().await;
+            show_connection(&dashboard, connection);
         }
+        Ok(())
     };
     tokio::select! {
         result = serve_requests(listener, Arc::clone(&dashboard)) => result.map_err(output_error),
-        () = reload_forever => Ok(()),
+        result = reload_forever => result,
     }
 }
 
@@ -188,7 +184,7 @@ async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection,
         prober,
         client,
         absent_hosts: Vec::new(),
-        memory_budgets: description.memory_budgets,
+        planned_memory_mb: [(own_host.name.clone(), description.planned_memory_mb)].into(),
         diagram: description.diagram,
         scalable_roles: Vec::new(),
         drills: Vec::new(),

@@ -1,15 +1,17 @@
 //! Sends alerts from the dashboards on the hosts, as `sdtd watch` does from the operator's machine.
 //!
-//! 1. Every dashboard tracks all alerts, but only the first one that answers sends them.
-//! 2. Their reports carry the list of open alerts, so one that takes over neither repeats an alert nor forgets its end.
-//! 3. What can't be sent is tried again, and all pages say so.
-//! 4. Hosts that can't reach each other each send what they see.
+//! 1. Every dashboard tracks all alerts. The first one that answers and is willing sends them, one each second.
+//! 2. Reports carry what was sent, so one that takes over neither repeats an alert nor forgets its end.
+//! 3. A dashboard is not willing while it starts, nor for a while after a failure, so the next one tries.
+//! 4. One that reaches neither a peer nor the webhook is cut off itself, and is not willing until a peer answers.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use sdtd_model::unix_time_seconds;
-use sdtd_monitor::alerts::{AlertChange, AlertTracker};
+use sdtd_monitor::ClusterSnapshot;
+use sdtd_monitor::alert_kind::AlertKind;
+use sdtd_monitor::alerts::{AlertChange, AlertTracker, OpenAlerts};
 
 use crate::report::notification::{AlertChannels, AlertNotification};
 use crate::report::print_note;
@@ -17,73 +19,126 @@ use crate::report::print_note;
 use super::peers::PeerDashboards;
 use super::shared_state::Dashboard;
 
-/// How long a new dashboard only looks, since it would take alerts for over that it has not sampled yet.
-const WARM_UP: Duration = Duration::from_secs(15);
-/// The pause after a message that could not be sent.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
+/// How long a dashboard is not willing after its start or a failure. Before, its samples may be missing or stale.
+const PAUSE: Duration = Duration::from_secs(10);
+/// How long it must have been its turn before it sends, so that the previous sender has noticed and reported.
+const HANDOVER: Duration = Duration::from_secs(3);
+/// The seconds that a dashboard must have watched before it can tell that a disk or a group has stopped its trend.
+const TREND_WINDOW_S: u64 = 1800;
 
-/// Sends the alerts that begin or end for ever, whenever no earlier dashboard answers; `alert_after` replaces all delays.
+/// Sends the alerts that begin or end for ever, whenever it is this dashboard's turn; `alert_after` replaces all delays.
 pub async fn send_alerts_forever(
     dashboard: Arc<Dashboard>,
     channels: AlertChannels,
     alert_after: Option<Duration>,
 ) {
-    tokio::time::sleep(WARM_UP).await;
-    let mut tracker = AlertTracker::default();
+    let mut sender = AlertSender {
+        tracker: AlertTracker::default(),
+        alert_after,
+        started: unix_time_seconds(),
+        paused_until: Instant::now() + PAUSE,
+        turn_began: Instant::now(),
+    };
     loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
         let state = dashboard.current_state();
-        let Some(connection) = &state.connection else {
-            continue;
-        };
-        tracker.add_snapshot(&state.snapshot, unix_time_seconds());
-        let has_active_run = state.snapshot.has_active_run();
-        if has_active_run {
-            tracker.forget_alerts_caused_by_runs();
+        if let Some(connection) = &state.connection {
+            let has_turn = sender.update_turn(&dashboard, &connection.peers);
+            let open = dashboard.sender_state.borrow().list_open_alerts();
+            match sender.find_next_change(&state.snapshot, &open) {
+                None => dashboard
+                    .sender_state
+                    .send_modify(|state| state.failure = None),
+                Some(change) if has_turn => sender.send_change(&dashboard, &channels, change).await,
+                Some(_) => {}
+            }
         }
-        adopt_newest_alerts(&dashboard, &connection.peers);
-        let mut changes = Vec::new();
-        if connection.peers.is_first_that_answers() {
-            let open = &dashboard.sent_alerts.borrow().open;
-            changes = open.list_changes(tracker.current_alerts(), &state.snapshot, alert_after);
-        }
-        changes.retain(|change| !(has_active_run && change.alert.kind.is_expected_during_runs()));
-        let failure = send_changes(&dashboard, &channels, changes).await.err();
-        dashboard.delivery_failure.send_replace(failure.clone());
-        if let Some(cause) = failure {
-            print_note(&format!("an alert was not sent: {cause}"));
-            tokio::time::sleep(RETRY_AFTER).await;
-        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
     }
 }
 
-/// Sends these changes in order and records each; stops at the first that fails, and returns the cause.
-async fn send_changes(
-    dashboard: &Dashboard,
-    channels: &AlertChannels,
-    changes: Vec<AlertChange>,
-) -> Result<(), String> {
-    for change in changes {
+/// What a dashboard remembers between two rounds of sending, besides what it reports to its peers.
+struct AlertSender {
+    tracker: AlertTracker,
+    alert_after: Option<Duration>,
+    /// In seconds since 1970.
+    started: u64,
+    paused_until: Instant,
+    turn_began: Instant,
+}
+
+impl AlertSender {
+    /// Learns what the peers have sent, publishes whether this dashboard is willing, and returns whether it may send.
+    fn update_turn(&mut self, dashboard: &Dashboard, peers: &PeerDashboards) -> bool {
+        let now = Instant::now();
+        if peers.are_all_hosts_silent() && dashboard.sender_state.borrow().failure.is_some() {
+            self.paused_until = now + PAUSE;
+        }
+        let is_willing = now >= self.paused_until;
+        dashboard.sender_state.send_modify(|state| {
+            state.is_willing = is_willing;
+            peers
+                .current_reports()
+                .for_each(|report| state.merge_messages(report.sender_state));
+        });
+        if !is_willing || peers.has_earlier_sender() {
+            self.turn_began = now;
+        }
+        now >= self.turn_began + HANDOVER
+    }
+
+    /// Tracks the alerts of a snapshot, and returns the first that has begun or ended and should be sent.
+    fn find_next_change(
+        &mut self,
+        snapshot: &ClusterSnapshot,
+        open: &OpenAlerts,
+    ) -> Option<AlertChange> {
+        let now = unix_time_seconds();
+        self.tracker.add_snapshot(snapshot, now);
+        let has_active_run = snapshot.has_active_run();
+        if has_active_run {
+            self.tracker.forget_alerts_caused_by_runs();
+        }
+        let changes = open.list_changes(self.tracker.current_alerts(), snapshot, self.alert_after);
+        changes.into_iter().find(|AlertChange { alert, is_over }| {
+            let is_trend = matches!(
+                alert.kind,
+                AlertKind::DiskFilling | AlertKind::GroupFallsBehind
+            );
+            let is_too_early = *is_over
+                && is_trend
+                && alert.since < self.started
+                && now < self.started + TREND_WINDOW_S;
+            !(is_too_early || has_active_run && alert.kind.is_expected_during_runs())
+        })
+    }
+
+    /// Sends a change and records it; after a failure, records the cause and pauses.
+    async fn send_change(
+        &mut self,
+        dashboard: &Dashboard,
+        channels: &AlertChannels,
+        change: AlertChange,
+    ) {
         let notification = AlertNotification::new(&dashboard.cluster, &change);
         let results = channels.send_notification(&notification).await;
-        results
+        let failure = results
             .into_iter()
-            .collect::<Result<(), _>>()
-            .map_err(|problem| problem.cause)?;
-        print_note(&format!("sent: {}", notification.text));
-        dashboard.sent_alerts.send_modify(|sent| {
-            sent.revision += 1;
-            sent.open.record_change(change);
-        });
-    }
-    Ok(())
-}
-
-/// Replaces a dashboard's list of open alerts by that of another one, if it has a higher revision.
-fn adopt_newest_alerts(dashboard: &Dashboard, peers: &PeerDashboards) {
-    for report in peers.current_reports() {
-        if report.sent_alerts.revision > dashboard.sent_alerts.borrow().revision {
-            dashboard.sent_alerts.send_replace(report.sent_alerts);
+            .find_map(Result::err)
+            .map(|problem| problem.cause);
+        match &failure {
+            None => {
+                print_note(&format!("sent: {}", notification.text));
+                dashboard
+                    .sender_state
+                    .send_modify(|state| state.record_change(change));
+            }
+            Some(cause) => {
+                print_note(&format!("not sent, since {cause}: {}", notification.text));
+                self.paused_until = Instant::now() + PAUSE;
+            }
         }
+        dashboard
+            .sender_state
+            .send_modify(|state| state.failure = failure);
     }
 }

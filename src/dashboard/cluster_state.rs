@@ -13,7 +13,7 @@ use sdtd_monitor::instance_logs::{ExitDiagnosis, diagnose_exit};
 use sdtd_monitor::timeline::ClusterTimeline;
 use sdtd_monitor::{ClusterSnapshot, Collector};
 use sdtd_plan::diagram::Diagram;
-use sdtd_plan::model::MemoryBudget;
+
 use sdtd_run::verify::Prober;
 
 use crate::report::{PastRun, SecretMask, list_logs, summarize_run};
@@ -37,8 +37,8 @@ pub struct ClusterConnection {
     pub client: Option<Arc<dyn MessageClient>>,
     /// The hosts whose facts could not be read.
     pub absent_hosts: Vec<HostName>,
-    /// The planned memory of each host.
-    pub memory_budgets: Vec<MemoryBudget>,
+    /// The memory that was planned for the instances of each host that the collector samples, in MiB.
+    pub planned_memory_mb: BTreeMap<HostName, u64>,
     /// The services, hosts and connections.
     pub diagram: Diagram,
     /// The roles that can be scaled, as `service.role`.
@@ -59,6 +59,8 @@ pub(super) struct ClusterState {
     pub diagnoses: BTreeMap<String, ExitDiagnosis>,
     /// Those of the diagnoses that this dashboard has made itself.
     pub own_diagnoses: BTreeMap<String, ExitDiagnosis>,
+    /// The memory that was planned for the instances of each host, in MiB.
+    pub planned_memory_mb: BTreeMap<HostName, u64>,
     /// The runs from this machine, the newest first.
     pub runs: Vec<PastRun>,
 }
@@ -66,6 +68,8 @@ pub(super) struct ClusterState {
 /// What is remembered from one state to the next.
 #[derive(Default)]
 pub(super) struct StateBuilder {
+    /// Whether diagnoses have lines of logs.
+    pub reads_logs: bool,
     tracker: AlertTracker,
     /// The cell of each diagnosis is empty while the host is being asked.
     diagnoses: BTreeMap<String, Arc<OnceLock<ExitDiagnosis>>>,
@@ -105,8 +109,13 @@ impl StateBuilder {
         let runs = runs.collect();
         let own_diagnoses = self.collect_diagnoses(connection, &alerts);
         let mut diagnoses = own_diagnoses.clone();
-        diagnoses.extend(peers.current_reports().flat_map(|report| report.diagnoses));
+        let mut planned_memory_mb = connection.planned_memory_mb.clone();
+        for report in peers.current_reports() {
+            diagnoses.extend(report.diagnoses);
+            planned_memory_mb.extend(report.planned_memory_mb);
+        }
         ClusterState {
+            planned_memory_mb,
             runs,
             diagnoses,
             own_diagnoses,
@@ -148,11 +157,15 @@ impl StateBuilder {
                 .entry(alert.key())
                 .or_insert_with(|| start_diagnosis(&connection.prober, &alert.subject));
         }
-        let diagnoses = self.diagnoses.iter();
+        let mut diagnoses = BTreeMap::new();
+        for (key, cell) in &self.diagnoses {
+            let mut diagnosis = cell.get().cloned().unwrap_or_default();
+            diagnosis.log.retain(|_| self.reads_logs);
+            if diagnosis.cause.is_some() || !diagnosis.log.is_empty() {
+                diagnoses.insert(key.clone(), diagnosis);
+            }
+        }
         diagnoses
-            .filter_map(|(key, cell)| Some((key.clone(), cell.get()?.clone())))
-            .filter(|(_, diagnosis)| diagnosis.cause.is_some() || !diagnosis.log.is_empty())
-            .collect()
     }
 }
 

@@ -20,6 +20,7 @@ mod page_values;
 mod pages;
 mod peers;
 mod routes;
+mod sender_state;
 mod shared_state;
 mod translation;
 

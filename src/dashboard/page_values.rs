@@ -105,20 +105,15 @@ pub(super) fn list_marks(
 
 /// Returns the card of each host: its usage, the planned and the used memory of its instances, and these instances.
 pub(super) fn host_values(state: &ClusterState, language: PageLanguage) -> Value {
-    let budgets = state
-        .connection
-        .as_ref()
-        .map_or(&[][..], |connection| &connection.memory_budgets);
     Value::from_iter(state.snapshot.hosts.iter().map(|host| {
         let instances = state.snapshot.instances.iter().filter(|instance| instance.id.host == host.name);
         let processes = instances.clone().filter_map(|instance| instance.process);
-        let budget = budgets.iter().find(|budget| budget.host == host.name);
         context! {
             name => host.name.to_string(),
             is_down => is_host_down(state, host),
             usage => Serde(&host.usage),
             used_bytes => processes.map(|process| process.memory_bytes).sum::<u64>(),
-            planned_bytes => budget.map(|budget| budget.planned_mb << 20),
+            planned_bytes => state.planned_memory_mb.get(&host.name).map(|mb| mb << 20),
             instances => Value::from_iter(instances.map(|instance| instance_values(state, instance, language))),
         }
     }))

@@ -14,14 +14,16 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use sdtd_host::BoxedStream;
-use sdtd_model::id::InstanceId;
-use sdtd_monitor::alerts::OpenAlerts;
+use sdtd_model::id::{HostName, InstanceId};
+
 use sdtd_monitor::instance_logs::ExitDiagnosis;
 use sdtd_monitor::{
     HostReport, HostSnapshot, InstanceSnapshot, MissingSource, ProcessState, ProcessUsage,
 };
 use sdtd_plan::InstanceView;
 use sdtd_run::verify::Prober;
+
+use super::sender_state::SenderState;
 
 /// The path of the route at which a dashboard answers with its [`PeerReport`].
 pub(super) const REPORT_PATH: &str = "/peer-report";
@@ -42,16 +44,9 @@ pub(super) struct PeerReport {
     pub exported: Option<BTreeMap<InstanceId, IndexMap<String, f64>>>,
     /// Why instances are down, by the key of their alert.
     pub diagnoses: BTreeMap<String, ExitDiagnosis>,
-    pub sent_alerts: SentAlerts,
-    /// Why it can't send an alert.
-    pub delivery_failure: Option<String>,
-}
-
-/// The alerts that are open, as a dashboard knows them. The list with the highest revision counts.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct SentAlerts {
-    pub revision: u64,
-    pub open: OpenAlerts,
+    /// The memory that was planned for the host's instances, in MiB.
+    pub planned_memory_mb: BTreeMap<HostName, u64>,
+    pub sender_state: SenderState,
 }
 
 /// Why the dashboard of a host has given no report.
@@ -236,14 +231,20 @@ impl PeerDashboards {
         peers.filter_map(|peer| peer.answer.borrow().clone().ok())
     }
 
-    /// Whether all dashboards before this one are known not to answer.
-    pub(super) fn is_first_that_answers(&self) -> bool {
-        let mut earlier = self.peers[..self.own_position].iter();
-        earlier.all(|peer| {
-            peer.answer
-                .borrow()
-                .as_ref()
-                .is_err_and(|failure| *failure != PeerFailure::NotAskedYet)
-        })
+    /// Whether a dashboard before this one is willing to send alerts, or has not been asked yet.
+    pub(super) fn has_earlier_sender(&self) -> bool {
+        self.peers[..self.own_position]
+            .iter()
+            .any(|peer| match &*peer.answer.borrow() {
+                Ok(report) => report.sender_state.is_willing,
+                Err(failure) => *failure == PeerFailure::NotAskedYet,
+            })
+    }
+
+    /// Whether there are other hosts, and none of them answers.
+    pub(super) fn are_all_hosts_silent(&self) -> bool {
+        let mut peers = self.peers.iter();
+        !self.peers.is_empty()
+            && peers.all(|peer| matches!(*peer.answer.borrow(), Err(PeerFailure::HostSilent(_))))
     }
 }

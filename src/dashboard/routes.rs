@@ -264,12 +264,13 @@ async fn send_peer_report(
     Query(query): Query<ReportQuery>,
 ) -> Result<String, StatusCode> {
     let state = dashboard.current_state();
-    let reports = state
+    let connection = state
         .connection
         .as_ref()
-        .map(|connection| connection.collector.report_hosts());
-    let samples = reports
-        .unwrap_or_default()
+        .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+    let samples = connection
+        .collector
+        .report_hosts()
         .pop()
         .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
     let exported = samples
@@ -279,8 +280,8 @@ async fn send_peer_report(
     let report = PeerReport {
         exported: query.exported.then(|| exported.collect()),
         diagnoses: state.own_diagnoses.clone(),
-        sent_alerts: dashboard.sent_alerts.borrow().clone(),
-        delivery_failure: dashboard.delivery_failure.borrow().clone(),
+        planned_memory_mb: connection.planned_memory_mb.clone(),
+        sender_state: dashboard.sender_state.borrow().clone(),
         samples,
     };
     serde_json::to_string(&report).or(Err(StatusCode::INTERNAL_SERVER_ERROR))

@@ -10,10 +10,10 @@ use sdtd_drill::drill_run::SelfInvocation;
 use sdtd_monitor::alerts::Alert;
 use sdtd_monitor::timeline::ClusterTimeline;
 
-use super::access::AccessGuard;
+use super::access::{AccessGuard, Permission};
 use super::action_runner::ActionRunner;
 use super::cluster_state::{ClusterConnection, ClusterState, StateBuilder};
-use super::peers::SentAlerts;
+use super::sender_state::SenderState;
 
 /// How often a snapshot is taken. Pages get every second one, and any in which the alerts have changed.
 const TICK: Duration = Duration::from_millis(500);
@@ -38,9 +38,7 @@ pub struct Dashboard {
     pub(super) search_slots: Arc<Semaphore>,
     /// `None` on a host.
     pub(super) operator: Option<OperatorFiles>,
-    pub(super) sent_alerts: watch::Sender<SentAlerts>,
-    /// Why this dashboard can't send an alert; `None` unless it is trying to.
-    pub(super) delivery_failure: watch::Sender<Option<String>>,
+    pub(super) sender_state: watch::Sender<SenderState>,
     timeline: Mutex<ClusterTimeline>,
     connection: watch::Sender<Option<Arc<ClusterConnection>>>,
     outdated: Notify,
@@ -58,8 +56,7 @@ impl Dashboard {
             search_slots: Arc::new(Semaphore::new(MAX_SEARCHES)),
             timeline: Mutex::default(),
             operator,
-            sent_alerts: watch::Sender::default(),
-            delivery_failure: watch::Sender::default(),
+            sender_state: watch::Sender::default(),
             connection: watch::Sender::default(),
             outdated: Notify::new(),
         }
@@ -86,6 +83,7 @@ impl Dashboard {
     /// Takes snapshots for ever, and passes them to the open pages.
     pub async fn refresh_forever(self: Arc<Self>) {
         let mut builder = StateBuilder::default();
+        builder.reads_logs = self.guard.allows_permission(Permission::Logs);
         let mut timer = tokio::time::interval(TICK);
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
         let mut returned_hosts = Vec::new();
@@ -132,8 +130,8 @@ impl Dashboard {
             .connection
             .iter()
             .flat_map(|connection| connection.peers.current_reports());
-        let own_failure = self.delivery_failure.borrow().clone();
-        own_failure.or_else(|| reports.find_map(|report| report.delivery_failure))
+        let own_failure = self.sender_state.borrow().failure.clone();
+        own_failure.or_else(|| reports.find_map(|report| report.sender_state.failure))
     }
 
     /// Returns the newest state.

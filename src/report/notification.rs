@@ -140,6 +140,7 @@ async fn post_to_webhook(
         .filter_map(|der| reqwest::Certificate::from_der(der).ok());
     let request = client
         .tls_certs_merge(authorities)
+        .connect_timeout(DEADLINE / 6)
         .timeout(DEADLINE)
         .build()?
         .post(url.clone());

@@ -1,6 +1,8 @@
 # The lock of one host: the folder $lock, and in it the file `owner`. Whoever looks at it or changes it has a `flock` on
 # the folder above until the answer is given: nothing happens between a look and what follows from it.
 # shellcheck shell=sh disable=SC2154 # lock, owner, dead and lease are set above by the caller
+# Monitors without privileges must see the lock.
+umask 022
 state=${lock%/*}
 say() { echo "@lock $*"; }
 

@@ -10,7 +10,7 @@ use crate::format::{properties, xml};
 pub const DOTS: &str = "••••";
 
 /// A pattern for the words by which the name of a secret setting is recognized.
-const SECRET_WORDS: &str = r"passw(?:or)?d|passphrase|secret|jaas|token|credential|(?:keystore|private|api|access)[._-]?key";
+const SECRET_WORDS: &str = r"passw(?:or)?d|passphrase|secret|jaas|token|webhook|credential|(?:keystore|private|api|access)[._-]?key";
 
 static NAME: LazyLock<Regex> = LazyLock::new(|| compile_pattern(&format!("(?i){SECRET_WORDS}")));
 /// A secret name and its value, anywhere in a line: `password=x`, `"secret": "x"`, `--token x`.

@@ -352,6 +352,7 @@ fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
     for instance in running {
         let has_stopped_peer = stopped
             .iter()
+            .filter(|peer| peer.process.is_some() || dead_hosts.contains(&&peer.id.host))
             .any(|peer| peer.id.service == instance.id.service && peer.id.role == instance.id.role);
         let status = instance
             .status

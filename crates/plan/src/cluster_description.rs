@@ -1,7 +1,7 @@
 //! Describes a cluster for a monitor that runs on its hosts, and has neither the inventory nor SSH.
 //!
-//! The description has no secrets, and no probe that needs privileges. It leaves out leaving instances and whether
-//! hosts are reachable, so that it stays the same from the end of one run to the next.
+//! The description has no secrets, and no probe that needs privileges. It leaves out leaving instances and all facts
+//! of other hosts, so that it stays the same after a run, and while a host is unreachable.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,8 +13,8 @@ use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use crate::cluster_view::view_of_context;
 use crate::diagram::Diagram;
 use crate::host_paths::HostPaths;
-use crate::memory_budget::memory_budgets;
-use crate::model::{ClusterView, InstanceView, MemoryBudget, RoleRef};
+use crate::memory_budget::memory_budget;
+use crate::model::{ClusterView, InstanceView, RoleRef};
 use crate::render_context::RenderContext;
 
 /// Everything that a monitor on a host knows about its cluster.
@@ -28,8 +28,8 @@ pub struct ClusterDescription {
     pub metrics: RoleMetrics,
     /// The service with topics and its driver action; `None` if there is none.
     pub topics: Option<(ServiceName, DriverAction)>,
-    /// The planned memory of each host.
-    pub memory_budgets: Vec<MemoryBudget>,
+    /// The memory that is planned for the instances on the monitor's own host, in MiB.
+    pub planned_memory_mb: u64,
     /// The services, hosts and connections.
     pub diagram: Diagram,
 }
@@ -72,8 +72,11 @@ impl RoleMetrics {
     }
 }
 
-/// Describes the cluster for which a context renders files.
-pub(super) fn describe_cluster(context: &RenderContext<'_>) -> ClusterDescription {
+/// Describes the cluster for which a context renders files, for a monitor on `own_host`.
+pub(super) fn describe_cluster(
+    context: &RenderContext<'_>,
+    own_host: &HostName,
+) -> ClusterDescription {
     let (cluster, catalog) = (context.cluster, context.catalog);
     let mut view = view_of_context(context);
     view.leaving.clear();
@@ -81,7 +84,10 @@ pub(super) fn describe_cluster(context: &RenderContext<'_>) -> ClusterDescriptio
     view.verify.clear();
     view.roots.retain(|host, _| cluster.is_listed(host));
     for member in &mut view.members {
-        member.env.retain(|name, _| name == hook_environment::DATA);
+        let is_own = member.id.host == *own_host;
+        member
+            .env
+            .retain(|name, _| is_own && name == hook_environment::DATA);
     }
     for role in &mut view.roles {
         let member = view
@@ -101,7 +107,12 @@ pub(super) fn describe_cluster(context: &RenderContext<'_>) -> ClusterDescriptio
         hosts: hosts.collect(),
         metrics,
         topics: find_topic_service(cluster, catalog),
-        memory_budgets: memory_budgets(context),
+        planned_memory_mb: memory_budget(
+            context,
+            own_host,
+            context.placement.instances_on(own_host),
+        )
+        .planned_mb,
         diagram: Diagram::new(cluster, catalog, &view),
         view,
     }

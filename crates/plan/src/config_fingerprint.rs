@@ -47,7 +47,7 @@ fn hash_files<'a>(
             }
         }
         for part in [&file.path, &text] {
-            sum.update(part.len().to_le_bytes());
+            sum.update((part.len() as u64).to_le_bytes());
             sum.update(part);
         }
     }

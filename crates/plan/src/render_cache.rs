@@ -49,8 +49,6 @@ pub struct RenderCache {
     pub(super) roles: OnceLock<BTreeMap<RoleRef, MemberList>>,
     pub(super) leaving: OnceLock<BTreeMap<RoleRef, MemberList>>,
     pub(super) endpoints: OnceLock<SharedValue<Vec<EndpointValues>>>,
-    /// The description of the cluster for monitors, as JSON.
-    pub(super) description: OnceLock<String>,
     /// The variables of hooks that list the members of roles, by service.
     pub(super) member_variables: LazyMap<ServiceName, BTreeMap<String, String>>,
     /// The starters of command-line tools, by the hosts' root folder and service.

@@ -63,10 +63,7 @@ impl RenderContext<'_> {
         if role_spec.is_none_or(|role_spec| role_spec.monitor.is_none()) {
             return String::new();
         }
-        let description = self.shared.description.get_or_init(|| {
-            serde_json::to_string_pretty(&describe_cluster(self)).unwrap_or_default()
-        });
-        description.clone()
+        serde_json::to_string_pretty(&describe_cluster(self, &member.id.host)).unwrap_or_default()
     }
 
     /// Returns the security phase and the files of an instance's certificate as templates read them (`security`).

@@ -171,6 +171,9 @@ fn dashboards_watch_each_other_and_one_of_them_sends_each_alert() {
     );
     webhook.is_broken.store(false, Ordering::Relaxed);
     webhook.expect_messages("dashboard.server@n3", &["firing InstanceDown"]);
+    // The last one that knows of the alert is gone soon after the first one is back.
+    run_on("restart", "n1");
+    run_on("restart", "n2");
     run_on("stop", "n1");
     webhook.expect_messages("dashboard.server@n1", &["firing InstanceDown"]);
     run_on("start", "dashboard");

@@ -73,6 +73,8 @@ pub fn hosted(lab: &mut Lab) -> Done {
 
     lose_serving_host(lab, &balancer, &mut browser);
     webhook.expect_messages("pi1", &["firing HostDown"]);
+    let plan = laptop.run(&["plan"]).all();
+    assert!(!plan.contains("cluster.json"), "{plan}");
     lab.on("pi3", "systemctl start kafka-broker");
     lab.run(&["join", "pi1"]);
     webhook.expect_messages(
@@ -81,6 +83,8 @@ pub fn hosted(lab: &mut Lab) -> Done {
     );
     webhook.expect_messages("pi1", &["firing HostDown", "resolved HostDown"]);
     wait_until_page_is_well(|| browser.text_of("#sentence"));
+    // To pi1, all other hosts seemed to be down.
+    webhook.expect_messages("pi2", &[]);
 
     lab.on("pi2", "systemctl kill -s STOP dashboard-server");
     expect_sentence(&mut browser, "dashboard.server@pi2 is not healthy", 20);

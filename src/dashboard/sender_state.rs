@@ -1,0 +1,90 @@
+//! What a dashboard on a host tells its peers about sending alerts.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_monitor::alerts::{Alert, AlertChange, OpenAlerts};
+
+/// Whether a dashboard would send alerts, why it has failed to, and what all dashboards have sent.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct SenderState {
+    /// Whether it sends if no earlier dashboard does.
+    pub is_willing: bool,
+    /// Why its last attempt failed; `None` once nothing is left to send.
+    pub failure: Option<String>,
+    /// The last message about each alert, by the alert's key.
+    messages: BTreeMap<String, LastMessage>,
+}
+
+/// The last message that any dashboard has sent about an alert.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+struct LastMessage {
+    /// How many messages about it were sent. The dashboard that knows of the most is right.
+    count: u64,
+    /// `None` if the message said that it is over.
+    open: Option<Alert>,
+}
+
+impl SenderState {
+    /// Returns the alerts that were sent and are not over.
+    pub fn list_open_alerts(&self) -> OpenAlerts {
+        OpenAlerts(
+            self.messages
+                .values()
+                .filter_map(|message| message.open.clone())
+                .collect(),
+        )
+    }
+
+    /// Records that a change was sent.
+    pub fn record_change(&mut self, change: AlertChange) {
+        let message = self.messages.entry(change.alert.key()).or_default();
+        message.count += 1;
+        message.open = (!change.is_over).then_some(change.alert);
+    }
+
+    /// Takes over each of a peer's last messages that is newer than the one known here.
+    pub fn merge_messages(&mut self, peer: Self) {
+        for (key, theirs) in peer.messages {
+            let ours = self.messages.entry(key).or_default();
+            if theirs.count > ours.count {
+                *ours = theirs;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sdtd_monitor::alert_kind::AlertKind;
+
+    use super::*;
+
+    #[test]
+    fn both_sides_of_a_split_network_learn_what_the_other_has_sent() {
+        let change = |host, is_over| AlertChange {
+            alert: Alert::new(AlertKind::HostDown, host),
+            is_over,
+        };
+        let mut left = SenderState::default();
+        left.record_change(change("old", false));
+        let mut right = left.clone();
+        left.record_change(change("right-1", false));
+        left.record_change(change("right-2", false));
+        right.record_change(change("old", true));
+        right.record_change(change("left", false));
+        let earlier_left = left.clone();
+        left.merge_messages(right.clone());
+        right.merge_messages(earlier_left);
+        for side in [left, right] {
+            let subjects = Vec::from_iter(
+                side.list_open_alerts()
+                    .0
+                    .into_iter()
+                    .map(|alert| alert.subject),
+            );
+            assert_eq!(subjects, ["left", "right-1", "right-2"]);
+        }
+    }
+}
