@@ -98,7 +98,8 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         self.check_value(entry, schema, &entry.field);
     }
 
-    /// Reports where a value differs from a schema. `owner` begins the fields of its keys, such as `Probe.http`.
+    /// Reports where a value differs from a schema or is an unquoted word like `yes`, and visits the values inside it.
+    /// `owner` begins the fields of its keys, such as `Probe.http`.
     fn check_value(&mut self, entry: &DescriptorEntry<'a>, schema: &'s Json, owner: &str) {
         if let Some(name) = referenced_type(schema) {
             if let Some(listed) = self.shape.entries.last_mut() {
@@ -201,7 +202,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         }
     }
 
-    /// Reports a value that is none of these variants, each of which is a word or a map with one key.
+    /// Checks a value against the variant that its word or single key names; reports it if it names none.
     fn check_variant(&mut self, entry: &DescriptorEntry<'a>, variants: &'s [Json], owner: &str) {
         let names: Vec<&str> = variants.iter().map(variant_name).collect();
         let written = match (entry.text(), entry.node.entries()) {

@@ -44,7 +44,8 @@ pub fn find_service_folders(dir: &Path) -> Vec<PathBuf> {
     folders
 }
 
-/// Checks the folder of a service, and returns the errors and warnings of each file that has any.
+/// Checks a service's descriptor, templates, hooks and cases, and returns the findings by file; errors are `Ok` too.
+/// Later rounds are skipped after an error.
 /// `catalog` has the services that it may need.
 ///
 /// # Errors

@@ -43,7 +43,7 @@ pub struct ServiceCase {
 /// The files that each instance gets.
 type FilesByInstance = Vec<(InstanceId, Vec<DesiredFile>)>;
 
-/// Plans each case of the service in `dir` and reports its mistakes; warns of roles that no case has.
+/// Plans each case of the service in `dir` and reports its mistakes; without errors, warns of roles that no case has.
 pub(super) fn check_cases(check: &mut FolderCheck<'_>, dir: &Path) {
     let mut tested_roles = BTreeSet::new();
     for (path, text) in check.folder.text_files() {
@@ -85,7 +85,8 @@ struct CaseCheck<'a, 'f> {
 }
 
 impl CaseCheck<'_, '_> {
-    /// Plans the case and reports its mistakes. Returns the service's roles that it has; `None` without a plan.
+    /// Plans the case, reports missing lines, exposed secrets and script errors, and returns the service's roles in it.
+    /// Returns `None` without a plan.
     fn run(&mut self, dir: &Path) -> Option<Vec<RoleName>> {
         let (case, cluster) = self.read_case(dir)?;
         let mut facts = assumed_facts(&cluster);

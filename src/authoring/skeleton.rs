@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use sdtd_model::id::ServiceName;
 
-/// The answers from which `sdtd service new` writes the folder of a service.
+/// The name, package, command, port and need for a data folder from which `sdtd service new` writes a service.
 #[derive(Debug, Serialize)]
 pub struct ServiceSkeleton {
     /// The service's name.
@@ -23,7 +23,7 @@ pub struct ServiceSkeleton {
 }
 
 impl ServiceSkeleton {
-    /// Returns the path and the text of each file of the new folder.
+    /// Returns the paths and texts of a descriptor, a test case and, without a command, a sample server with settings.
     ///
     /// # Errors
     /// When a built-in template is wrong.

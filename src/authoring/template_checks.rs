@@ -10,7 +10,7 @@ use sdtd_model::error_code::ErrorCode;
 use super::descriptor_shape::{property_names, referenced_type, suggest_name};
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};
 
-/// Reports wrong syntax and unknown values in the template files and in the templates inside `service.yaml`.
+/// Reports wrong syntax and unknown values in template files and in roles, and `{{` in role keys that are no templates.
 pub(super) fn check_templates(check: &mut FolderCheck<'_>) {
     let schema = template_value_schema();
     let role_files = check

@@ -33,7 +33,7 @@ const MAX_MESSAGE_BYTES: u64 = 10_000_000;
 /// The shortest step in which hosts can be sampled.
 const MIN_DURATION: Duration = Duration::from_secs(3);
 
-/// Arguments of `sdtd bench`.
+/// Arguments of `sdtd bench`: the rate, duration, messages and replicas of the load, where it runs, or list history.
 #[derive(Debug, Args)]
 pub struct BenchArgs {
     #[command(flatten)]

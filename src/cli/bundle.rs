@@ -22,7 +22,7 @@ use crate::report::{count_noun, format_bytes};
 use super::setup::{self, OpenedInventory, RunReporters, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd bundle`.
+/// Arguments of `sdtd bundle`: the inventory, the file to write, and the architectures of the hosts.
 #[derive(Debug, Args)]
 pub struct BundleArgs {
     #[command(flatten)]

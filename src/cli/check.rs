@@ -18,7 +18,7 @@ use super::deploy::confirm_and_apply;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd check`.
+/// Arguments of `sdtd check`: the inventory, and whether to fix the problems that are safe to fix.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
     #[command(flatten)]
@@ -28,7 +28,7 @@ pub struct CheckArgs {
     apply: bool,
 }
 
-/// The JSON output of `sdtd check`.
+/// The JSON output of `sdtd check`: the cluster, the worst verdict, all checks, and the unreachable hosts.
 #[derive(Serialize)]
 struct CheckDocument<'a> {
     v: u32,
@@ -60,7 +60,7 @@ struct HostFindings {
     result: Result<(), CommandFailure>,
 }
 
-/// Connects to all hosts, checks them, prints the results, and disconnects.
+/// Connects to the hosts, checks them, prints the results and disconnects; failed checks are returned inside `Ok`.
 async fn check_hosts(
     global: &GlobalArgs,
     args: &CheckArgs,

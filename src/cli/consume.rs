@@ -23,7 +23,7 @@ const TERMINAL_RATE: u64 = 200;
 /// The bytes of a value that are shown on a terminal.
 const TERMINAL_BYTES: usize = 2000;
 
-/// Arguments of `sdtd consume`.
+/// Arguments of `sdtd consume`: topic, login, start position, group or partitions, following, filter, format, limits.
 #[derive(Debug, Args)]
 pub struct ConsumeArgs {
     /// The topic.

@@ -37,7 +37,7 @@ pub(super) const SHORTEST_PASSWORD: usize = 12;
 /// How long the first samples may take before pages show the rest; a frozen instance answers no probe.
 pub(super) const FIRST_SAMPLES_WITHIN: Duration = Duration::from_secs(2);
 
-/// Arguments of `sdtd dashboard`.
+/// Arguments of `sdtd dashboard`: its address and names, whether it offers actions and messages, or a file to print.
 #[derive(Debug, Args)]
 pub struct DashboardArgs {
     #[command(flatten)]
@@ -65,7 +65,7 @@ pub struct DashboardArgs {
     alert_after: Option<Duration>,
 }
 
-/// The files that `sdtd dashboard --print` prints.
+/// The files that `sdtd dashboard --print` prints: alerting rules for Prometheus, or a dashboard for Grafana.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum MonitoringFile {
     /// Alerting rules for Prometheus.
@@ -193,7 +193,8 @@ fn print_link(
     print_text(&format!("Open {url}\n{login} Ctrl-C ends the dashboard."))
 }
 
-/// Connects to the cluster, and again whenever the dashboard needs it; returns only if the first attempt can't begin.
+/// Connects the dashboard, and rereads the inventory and reconnects whenever it is outdated, in an endless loop.
+/// Returns only if the first attempt can't begin.
 async fn stay_connected(
     global: &GlobalArgs,
     inventory: &InventoryArg,

@@ -39,7 +39,7 @@ pub(super) const NO_PLAN: &str = "no plan could be made; nothing was changed";
 /// How often a run plans again because the hosts changed. One more change ends it.
 const MAX_REPLANS: u32 = 3;
 
-/// Arguments of `sdtd deploy`.
+/// Arguments of `sdtd deploy`: a saved plan, instances to reinitialize, comparing packages, rolling options, timings.
 #[derive(Debug, Args)]
 pub struct DeployArgs {
     #[command(flatten)]
@@ -468,7 +468,7 @@ impl SkippedHosts {
     }
 }
 
-/// Verifies the cluster and returns the instances' states; an empty list if checks fail while hosts are skipped.
+/// Verifies the cluster and returns the instances' states; if checks fail while hosts are skipped, `Ok` with none.
 /// Only a success clears the pending verification. An error comes with the headline for the run's summary.
 async fn verify_despite_skipped_hosts(
     run: &CommandRun,

@@ -12,7 +12,7 @@ use super::deploy::confirm_and_apply;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd destroy`.
+/// Arguments of `sdtd destroy`: the inventory, and whether to keep the data.
 #[derive(Debug, Args)]
 pub struct DestroyArgs {
     #[command(flatten)]

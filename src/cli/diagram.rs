@@ -10,7 +10,7 @@ use crate::diagram::{to_mermaid, to_svg};
 
 use super::{GlobalArgs, InventoryArg, plan, print_text, setup};
 
-/// Arguments of `sdtd diagram`.
+/// Arguments of `sdtd diagram`: the inventory and the output format.
 #[derive(Debug, Args)]
 pub struct DiagramArgs {
     #[command(flatten)]
@@ -20,7 +20,7 @@ pub struct DiagramArgs {
     format: DiagramFormat,
 }
 
-/// The output formats of `sdtd diagram`.
+/// The output formats of `sdtd diagram`: Mermaid (the default) or SVG.
 #[derive(Debug, Clone, Copy, Default, ValueEnum)]
 enum DiagramFormat {
     /// Text that GitHub and others draw in a fenced `mermaid` block.

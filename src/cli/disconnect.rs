@@ -10,7 +10,7 @@ use sdtd_run::session::ssh_options;
 
 use super::{GlobalArgs, InventoryArg, setup, sockets};
 
-/// Arguments of `sdtd disconnect`.
+/// Arguments of `sdtd disconnect`: only an optional inventory, which limits the connections that are closed.
 #[derive(Debug, Args)]
 #[command(mut_arg("inventory", |arg| arg.help("Close only connections to the hosts of this inventory; by default all")))]
 pub struct DisconnectArgs {

@@ -21,14 +21,14 @@ use super::drills::{self, DrillAllArgs, DrillRunArgs};
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd drill`.
+/// Arguments of `sdtd drill`: only its subcommand.
 #[derive(Debug, Args)]
 pub struct DrillArgs {
     #[command(subcommand)]
     what: DrillCommand,
 }
 
-/// The subcommands of `sdtd drill`.
+/// The subcommands of `sdtd drill`: `load`, `check`, `list`, `run` and `all`.
 #[derive(Debug, Subcommand)]
 enum DrillCommand {
     /// Write and read messages at a fixed rate until Ctrl-C, SIGTERM, or the end of a piped input.
@@ -43,7 +43,7 @@ enum DrillCommand {
     All(DrillAllArgs),
 }
 
-/// Arguments of `sdtd drill load`.
+/// Arguments of `sdtd drill load`: the topic and its settings, rate, message size, time limits, and the record file.
 #[derive(Debug, Args)]
 struct LoadArgs {
     #[command(flatten)]
@@ -78,7 +78,7 @@ struct LoadArgs {
     may_lose: bool,
 }
 
-/// Arguments of `sdtd drill check`.
+/// Arguments of `sdtd drill check`: a load's record, the fault's times, the required writes, and the time to recover.
 #[derive(Debug, Args)]
 struct LoadCheckArgs {
     #[command(flatten)]
@@ -117,7 +117,7 @@ pub async fn run(global: &GlobalArgs, args: &DrillArgs) -> Result<(), CommandFai
     }
 }
 
-/// Converts a problem into the command's error.
+/// Converts a problem into a command's failure of the kind `Failed`.
 fn drill_failure(problem: Problem) -> CommandFailure {
     CommandFailure::new(FailureKind::Failed, problem)
 }

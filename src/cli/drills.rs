@@ -38,7 +38,7 @@ struct ToleranceArg {
     slack: u32,
 }
 
-/// Arguments of `sdtd drill run`.
+/// Arguments of `sdtd drill run`: a drill's name or file, the inventory, and the slack for pauses of writes.
 #[derive(Debug, Args)]
 pub struct DrillRunArgs {
     /// A drill of `drill list`, or a file that describes one.
@@ -50,7 +50,7 @@ pub struct DrillRunArgs {
     slack: ToleranceArg,
 }
 
-/// Arguments of `sdtd drill all`.
+/// Arguments of `sdtd drill all`: the inventory, which drills to run, and the slack for pauses of writes.
 #[derive(Debug, Args)]
 pub struct DrillAllArgs {
     #[command(flatten)]
@@ -62,14 +62,14 @@ pub struct DrillAllArgs {
     slack: ToleranceArg,
 }
 
-/// The JSON output of `sdtd drill list`.
+/// The JSON output of `sdtd drill list`: the schema version and the specification of each drill.
 #[derive(Serialize)]
 struct DrillListDocument<'a> {
     v: u32,
     drills: &'a [DrillSpec],
 }
 
-/// The JSON output of `sdtd drill run` and `sdtd drill all`.
+/// The JSON output of `sdtd drill run` and `all`: the cluster, whether the run succeeded, and each drill's report.
 #[derive(Serialize)]
 struct DrillResultsDocument<'a> {
     cluster: &'a str,
@@ -100,7 +100,7 @@ pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
         .map_err(output_error)
 }
 
-/// Runs `sdtd drill run`: runs one drill of the catalog or of a file, and prints the result.
+/// Runs `sdtd drill run`: runs a drill of the catalog or a file and prints the result; fails unless it passes.
 ///
 /// # Errors
 /// As the exit codes tell: 4 when the verdict is bad.
@@ -183,7 +183,7 @@ fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure
         .map_err(usage_error)
 }
 
-/// Checks that a drill's name can be part of a topic's name.
+/// Fails unless a drill's name has at most 60 letters, digits, `-`, `_` or `.`, so that it fits into a topic's name.
 fn check_drill_name(drill: &DrillSpec) -> Result<(), Problem> {
     let is_letter = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if drill.name.len() <= 60 && drill.name.chars().all(is_letter) {

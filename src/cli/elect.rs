@@ -14,7 +14,7 @@ use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd topics elect`.
+/// Arguments of `sdtd topics elect`: the topic or partition, the inventory, and consent to an unclean election.
 #[derive(Debug, Clone, Args)]
 pub struct ElectArgs {
     /// The topic, or one of its partitions as `TOPIC:PARTITION`.

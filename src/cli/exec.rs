@@ -29,7 +29,7 @@ use super::inventory_arg::InventoryOption;
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd exec`.
+/// Arguments of `sdtd exec`: the inventory, the hosts, a time limit, and the command.
 #[derive(Debug, Args)]
 pub struct ExecArgs {
     #[command(flatten)]
@@ -45,7 +45,7 @@ pub struct ExecArgs {
     command: Vec<String>,
 }
 
-/// Arguments of `sdtd logs`.
+/// Arguments of `sdtd logs`: the inventory, which instances, whether to follow, and the number of lines.
 #[derive(Debug, Args)]
 pub struct LogsArgs {
     #[command(flatten)]
@@ -97,7 +97,7 @@ const ALIVE: &str = "@sdtd-alive";
 const A_DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const HALF_A_MINUTE: Duration = Duration::from_secs(30);
 
-/// Runs `sdtd exec`: runs a command on all selected hosts at once, and prints its output.
+/// Runs `sdtd exec`: runs a command on all selected hosts at once and prints its output; fails if it fails on any.
 ///
 /// # Errors
 /// 3 when a host can't be reached, 1 when the command failed on one.

@@ -11,7 +11,7 @@ use crate::report::{error_explanation, standard_output};
 
 use super::{GlobalArgs, output_error};
 
-/// Arguments of `sdtd explain`.
+/// Arguments of `sdtd explain`: only the error code.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
     /// The code, as in an error message: `SDTD-LOCK-01`.

@@ -24,7 +24,7 @@ use super::questions::usage_error;
 use super::setup::CommandRun;
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
-/// The subcommands of `sdtd groups`.
+/// The subcommands of `sdtd groups`: `list`, `describe`, `reset` and `delete`.
 #[derive(Debug, Subcommand)]
 pub enum GroupsCommand {
     /// List all consumer groups with their members and lag.
@@ -46,7 +46,7 @@ pub struct GroupArg {
     inventory: InventoryArg,
 }
 
-/// Arguments of `sdtd groups reset`.
+/// Arguments of `sdtd groups reset`: the group, a position, shift or group to copy, topics, partitions, and a dry run.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("target").required(true)))]
 pub struct ResetArgs {
@@ -171,7 +171,7 @@ impl GroupsContext<'_> {
         }
     }
 
-    /// Shows a group's new offsets, and commits them after confirmation unless it has members or this is a dry run.
+    /// Shows a group's new offsets, fails if it has members, and commits them after confirmation unless in a dry run.
     async fn reset_group(&self, name: &str, args: &ResetArgs) -> Result<(), CommandFailure> {
         let group = self.find_group(name)?;
         let target = match (args.to, &args.to_group) {
@@ -243,7 +243,7 @@ impl GroupsContext<'_> {
         Ok(selected)
     }
 
-    /// Shows a group's offsets, and deletes the group after confirmation unless it has members.
+    /// Shows a group's offsets, and deletes the group after confirmation; fails first if it has members.
     async fn delete_group(&self, name: &str) -> Result<(), CommandFailure> {
         let group = self.find_group(name)?;
         refuse_members(group)?;
@@ -333,7 +333,7 @@ fn incomplete_problem(consequence: &str) -> Problem {
         .with_help("other brokers take over within about 20 seconds if they can; `sdtd status` shows what is down")
 }
 
-/// Adds the advice to look at a group again, to the problem of a change that failed after it was confirmed.
+/// Adds the help that brokers may be down or a member may have joined, to the problem of a failed change of a group.
 fn add_race_help(problem: Problem) -> Problem {
     problem.with_help("too many brokers may be down (`sdtd status`), or a member has just joined (`sdtd groups describe`)")
 }

@@ -15,7 +15,7 @@ use crate::report::{PastRun, PlainReporter, format_duration, phase_timings, stan
 use super::user_folders::UserFolders;
 use super::{GlobalArgs, output_error};
 
-/// Arguments of `sdtd history`.
+/// Arguments of `sdtd history`: an optional subcommand, the cluster, and how many runs to list.
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
     #[command(subcommand)]
@@ -28,7 +28,7 @@ pub struct HistoryArgs {
     last: usize,
 }
 
-/// The subcommands of `sdtd history`.
+/// The only subcommand of `sdtd history`, `show`, which prints a run's output or timings.
 #[derive(Debug, Subcommand)]
 enum HistoryCommand {
     /// Show the output of a run again, even if it was killed.

@@ -8,7 +8,7 @@ use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan::placement::Placement;
 use sdtd_run::session::Session;
 
-/// Finds the hosts named with `--on` in the inventory. Contacts no host.
+/// Finds the hosts named with `--on` in the inventory; fails for unknown or repeated names. Contacts no host.
 ///
 /// # Errors
 /// When there is no such host, or one is named twice.
@@ -77,7 +77,7 @@ fn placement_error(cause: impl Into<String>, help: impl Into<String>) -> Command
     )
 }
 
-/// Returns the hosts of a role's present members, then `on`. Fails unless these are `n` different hosts.
+/// Returns the hosts of a role's present members, then `on`; fails unless `on` adds some and all are `n` distinct.
 fn list_role_hosts(
     (placement, is_of): (&Placement, impl Fn(&InstanceId) -> bool),
     n: u16,

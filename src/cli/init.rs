@@ -29,7 +29,7 @@ use super::{GlobalArgs, output_error, setup};
 /// The default number of hosts on this machine: the fewest that survive the loss of one.
 const LOCALS: &str = "3";
 
-/// Arguments of `sdtd init`.
+/// Arguments of `sdtd init`: the file, cluster name, hosts, login user, services, member counts, and overwriting.
 #[derive(Debug, Args)]
 pub struct InitArgs {
     /// The file to write.

@@ -13,7 +13,7 @@ use sdtd_model::event::Problem;
 use super::setup::{self, OpenedInventory};
 use super::{GlobalArgs, InventoryArg};
 
-/// A change of the inventory file that is written once the user agrees.
+/// A pending change of the inventory file: its path, its old and new text, and the diff that the user agrees to.
 #[derive(Debug, Clone)]
 pub struct InventoryEdit {
     /// The inventory's path.

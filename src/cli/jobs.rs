@@ -20,7 +20,7 @@ use super::live_cluster::with_reachable_hosts;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// The subcommands of `sdtd jobs`.
+/// The subcommands of `sdtd jobs`: `list`, `logs`, `stop`, `start` and `savepoint`.
 #[derive(Debug, Subcommand)]
 pub enum JobsCommand {
     /// List all jobs with their state, also those that were removed from the inventory.

@@ -35,7 +35,7 @@ const REBOOT_PROGRAMS: [&str; 8] = [
     "systemctl",
 ];
 
-/// Arguments of `sdtd maintain`.
+/// Arguments of `sdtd maintain`: the hosts, the command, time limits for it and a reboot, accepted outages, timings.
 #[derive(Debug, Args)]
 pub struct MaintainArgs {
     #[command(flatten)]
@@ -62,7 +62,8 @@ pub struct MaintainArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd maintain`: on one host after another, stops the services, runs a command, and starts them again.
+/// Runs `sdtd maintain`: asks, then on one host after another stops the services, runs a command, and starts them.
+/// It refuses a command that could reboot this machine.
 ///
 /// # Errors
 /// As the exit codes tell; 3 when a host did not come back.
@@ -94,7 +95,7 @@ pub async fn run(global: &GlobalArgs, args: &MaintainArgs) -> Result<(), Command
     args.timings.show_after_run(global, &log, done)
 }
 
-/// Returns the hosts with these names, each once; all hosts if no names are given.
+/// Returns the hosts with these names, each once, or all hosts if none is named; fails for an unknown name.
 fn selected_hosts(cluster: &Cluster, names: &[String]) -> Result<Vec<HostName>, CommandFailure> {
     if names.is_empty() {
         return Ok(cluster.hosts.keys().cloned().collect());

@@ -18,7 +18,7 @@ use super::roll_args::RollArgs;
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd migrate`.
+/// Arguments of `sdtd migrate`: the migration's name, whether to undo or finalize it, rolling options, and timings.
 #[derive(Debug, Args)]
 pub struct MigrateArgs {
     /// The migration, such as `kraft`.
@@ -44,7 +44,8 @@ struct AvailableMigration {
     migration: SettingMigration,
 }
 
-/// Runs `sdtd migrate`: changes a fixed setting of the running cluster in phases, or undoes or finalizes that.
+/// Runs `sdtd migrate`: asks, then changes a fixed setting in the inventory and the cluster, or undoes or finalizes it.
+/// The running cluster changes in phases.
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
@@ -111,7 +112,7 @@ fn open_with_migration(
     Ok((opened, edit, way.ok_or_else(unknown)?))
 }
 
-/// Finds a migration of any service by its name.
+/// Finds a migration of any service by its name; the error for an unknown one lists all.
 fn find_migration(catalog: &Catalog, name: &str) -> Result<AvailableMigration, CommandFailure> {
     let migrations = catalog.iter().flat_map(|(service, folder)| {
         let settings = folder.descriptor.settings.iter();

@@ -78,7 +78,7 @@ pub struct Cli {
     command: Command,
 }
 
-/// Arguments that every command accepts.
+/// Arguments of every command: output, `--yes`, parallelism, waiting, templates, packages, SSH keys and sudo.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Options of all commands")]
 pub struct GlobalArgs {
@@ -279,7 +279,7 @@ enum Command {
     },
 }
 
-/// Parses the command line, runs the command, and returns its exit code.
+/// Forbids core files, parses the command line, runs the command, prints its failure, and returns its exit code.
 #[must_use]
 pub fn main() -> ExitCode {
     // Processes that outlive sdtd, such as local services, must not inherit a file or a lock of its caller.

@@ -28,7 +28,7 @@ use crate::report::{SecretMask, standard_output};
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd plan`.
+/// Arguments of `sdtd plan`: fail on changes, save to a file, plan offline, compare packages, reinitialize.
 #[derive(Debug, Args)]
 pub struct PlanArgs {
     #[command(flatten)]
@@ -119,7 +119,8 @@ fn mask_all_secrets(plan: &Plan) -> Plan {
     plan
 }
 
-/// Runs `sdtd plan`: prints what a deploy would change, and saves the plan with `--out`.
+/// Runs `sdtd plan`: prints what a deploy would change; fails if hosts are unreachable, or on changes with `--check`.
+/// With `--out` it also fetches the packages, and saves the plan and new secrets.
 ///
 /// # Errors
 /// As the exit codes tell.

@@ -32,7 +32,7 @@ use super::{GlobalArgs, output_error, print_text};
 /// The samples per second if neither a rate nor a count is given, so that nobody fills a disk by accident.
 const DEFAULT_SAMPLE_RATE: u32 = 10;
 
-/// Arguments of `sdtd produce`.
+/// Arguments of `sdtd produce`: topic, login, source of messages, rate, count, format, partition, compression, timeout.
 #[derive(Debug, Args)]
 pub struct ProduceArgs {
     /// The topic, which must exist.
@@ -138,7 +138,8 @@ impl ProduceArgs {
     }
 }
 
-/// Runs `sdtd produce`: sends the messages, waits until they are replicated, and says how many were.
+/// Runs `sdtd produce`: sends lines or samples, waits until they are replicated, and says how many were.
+/// It refuses internal topics, and a message argument that names a file.
 ///
 /// # Errors
 /// When the topic does not exist, a line is malformed, or messages are not acknowledged.

@@ -38,7 +38,7 @@ impl QuestionMode {
         Self(!global.yes && report::can_ask())
     }
 
-    /// Returns the parsed answer: from the option if given, else from the user or the default.
+    /// Returns the parsed option if given, else asks until the answer is valid, else takes the default; fails if none.
     pub fn answer_for<T>(
         self,
         given: Option<&str>,

@@ -18,7 +18,7 @@ use super::scale::MovingArgs;
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd replace`.
+/// Arguments of `sdtd replace`: the dead host, its replacement, inventory, throttle, accept an outage, show timings.
 #[derive(Debug, Args)]
 pub struct ReplaceArgs {
     /// The host that is dead, or got an empty disk. Its instances copy their data from the other hosts.
@@ -72,7 +72,7 @@ pub async fn run(global: &GlobalArgs, args: &ReplaceArgs) -> Result<(), CommandF
     .await
 }
 
-/// Opens the inventory with `host` replaced by `by`, and returns that change too. The file stays as it is.
+/// Opens the inventory with `host` replaced by `by` in memory, and returns that edit; `by` must be another host in it.
 fn open_with_replacement(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -109,7 +109,7 @@ fn open_with_replacement(
     inventory_edit::open_with_edit(global, inventory, change)
 }
 
-/// Whether a service's inventory key sets the number of a role's instances or lists their hosts.
+/// Whether `key` is the inventory key for the number or the hosts of one of a service's roles; false if it is unknown.
 fn lists_role_hosts(catalog: &Catalog, service: &str, key: &str) -> bool {
     let folder = catalog.iter().find(|(name, _)| name.as_str() == service);
     let mut roles = folder

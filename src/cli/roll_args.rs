@@ -31,7 +31,7 @@ impl AcceptOutageArg {
     }
 }
 
-/// The options for restarts of members.
+/// The options for rolling restarts: accept unavailable data, wait only for enough replicas, how many may be down.
 #[derive(Debug, Default, Args)]
 pub struct RollArgs {
     #[command(flatten)]

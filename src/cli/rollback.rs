@@ -11,7 +11,7 @@ use super::roll_args::RollArgs;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd rollback`.
+/// Arguments of `sdtd rollback`: the inventory, the options for rolling restarts, and whether to show timings.
 #[derive(Debug, Args)]
 pub struct RollbackArgs {
     #[command(flatten)]

@@ -27,7 +27,7 @@ const COUNT_FLAG_PREFIX: &str = "scale ";
 /// It leaves bandwidth for clients on the network link of a small host.
 const THROTTLE: &str = "10M";
 
-/// Arguments of `sdtd scale`.
+/// Arguments of `sdtd scale`: inventory, members of roles, new hosts, throttle, replicas, restart options, timings.
 #[derive(Debug, Args)]
 pub struct ScaleArgs {
     #[command(flatten)]
@@ -50,7 +50,7 @@ pub struct ScaleArgs {
     timings: TimingsArg,
 }
 
-/// Arguments of `sdtd rebalance`.
+/// Arguments of `sdtd rebalance`: inventory, throttle, least replicas, cancel moves, accept an outage, show timings.
 #[derive(Debug, Args)]
 pub struct RebalanceArgs {
     #[command(flatten)]
@@ -96,7 +96,7 @@ impl MovingArgs {
 #[derive(Debug, Clone, Copy)]
 struct ByteRate(Option<u64>);
 
-/// Parses a rate such as `10M`, or `none`.
+/// Parses bytes per second such as `10M` (K, M and G are powers of 1024), or `none` for no limit; refuses 0.
 fn parse_rate(text: &str) -> Result<ByteRate, String> {
     if text == "none" {
         return Ok(ByteRate(None));
@@ -201,7 +201,7 @@ fn template_folders_of_command_line() -> Vec<PathBuf> {
     folders
 }
 
-/// Lists the flags that set the number of a role's members, each with its `service.role`.
+/// Lists the flags that set the number of a role's members, each with the first `service.role` that defines it.
 fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
     let mut flags: Vec<(String, String)> = Vec::new();
     for (service, folder) in catalog.iter() {

@@ -14,7 +14,7 @@ use super::inventory_arg::InventoryOption;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, output_error};
 
-/// Arguments of `sdtd secret`.
+/// Arguments of `sdtd secret`: the inventory, and the service and setting to show; without them, secrets are listed.
 #[derive(Debug, Args)]
 pub struct SecretArgs {
     /// The service; without it, the names of all secrets are listed.

@@ -40,7 +40,7 @@ pub enum SecurityCommand {
     ExportCa(InventoryArg),
 }
 
-/// Arguments of the subcommands that change the cluster.
+/// Arguments of `sdtd security on`, `off` and `replace-ca`: inventory, take the last step, restart options, timings.
 #[derive(Debug, Args)]
 pub struct SecurityStepArgs {
     #[command(flatten)]
@@ -84,7 +84,7 @@ pub async fn run(global: &GlobalArgs, command: &SecurityCommand) -> Result<(), C
     }
 }
 
-/// Sets `security:` in the inventory to `switch` and deploys; without a switch, replaces the authority.
+/// Sets `security:` to `switch` and deploys, or replaces the authority if `None`; `--finalize` takes the last step.
 async fn change_security(
     global: &GlobalArgs,
     args: &SecurityStepArgs,
@@ -121,7 +121,7 @@ async fn change_security(
     .await
 }
 
-/// Prints the phase, the authorities, what the phase `closed` leaves open, and all notes.
+/// Probes the cluster, and prints its security phase, authorities, ports in the phase `closed`, and notes; or as JSON.
 async fn print_security(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -173,7 +173,7 @@ async fn print_security(
         .map_err(output_error)
 }
 
-/// Writes the certificates of the cluster's authorities to `CLUSTER.ca.pem` beside the inventory; returns its path.
+/// Writes the authorities' certificates to `CLUSTER.ca.pem` beside the inventory and returns its path; fails if none.
 pub(super) fn write_ca_file(run: &CommandRun, facts: &Facts) -> Result<PathBuf, CommandFailure> {
     let cluster = &run.session.cluster;
     let Some(record) = recorded_security(cluster, facts).filter(|record| !record.state.is_plain())

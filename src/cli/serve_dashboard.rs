@@ -37,14 +37,15 @@ use super::dashboard::{FIRST_SAMPLES_WITHIN, SHORTEST_PASSWORD};
 use super::output_error;
 use super::setup::create_drivers;
 
-/// Arguments of `sdtd serve-dashboard`.
+/// Arguments of `sdtd serve-dashboard`: only the path of its settings file.
 #[derive(Debug, Args)]
 pub struct ServeDashboardArgs {
     /// The file with its settings, which a deploy writes.
     settings: PathBuf,
 }
 
-/// The content of `templates/dashboard/settings.json.j2`.
+/// The settings of a dashboard on a host: its instance, address, names, secrets, alert options, and files to read.
+/// They are the content of `templates/dashboard/settings.json.j2`.
 #[derive(Deserialize)]
 struct HostedSettings {
     instance: InstanceId,
@@ -64,7 +65,8 @@ struct HostedSettings {
     key_file: PathBuf,
 }
 
-/// Runs `sdtd serve-dashboard`: serves the read-only page until a signal ends it. SIGHUP reads the cluster's files again.
+/// Runs `sdtd serve-dashboard`: serves the read-only page and sends alerts to the webhook, if any, until it is killed.
+/// SIGHUP reads the cluster's files again.
 ///
 /// # Errors
 /// When a file can't be read, a setting is invalid, or the address is taken.
@@ -140,7 +142,7 @@ fn read_json_file<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     })
 }
 
-/// Returns who may see what; fails if the password is too short.
+/// Returns the access options of a dashboard on a host, which allow no actions; fails if the password is too short.
 fn check_access_options(settings: &HostedSettings) -> Result<AccessOptions, Problem> {
     if settings.password.chars().count() < SHORTEST_PASSWORD {
         let cause =

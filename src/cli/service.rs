@@ -43,7 +43,7 @@ pub enum ServiceCommand {
     Render(RenderServiceArgs),
 }
 
-/// Arguments of `sdtd service new`.
+/// Arguments of `sdtd service new`: the name, parent folder, Debian package, command, port, and whether it stores data.
 #[derive(Debug, Args)]
 pub struct NewServiceArgs {
     /// The service's name, such as `hello`.
@@ -65,7 +65,7 @@ pub struct NewServiceArgs {
     data: Option<String>,
 }
 
-/// Arguments of `sdtd service render`.
+/// Arguments of `sdtd service render`: the folder of the services, the inventory, and the hosts whose files to print.
 #[derive(Debug, Args)]
 pub struct RenderServiceArgs {
     /// The folder of a service, or of several.
@@ -130,7 +130,7 @@ fn create_service(global: &GlobalArgs, args: &NewServiceArgs) -> Result<(), Comm
     printed.map_err(output_error)
 }
 
-/// Gets the package, command, port and data folder of a new service from the options, the user or the defaults.
+/// Gets a new service's package, command, port and whether it stores data from the options, the user or the defaults.
 fn ask_for_skeleton(
     asking: QuestionMode,
     args: &NewServiceArgs,

@@ -14,7 +14,7 @@ use sdtd_run::verify::Prober;
 
 use super::setup::CommandRun;
 
-/// A service of the cluster, with the driver for its protocol.
+/// A service of the cluster, with the driver for its protocol, the driver action to use, and a prober.
 pub struct ServiceHandle {
     /// The service.
     pub service: ServiceName,
@@ -40,7 +40,8 @@ impl ServiceHandle {
         Self::find_with_facts(run, &facts, select_action, does)
     }
 
-    /// Finds the first service whose descriptor has the wanted driver action. Facts of some hosts may be missing.
+    /// Finds the first service whose descriptor has the wanted driver action; fails if there is none.
+    /// It also fails if sdtd's own credentials for the cluster are unusable. Facts of some hosts may be missing.
     ///
     /// # Errors
     /// When there is no such service; `does` is for that message, as in "supports topics".

@@ -58,7 +58,7 @@ pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
     Ok(catalog)
 }
 
-/// A checked inventory with the catalog that it was checked against.
+/// A checked inventory with the catalog that it was checked against, the operator's secrets, and sdtd's own folders.
 pub struct OpenedInventory {
     /// The inventory.
     pub loaded: LoadedInventory,
@@ -81,7 +81,8 @@ pub fn open_inventory(
     open_edited_inventory(global, inventory, |_, text| Ok(text.to_owned()))
 }
 
-/// Opens the inventory with its text edited in memory. The file stays as it is.
+/// Reads and checks the inventory and its secrets, applies `edit` to its text in memory, and checks the result.
+/// The file stays as it is. The secrets are masked in all later output.
 ///
 /// # Errors
 /// When there is no inventory, it is invalid, or `edit` fails. An edit that makes it invalid is refused as unsafe.
@@ -159,8 +160,8 @@ fn open_secret_store(
     Ok(Some(store))
 }
 
-/// Converts the errors of an inventory into the command's error.
-/// As JSON, each mistake is a problem; for people, all are shown with their lines.
+/// Converts the errors of an inventory into a usage error: a problem for each with `--json`, else one text with all.
+/// For people, the mistakes are shown with their lines.
 pub(super) fn inventory_failure(global: &GlobalArgs, error: &InventoryError) -> CommandFailure {
     let kind = FailureKind::Usage;
     let findings = match error {
@@ -181,7 +182,7 @@ pub(super) fn inventory_failure(global: &GlobalArgs, error: &InventoryError) -> 
     CommandFailure::from_cause(kind, ErrorCode::InventoryInvalid, findings.render(style))
 }
 
-/// A run of a command: its reporters, and its session with the connected hosts.
+/// A run of a command: its ID, session with the hosts, reporters, Ctrl-C task, secret store, and local paths.
 pub struct CommandRun {
     /// The session, which plans and applies changes.
     pub session: Session,
@@ -207,7 +208,7 @@ pub struct CommandRun {
     pub began: std::time::Instant,
 }
 
-/// How a run treats unreachable hosts.
+/// Whether a run ends if any host fails to connect, skips hosts that are out of reach, or skips all that fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnreachablePolicy {
     /// The run ends if any host can't be reached.
@@ -425,7 +426,7 @@ pub async fn begin_unlogged_run(
     .await
 }
 
-/// Returns an error if hosts were unreachable. It names them unless the JSON output has done so.
+/// Fails if `failed` lists any host; the error names them, except with `--json`, whose output has done so.
 ///
 /// # Errors
 /// When there are any.
@@ -479,7 +480,7 @@ pub fn self_invocation(global: &GlobalArgs, inventory: &Path) -> Result<SelfInvo
     })
 }
 
-/// Creates the registry of all drivers for services' own protocols.
+/// Creates the registry of drivers for services' own protocols; it has the one driver that is built in.
 #[must_use]
 pub fn create_drivers() -> DriverRegistry {
     DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::driver::KafkaDriver))
@@ -525,7 +526,7 @@ fn ask_password(global: &GlobalArgs) -> Result<Option<String>, CommandFailure> {
     })
 }
 
-/// Starts a task for Ctrl-C: the first ends the run after the current steps, the second ends sdtd at once.
+/// Starts a task for Ctrl-C: the first requests `stop` and warns through `events`, the second ends sdtd at once.
 fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandle {
     let stop = stop.clone();
     let task = tokio::spawn(async move {
@@ -594,7 +595,7 @@ impl CommandRun {
         report::RunLog::path_of_run(&self.state_folder(), &self.id)
     }
 
-    /// Returns the record of whether the cluster's last change was verified.
+    /// Returns the marker file that tells whether the cluster's last change was verified; it does not read it.
     #[must_use]
     pub fn verification_state(&self) -> VerificationState {
         VerificationState::of_cluster(&self.state_folder())

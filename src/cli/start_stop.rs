@@ -12,7 +12,7 @@ use super::roll_args::RollArgs;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd start` and `sdtd stop`.
+/// Arguments of `sdtd start` and `sdtd stop`: the inventory, the selected instances, and whether to show timings.
 #[derive(Debug, Args)]
 pub struct StartStopArgs {
     #[command(flatten)]
@@ -24,7 +24,7 @@ pub struct StartStopArgs {
     timings: TimingsArg,
 }
 
-/// Arguments of `sdtd restart`.
+/// Arguments of `sdtd restart`: those of `sdtd start`, and the options for rolling restarts.
 #[derive(Debug, Args)]
 pub struct RestartArgs {
     #[command(flatten)]

@@ -19,7 +19,7 @@ use crate::report::{format_duration, standard_output};
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd status`.
+/// Arguments of `sdtd status`: the inventory, and whether to show the status again every two seconds.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     #[command(flatten)]
@@ -32,7 +32,7 @@ pub struct StatusArgs {
 /// How long `--watch` waits before it shows the status again.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The status of an instance, as a table row or in JSON.
+/// An instance's state, role, version, uptime, memory, restarts, address and health, as a table row or in JSON.
 #[derive(Debug, Clone, Serialize)]
 struct InstanceRow {
     instance: String,
@@ -50,7 +50,7 @@ struct InstanceRow {
     leaving: bool,
 }
 
-/// The JSON output of `sdtd status`.
+/// The JSON output of `sdtd status`: overall health, instances, jobs, unreachable hosts, and notes.
 #[derive(Serialize)]
 struct StatusDocument<'a> {
     v: u32,
@@ -70,7 +70,7 @@ struct StatusDocument<'a> {
     security: Vec<Problem>,
 }
 
-/// Runs `sdtd status`: prints the state of all instances, repeatedly with `--watch`.
+/// Runs `sdtd status`: prints all instances and jobs, repeatedly with `--watch`; fails if any is unhealthy.
 ///
 /// # Errors
 /// As the exit codes tell: 3 when a host can't be reached, 4 when an instance or a job is unhealthy.
@@ -87,7 +87,7 @@ pub async fn run(global: &GlobalArgs, args: &StatusArgs) -> Result<(), CommandFa
     result
 }
 
-/// Reads the state of all hosts and instances once, prints it, and returns an error if anything is unhealthy.
+/// Probes and prints all instances and jobs once, with notes; fails if one is unhealthy or a host is unreachable.
 async fn print_status(
     global: &GlobalArgs,
     args: &StatusArgs,

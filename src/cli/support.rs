@@ -14,7 +14,7 @@ use crate::support::{SupportInput, format_timestamp, gather_bundle};
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd support`.
+/// Arguments of `sdtd support`: the inventory, the file to write, and the number of log lines of each instance.
 #[derive(Debug, Args)]
 pub struct SupportArgs {
     #[command(flatten)]

@@ -10,7 +10,7 @@ use crate::report::{self, Output, standard_output, top_screen};
 use super::live_cluster::{MessageService, with_reachable_hosts};
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
-/// Arguments of `sdtd top`.
+/// Arguments of `sdtd top`: the inventory, and whether to print one snapshot instead of the live screen.
 #[derive(Debug, Args)]
 pub struct TopArgs {
     #[command(flatten)]
@@ -20,7 +20,7 @@ pub struct TopArgs {
     once: bool,
 }
 
-/// Runs `sdtd top` until the user quits, or prints one snapshot if there is no terminal or `--once` is given.
+/// Runs `sdtd top` until the user quits, or prints one snapshot with `--once`, with `--json`, or without a terminal.
 ///
 /// # Errors
 /// When no host can be reached.

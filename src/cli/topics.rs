@@ -20,7 +20,7 @@ use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd topics`.
+/// Arguments of `sdtd topics`: only its subcommand, which is list, describe, create, alter, delete, elect or apply.
 #[derive(Debug, Args)]
 pub struct TopicsArgs {
     #[command(subcommand)]
@@ -103,7 +103,7 @@ fn parse_setting(text: &str) -> Result<(String, String), String> {
 }
 
 impl TopicsCommand {
-    /// Returns the inventory, taking it out of the topic names if it is among them; fails if that leaves no topic.
+    /// Returns the subcommand's inventory, and separates it from the topic names if needed; fails if no topic is left.
     fn take_inventory(&mut self) -> Result<InventoryArg, CommandFailure> {
         match self {
             Self::List { inventory, .. } | Self::Apply { inventory } => Ok(inventory.clone()),
@@ -137,7 +137,8 @@ impl TopicsCommand {
     }
 }
 
-/// Runs `sdtd topics`: lists or describes topics, or creates, alters or deletes them, or elects leaders, after asking.
+/// Runs `sdtd topics`: lists, describes, creates, alters, deletes or applies topics, or elects leaders.
+/// Changes ask the user first.
 ///
 /// # Errors
 /// As the exit codes tell.
@@ -310,7 +311,7 @@ fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFail
         .map_err(output_error)
 }
 
-/// Shows which topics would be created or changed, asks the user, and applies this under the cluster's lock.
+/// Shows the changes that `wanted` needs, asks, and applies them under the lock; refuses if they differ by then.
 async fn confirm_and_change_topics(
     global: &GlobalArgs,
     run: &CommandRun,

@@ -13,7 +13,7 @@ use super::deploy::ask_to_continue;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd unlock`.
+/// Arguments of `sdtd unlock`: only the inventory.
 #[derive(Debug, Args)]
 pub struct UnlockArgs {
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub async fn run(global: &GlobalArgs, args: &UnlockArgs) -> Result<(), CommandFa
     }
 }
 
-/// Shows who holds the cluster's lock, asks the user, and removes the lock. Returns the headline of the run.
+/// Shows who holds the cluster's lock, asks, and breaks it; returns a headline, also if the cluster was not locked.
 async fn remove_lock(
     global: &GlobalArgs,
     run: &CommandRun,

@@ -18,7 +18,7 @@ use super::roll_args::RollArgs;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd upgrade`.
+/// Arguments of `sdtd upgrade`: the service, its new version or `--finalize`, inventory, restart options, timings.
 #[derive(Debug, Args)]
 #[command(
     override_usage = "sdtd upgrade [OPTIONS] <SERVICE> <VERSION> [INVENTORY]\n       \

@@ -7,7 +7,7 @@ use etcetera::BaseStrategy;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 
-/// The folders for sdtd's own files on this machine.
+/// The folders for sdtd's own files on this machine: its cache, its state with run logs, and the roots of local hosts.
 #[derive(Debug, Clone)]
 pub struct UserFolders {
     /// Files that can be created again, such as downloaded packages.

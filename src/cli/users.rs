@@ -39,7 +39,7 @@ pub enum UsersCommand {
     },
 }
 
-/// Arguments of `sdtd users show`.
+/// Arguments of `sdtd users show`: the login, the kind of client, whether to use outside addresses, and the inventory.
 #[derive(Debug, Args)]
 pub struct ShowUserArgs {
     /// The login: the name of a user, or one of its `logins`.
@@ -85,7 +85,7 @@ pub async fn run(global: &GlobalArgs, command: &UsersCommand) -> Result<(), Comm
     .await
 }
 
-/// The run and the service on which the subcommands work.
+/// The global options, the run and the service with which the subcommands of `sdtd users` work.
 struct UserCommands<'a> {
     global: &'a GlobalArgs,
     run: &'a CommandRun,
@@ -202,7 +202,7 @@ impl UserCommands<'_> {
             .map_err(output_error)
     }
 
-    /// Asks the user, and deletes a login from the secrets and the cluster; fails if the inventory lists it.
+    /// Asks, and deletes a login from the cluster and the secrets; refuses an unknown one, or one in the inventory.
     async fn delete_login(&self, login: &str) -> Result<(), CommandFailure> {
         let (users, request) = (self.service.require_users()?, self.service.driver_request());
         let wanted = &self.run.session.cluster.security.logins;

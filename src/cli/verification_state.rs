@@ -19,13 +19,13 @@ impl VerificationState {
         self.0.exists()
     }
 
-    /// Records that the cluster is about to change, so that it must be verified.
+    /// Creates the marker file, so that the coming change must be verified; ignores a failure to write it.
     pub fn set_pending(&self) {
         // If this fails, writing the run's log in the same folder fails too, and that is reported.
         let _ = std::fs::write(&self.0, "");
     }
 
-    /// Records that the cluster was verified.
+    /// Records that the cluster was verified by deleting the marker file; ignores errors.
     pub fn clear_pending(&self) {
         let _ = std::fs::remove_file(&self.0);
     }

@@ -19,7 +19,7 @@ use sdtd_run::verify::Prober;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd verify`.
+/// Arguments of `sdtd verify`: only the inventory.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
     #[command(flatten)]
@@ -35,7 +35,7 @@ const AT_ONCE: usize = 64;
 /// The pause between two attempts of a check.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Runs `sdtd verify`: checks all instances, quorums and services, and returns an error if any check fails.
+/// Runs `sdtd verify`: checks all instances, quorums and services; records the cluster as verified, or fails.
 ///
 /// # Errors
 /// As the exit codes tell.
@@ -114,7 +114,7 @@ enum CheckSubject {
     Service(ServiceName),
 }
 
-/// Lists all checks for a cluster, without those of unreachable hosts.
+/// Lists the checks of each instance on a reachable host, of each quorum, and of each service that has instances.
 fn cluster_checks(view: &ClusterView) -> Vec<VerifyCheck> {
     let mut checks = Vec::new();
     for role in &view.roles {

@@ -30,7 +30,7 @@ use super::{GlobalArgs, InventoryArg, output_error, print_text};
 /// The longest delay of an alert for which a check waits; longer ones span several checks.
 const LONGEST_WAIT_S: u64 = 60;
 
-/// Arguments of `sdtd watch`.
+/// Arguments of `sdtd watch`: inventory, check once or at an interval, webhook, command, alert delay, send a test.
 #[derive(Debug, Args)]
 pub struct WatchArgs {
     #[command(flatten)]
@@ -65,7 +65,8 @@ impl WatchArgs {
     }
 }
 
-/// What one check passes on to the next, in the file `watch.json` of the cluster's state folder.
+/// The tracked conditions and the open alerts that one check passes on to the next.
+/// They are in the file `watch.json` of the cluster's state folder.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct WatchMemory {
     tracker: AlertTracker,
@@ -79,7 +80,7 @@ impl WatchMemory {
         serde_json::from_slice(&bytes).unwrap_or_default()
     }
 
-    /// Replaces the file in one step.
+    /// Writes this as JSON to `path`, replacing the file in one step; creates its folder if needed.
     fn save_to(&self, path: &Path) -> anyhow::Result<()> {
         let folder = path.parent().unwrap_or(path);
         std::fs::create_dir_all(folder)?;
@@ -90,7 +91,7 @@ impl WatchMemory {
     }
 }
 
-/// Runs `sdtd watch`: checks the cluster once or until Ctrl-C, and sends the alerts that have begun or ended.
+/// Runs `sdtd watch`: checks the cluster once or until Ctrl-C and sends alerts; `--test` only sends a made-up one.
 ///
 /// # Errors
 /// When the inventory is wrong at the start; with `--once` also when an alert is open or can't be sent.
@@ -124,7 +125,7 @@ pub async fn run(global: &GlobalArgs, args: &WatchArgs) -> Result<(), CommandFai
     }
 }
 
-/// Checks the cluster, and sends what has begun or ended; fails if an alert is open or can't be sent.
+/// Checks health and drift, sends and saves the alerts that began or ended; fails if one is open or can't be sent.
 async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), CommandFailure> {
     let mut run = begin_silent_run(
         global,
@@ -193,7 +194,8 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     }
 }
 
-/// Adds snapshots to the tracker until no alert with a short delay is pending, or a run is active; returns the last.
+/// Feeds the tracker for up to 2 minutes, until no short alert delay is pending or a run is active.
+/// Returns the last snapshot.
 async fn wait_for_pending_alerts(
     collector: &Collector,
     args: &WatchArgs,

@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 /// The header that the page's script adds to each POST.
 const SCRIPT_HEADER: &str = "x-sdtd-request";
 
-/// Where a dashboard runs.
+/// Where a dashboard runs: on the operator's machine, or on a host of the cluster with a token for its peers.
 pub enum DashboardPlace {
     /// On the operator's machine, with SSH to the hosts.
     Operator,
@@ -29,7 +29,7 @@ pub enum DashboardPlace {
     },
 }
 
-/// What the command line allows.
+/// A dashboard's place, address, host names and password, and whether it allows actions and shows messages.
 pub struct AccessOptions {
     /// Where the dashboard runs.
     pub place: DashboardPlace,
@@ -45,7 +45,7 @@ pub struct AccessOptions {
     pub shows_messages: bool,
 }
 
-/// What a route gives access to.
+/// What a route gives access to: nothing of the cluster, its state, logs, the peer report, messages, or actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Permission {
     /// Nothing of the cluster: scripts, styles, and the login.
@@ -112,7 +112,7 @@ impl AccessGuard {
             .unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// Replaces the token if this is the right one, and returns the session's `Set-Cookie` value.
+    /// Uses up the one-time token and makes a new one; returns the session's `Set-Cookie` value, `None` if it is wrong.
     pub(super) fn redeem_token(&self, given: &str) -> Option<String> {
         let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
         is_same_secret(given, &token).then(|| {
@@ -136,7 +136,7 @@ impl AccessGuard {
         }
     }
 
-    /// Checks a request for a route with this permission by the rules of this module.
+    /// Refuses a request if its `Host`, `Origin` or login is wrong, or if the options do not allow this permission.
     pub(super) fn check_request(
         &self,
         method: &Method,
@@ -182,7 +182,8 @@ impl AccessGuard {
         }
     }
 
-    /// Whether a `Host` header names this server. Any port is accepted, for tunnels and proxies.
+    /// Whether a `Host` header is `localhost`, a known name, or an IP address (only loopback with login links).
+    /// Any port is accepted, for tunnels and proxies.
     fn is_own_host(&self, header: &str) -> bool {
         let Ok(authority) = header.parse::<Authority>() else {
             return false;
@@ -251,7 +252,7 @@ fn find_basic_password(headers: &HeaderMap) -> Option<String> {
     Some(credentials.split_once(':')?.1.to_owned())
 }
 
-/// Generates a random text of 122 bits.
+/// Generates a secret of 32 hexadecimal digits from a random UUID, which has 122 random bits.
 fn generate_secret() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster_state::ClusterState;
 
-/// The actions that the page offers.
+/// The actions that the page offers: start, restart, scale, rebalance, change replicas, replace a host, run a drill.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum ActionKind {
@@ -17,7 +17,7 @@ enum ActionKind {
     Drill,
 }
 
-/// The fields of an action's form.
+/// The fields of an action's form: its kind, its target, a number of members or replicas, and a replacement host.
 #[derive(Debug, Deserialize)]
 pub(super) struct ActionForm {
     kind: ActionKind,
@@ -32,7 +32,7 @@ pub(super) struct ActionForm {
     replacement: String,
 }
 
-/// The names that the forms offer.
+/// The names that the forms of actions offer: services and instances, scalable roles, topics, hosts and drills.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct ActionChoices {
     /// The services, followed by the instances.
@@ -86,7 +86,7 @@ impl ActionChoices {
 }
 
 impl ActionForm {
-    /// Returns the arguments of the equivalent command; `None` if the form has a name that is not among the choices.
+    /// Returns the arguments of the equivalent command; `None` if a name is not a choice, or looks like an option.
     pub fn to_arguments(&self, choices: &ActionChoices) -> Option<Vec<String>> {
         let Self {
             target,

@@ -19,7 +19,7 @@ use crate::report::{ANSWERS_VARIABLE, YES_NO_HINT};
 /// The most bytes of output that are kept; the run's log has all of it.
 const OUTPUT_LIMIT: usize = 1 << 20;
 
-/// What the page shows of an action.
+/// What the page shows of an action: its command, process ID, output, open question, stop request and exit code.
 #[derive(Debug, Serialize)]
 pub(super) struct ActionProgress {
     /// The equivalent command line.
@@ -36,7 +36,7 @@ pub(super) struct ActionProgress {
     pub exit: Option<i32>,
 }
 
-/// A question of an action to the user.
+/// A question of an action that waits for the user: its ID, its text, and whether yes or no answers it.
 #[derive(Debug, Serialize)]
 pub(super) struct OpenQuestion {
     /// What an answer must name, so that an old page can't confirm a plan that it has not shown.
@@ -46,7 +46,7 @@ pub(super) struct OpenQuestion {
     pub is_yes_no: bool,
 }
 
-/// A child process with its output so far.
+/// The child process of an action, with its command line, input, output so far, and the number of answers given.
 struct ActionProcess {
     command: String,
     child: Child,
@@ -100,7 +100,7 @@ impl ActionRunner {
             .map(|process| lock_mutex(process).read_progress())
     }
 
-    /// Starts sdtd with these arguments; fails while the last action runs.
+    /// Starts sdtd with these arguments as a child, and a thread that keeps its output; fails if an action still runs.
     pub fn start_action(
         &self,
         invocation: &SelfInvocation,
@@ -176,8 +176,9 @@ impl ActionRunner {
         Ok(())
     }
 
-    /// Sends Ctrl-C to the action with this process ID, which then ends after the steps under way.
-    /// It does so only once: a second Ctrl-C would end the action in the middle of a step.
+    /// Closes the input of the action with this process ID and sends it Ctrl-C; ignores other IDs and repeated calls.
+    /// The action then ends after the steps under way.
+    /// A second Ctrl-C would end the action in the middle of a step.
     pub fn interrupt_action(&self, pid: u32) -> io::Result<()> {
         let current = lock_mutex(&self.current);
         let mut process = current

@@ -56,7 +56,7 @@ pub async fn send_alerts_forever(
     }
 }
 
-/// What a dashboard remembers between two rounds of sending, besides what it reports to its peers.
+/// The alerts that a dashboard tracks, their delay, and when it started, may send again, and got its turn to send.
 struct AlertSender {
     tracker: AlertTracker,
     alert_after: Option<Duration>,
@@ -86,7 +86,8 @@ impl AlertSender {
         now >= self.turn_began + HANDOVER
     }
 
-    /// Tracks the alerts of a snapshot, and returns the first that has begun or ended and should be sent.
+    /// Tracks a snapshot's alerts, and returns the first begin or end to send; holds back those that a run causes.
+    /// The end of a trend is held back too, until this dashboard has watched long enough to tell.
     fn find_next_change(
         &mut self,
         snapshot: &ClusterSnapshot,
@@ -112,7 +113,7 @@ impl AlertSender {
         })
     }
 
-    /// Sends a change and records it; after a failure, records the cause and pauses.
+    /// Sends an alert's begin or end, prints a note and records it; a failure is recorded, and pauses sending for 10 s.
     async fn send_change(
         &mut self,
         dashboard: &Dashboard,

@@ -21,7 +21,7 @@ pub(super) fn read_web_file(path: &str) -> Option<String> {
     Some(WEB_FILES.get_file(path)?.contents_utf8()?.to_owned())
 }
 
-/// Joins the texts of files in `web/`.
+/// Joins the texts of embedded files of `web/` with line breaks; skips those that do not exist.
 pub(super) fn join_web_files(paths: &[&str]) -> String {
     let texts: Vec<String> = paths
         .iter()

@@ -25,7 +25,8 @@ const RUN_COUNT: usize = 50;
 /// The seconds after which a condition that also occurs in normal work is shown, such as a new topic without a leader.
 const SETTLING_S: u64 = 6;
 
-/// The connections to a cluster's hosts, and everything about the cluster that only a run of sdtd changes.
+/// A dashboard's collector, peers, prober and message client, with the cluster's diagram, scalable roles and drills.
+/// It has everything about the cluster that only a run of sdtd changes.
 pub struct ClusterConnection {
     /// The collector. It samples all brokers, and all hosts or only the one on which it runs.
     pub collector: Collector,
@@ -47,7 +48,7 @@ pub struct ClusterConnection {
     pub drills: Vec<DrillSpec>,
 }
 
-/// The cluster at one moment, as pages show it.
+/// The cluster at one moment, as pages show it: connection, snapshot, alerts, diagnoses, planned memory and runs.
 #[derive(Default)]
 pub(super) struct ClusterState {
     /// `None` until the hosts have been asked for the first time.
@@ -65,7 +66,7 @@ pub(super) struct ClusterState {
     pub runs: Vec<PastRun>,
 }
 
-/// What is remembered from one state to the next.
+/// Builds the states that pages show, and remembers alerts, diagnoses and summaries of runs from one to the next.
 #[derive(Default)]
 pub(super) struct StateBuilder {
     /// Whether diagnoses have lines of logs.
@@ -78,7 +79,8 @@ pub(super) struct StateBuilder {
 }
 
 impl StateBuilder {
-    /// Takes a snapshot, adds it to the timeline, and returns the new state. It waits for no host.
+    /// Takes a snapshot, adds it to the timeline, and returns the state with the alerts that have lasted long enough.
+    /// It starts to diagnose instances that went down, but waits for no host.
     pub fn build_state(
         &mut self,
         connection: &Arc<ClusterConnection>,
@@ -125,7 +127,7 @@ impl StateBuilder {
         }
     }
 
-    /// Reads the logs of the newest runs in a cluster's state folder, as far as they have changed.
+    /// Keeps summaries of the 50 newest runs in a state folder, reading only the logs whose length has changed.
     pub fn refresh_runs(&mut self, state_folder: &Path) {
         let mut previous = std::mem::take(&mut self.runs);
         for log in list_logs(state_folder)
@@ -141,7 +143,7 @@ impl StateBuilder {
         }
     }
 
-    /// Starts to ask why each instance is down that was not before, and returns the answers so far.
+    /// Starts to diagnose newly down instances, forgets recovered ones, and returns the answers so far by alert key.
     fn collect_diagnoses(
         &mut self,
         connection: &ClusterConnection,

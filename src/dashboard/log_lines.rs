@@ -65,7 +65,8 @@ pub(super) async fn send_log_lines(
     ))
 }
 
-/// Fetches the last `count` lines of an instance's log that contain a text, with secrets masked, or the error.
+/// Returns template values with an instance's last `count` log lines that contain a text, masked, or with the error.
+/// A search ignores case, and reads only the last 500 lines.
 async fn read_log_values(
     prober: &Prober,
     instance: &InstanceView,

@@ -41,7 +41,8 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a partition may be unavailable before it is reported as missing.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The form of a search. Empty fields set no condition.
+/// The form of a message search: topic, conditions on key, text and field, start, follow, and where to resume.
+/// Empty fields set no condition.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct SearchQuery {
@@ -75,7 +76,7 @@ impl SearchQuery {
         })
     }
 
-    /// Returns where reading starts: as given, else at the start for a search, else a few messages before the end.
+    /// Returns where reading starts: as given, else the start for a search that does not follow, else the last 10.
     fn start_position(&self) -> Result<LogPosition, String> {
         let is_search = [&self.key, &self.contains, &self.field]
             .iter()
@@ -140,7 +141,7 @@ impl SearchSink {
         result.map_err(|problem| [vec![problem.cause], problem.log].concat().join("; "))
     }
 
-    /// Whether a search has as many hits as one page shows.
+    /// Whether a search has the 100 hits that one page shows; never while it follows a topic.
     fn is_page_full(&self) -> bool {
         !self.query.follow && self.found >= HIT_LIMIT
     }
@@ -246,7 +247,7 @@ fn find_client(dashboard: &Dashboard) -> Result<Arc<dyn MessageClient>, String> 
     client.ok_or_else(|| "no service with topics is connected".to_owned())
 }
 
-/// Starts a search, and streams its hits and its progress.
+/// Starts a message search, and streams its hits, progress or error as server-sent events; at most four run at once.
 pub(super) async fn stream_search(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<SearchQuery>,
@@ -298,7 +299,7 @@ pub(super) async fn stream_search(
         .into_response()
 }
 
-/// The place of one message.
+/// The place of one message: its topic, partition and offset.
 #[derive(Debug, Deserialize)]
 pub(super) struct MessageAddress {
     topic: String,

@@ -30,7 +30,8 @@ pub(super) fn render_template(name: &str, language: PageLanguage, values: Value)
     })
 }
 
-/// Creates the template engine. Filters for numbers show `?` for one that is unknown.
+/// Creates the template engine for `web/pages/`, with `t` to translate, and filters for numbers, times and quoting.
+/// Filters for numbers show `?` for one that is unknown.
 fn create_environment() -> Environment<'static> {
     let mut environment = Environment::new();
     environment.set_loader(|name| Ok(read_web_file(&format!("pages/{name}"))));

@@ -15,7 +15,7 @@ use crate::report::{Output, PlainReporter, SecretMask, Verbosity, read_log, repl
 use super::cluster_state::ClusterState;
 use super::translation::PageLanguage;
 
-/// Something that happened, as the charts mark it and the overview lists it.
+/// A run or an instance's transition, with its time and text, as the charts mark it and the overview lists it.
 #[derive(Debug, serde::Serialize)]
 pub(super) struct ChartMark {
     /// In seconds since 1970.
@@ -55,7 +55,7 @@ pub(super) fn status_values(state: &ClusterState) -> Value {
     }
 }
 
-/// Lists the hosts that nothing samples, since the dashboard runs on the other hosts only.
+/// Lists the hosts that the diagram has and the snapshot lacks, since no dashboard runs on them to sample them.
 fn list_unsampled_hosts(state: &ClusterState) -> Vec<&str> {
     let hosts = state
         .connection
@@ -145,7 +145,7 @@ pub(super) fn instance_values(
     }
 }
 
-/// Returns a word for an instance: what is wrong with it, else its role, else that it runs.
+/// Returns an instance's badge: its outage, else `?` if it was not sampled, else its role, else `running`.
 fn instance_badge(
     state: &ClusterState,
     instance: &InstanceSnapshot,
@@ -173,7 +173,7 @@ fn instance_badge(
     }
 }
 
-/// Draws the diagram with the state of each instance, and the first rate of each service on its arrow.
+/// Draws the diagram as SVG with each instance's state and each service's first rate; empty before connecting.
 pub(super) fn draw_live_diagram(state: &ClusterState, language: PageLanguage) -> Value {
     let mut overlay = DiagramOverlay::default();
     let mut rates: BTreeMap<&str, (&str, f64)> = BTreeMap::new();
@@ -245,7 +245,8 @@ pub(super) fn group_values(group: &GroupSnapshot) -> Value {
     }
 }
 
-/// Returns a run with its plan and all its output, as `sdtd history show` prints them; none for an unknown ID.
+/// Reads a run's log, and returns its summary with its output as text; `None` for an unknown ID or an unreadable log.
+/// The output is what `sdtd history show` prints, with the plan.
 pub(super) fn run_values(state: &ClusterState, id: &str) -> Option<Value> {
     let run = state.runs.iter().find(|run| run.run == id)?;
     let (output, captured) = Output::captured();

@@ -45,7 +45,7 @@ const LISTED_MARKS: usize = 12;
 /// The parameters in a request's address.
 pub(super) type QueryParameters = BTreeMap<String, String>;
 
-/// A page as one browser wants it.
+/// A request for a page: the dashboard, the page's name, the query parameters and the headers.
 pub(super) struct PageRequest {
     pub dashboard: Arc<Dashboard>,
     pub page: &'static str,
@@ -85,7 +85,7 @@ impl PageRequest {
             .into_response()
     }
 
-    /// Renders the page's template as an extension of a layout.
+    /// Renders the page's template inside `layout`, with the current state, in the request's language.
     fn render_in_layout(&self, layout: &'static str) -> String {
         let (state, language) = (
             self.dashboard.current_state(),
@@ -176,7 +176,7 @@ fn format_chart_points(dashboard: &Dashboard, language: PageLanguage, count: usi
     json!({ "points": points, "marks": marks }).to_string()
 }
 
-/// Returns a handler that passes each request for a page to `respond`.
+/// Returns a GET handler that passes each request for a page to `respond`.
 pub(super) fn page_handler<R: IntoResponse + Send + 'static>(
     page: &'static str,
     respond: fn(PageRequest) -> R,

@@ -36,7 +36,7 @@ const ANSWER_LIMIT: u64 = 4 << 20;
 /// How often the numbers are fetched that only Prometheus gets. They are ten times the rest of a report.
 const EXPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a dashboard tells the others each second.
+/// What a dashboard tells the others each second: its host's samples, diagnoses and planned memory, and sent alerts.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct PeerReport {
     pub samples: HostReport,
@@ -49,7 +49,7 @@ pub(super) struct PeerReport {
     pub sender_state: SenderState,
 }
 
-/// Why the dashboard of a host has given no report.
+/// Why a host's dashboard has given no report: not asked yet, the host is silent, or the dashboard is down or faulty.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum PeerFailure {
     NotAskedYet,
@@ -67,7 +67,7 @@ struct PeerDashboard {
 }
 
 impl PeerDashboard {
-    /// Fetches a report each second for ever, and keeps the last one or the failure.
+    /// Fetches a report each second for ever, and keeps it or the failure; numbers for Prometheus only every 10 s.
     async fn poll_forever(self: Arc<Self>, prober: Prober, token: String) {
         let mut timer = tokio::time::interval(Duration::from_secs(1));
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

@@ -51,7 +51,7 @@ type RouteEntry = (String, Permission, MethodRouter<Arc<Dashboard>>);
 /// What each path gives access to.
 type RoutePermissions = Arc<BTreeMap<String, Permission>>;
 
-/// Returns all routes.
+/// Returns the path, permission and handler of each route: the fixed ones, and each page with its stream of updates.
 fn build_route_table() -> Vec<RouteEntry> {
     let fixed = [
         (
@@ -116,7 +116,7 @@ pub fn list_routes() -> Vec<String> {
         .collect()
 }
 
-/// Answers requests for ever.
+/// Serves all routes of a dashboard on this listener for ever; each request passes the access check first.
 ///
 /// # Errors
 /// When the listener fails.
@@ -226,7 +226,7 @@ fn send_asset(content_type: &'static str, paths: &[&str]) -> Response {
     (headers, join_web_files(paths)).into_response()
 }
 
-/// Answers with the metrics of the last snapshot, for Prometheus.
+/// Answers with the metrics of the last snapshot for Prometheus; with 503 before the cluster is connected.
 async fn send_metrics(State(dashboard): State<Arc<Dashboard>>) -> Response {
     let state = dashboard.current_state();
     if state.connection.is_none() {
@@ -309,7 +309,8 @@ async fn log_in(State(dashboard): State<Arc<Dashboard>>, Form(form): Form<LoginF
         .into_response()
 }
 
-/// Starts the command of an action's form. It changes nothing before its plan is confirmed.
+/// Starts the command of an action's form; answers 403 on a host, 400 for an unknown name, 409 if another one runs.
+/// The command changes nothing before its plan is confirmed.
 async fn start_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<ActionForm>,
@@ -340,7 +341,7 @@ struct AnswerForm {
     answer: String,
 }
 
-/// Passes the user's answer to the action.
+/// Passes the user's answer to the running action; answers 204, or 409 if that question is no longer open.
 async fn answer_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<AnswerForm>,
@@ -366,7 +367,7 @@ async fn interrupt_action(
     action_response(dashboard.actions.interrupt_action(form.pid))
 }
 
-/// Answers a request about an action: with nothing, or with the error as a conflict.
+/// Answers a request about an action: with 204 if it succeeded, else with 409 and the error's text.
 fn action_response(result: io::Result<()>) -> Response {
     match result {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),

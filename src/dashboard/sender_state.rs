@@ -17,7 +17,7 @@ pub(super) struct SenderState {
     messages: BTreeMap<String, LastMessage>,
 }
 
-/// The last message that any dashboard has sent about an alert.
+/// The number of messages that all dashboards have sent about an alert, and the alert unless the last one ended it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct LastMessage {
     /// How many messages about it were sent. The dashboard that knows of the most is right.
@@ -37,14 +37,14 @@ impl SenderState {
         )
     }
 
-    /// Records that a change was sent.
+    /// Counts a sent message about an alert, and records the alert as open or as over.
     pub fn record_change(&mut self, change: AlertChange) {
         let message = self.messages.entry(change.alert.key()).or_default();
         message.count += 1;
         message.open = (!change.is_over).then_some(change.alert);
     }
 
-    /// Takes over each of a peer's last messages that is newer than the one known here.
+    /// Takes over a peer's last message about each alert for which the peer has counted more messages.
     pub fn merge_messages(&mut self, peer: Self) {
         for (key, theirs) in peer.messages {
             let ours = self.messages.entry(key).or_default();

@@ -20,7 +20,7 @@ const TICK: Duration = Duration::from_millis(500);
 /// The most searches for messages at a time; each buffers a response of every broker.
 const MAX_SEARCHES: usize = 4;
 
-/// The files on the operator's machine that a dashboard needs for actions, and to list runs.
+/// How a dashboard on the operator's machine starts sdtd for actions, and the folder with the logs of runs.
 pub struct OperatorFiles {
     /// The program, inventory and options of actions.
     pub invocation: SelfInvocation,
@@ -80,7 +80,7 @@ impl Dashboard {
             .is_some_and(|progress| progress.exit.is_none())
     }
 
-    /// Takes snapshots for ever, and passes them to the open pages.
+    /// Takes two snapshots a second for ever, updates the open pages, and signals when a new connection is needed.
     pub async fn refresh_forever(self: Arc<Self>) {
         let mut builder = StateBuilder::default();
         builder.reads_logs = self.guard.allows_permission(Permission::Logs);

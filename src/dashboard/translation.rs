@@ -17,7 +17,7 @@ static FRENCH: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
     serde_json::from_str(&read_web_file("fr.json").unwrap_or_default()).unwrap_or_default()
 });
 
-/// A language of the pages.
+/// A language of the pages: English or French.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PageLanguage {
     English,

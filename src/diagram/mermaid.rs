@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use sdtd_plan::diagram::Diagram;
 
-/// Formats a diagram as a Mermaid flowchart.
+/// Formats a diagram as a Mermaid flowchart: the services with arrows between them, and each host with its instances.
 #[must_use]
 pub fn to_mermaid(diagram: &Diagram) -> String {
     let mut out = format!("---\ntitle: {}\n---\nflowchart TB\n", diagram.title);

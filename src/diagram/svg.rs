@@ -35,7 +35,7 @@ const STRONG: &str = r##"class="strong" fill="#1c2330" font-size="13" font-weigh
 /// The attributes of ports, addresses and versions.
 const FAINT: &str = r##"class="faint" fill="#556070" font-size="11""##;
 
-/// The live states that a page shows in a diagram.
+/// The live states that a page shows in a diagram: a badge for each instance, and a rate for each service.
 #[derive(Debug, Default)]
 pub struct DiagramOverlay {
     /// The role or the fault of each instance.
@@ -62,7 +62,7 @@ struct Rectangle {
     height: usize,
 }
 
-/// The places of all boxes of a diagram.
+/// The layout of a diagram: a row for each service, a column for each group of hosts, lanes for arrows, and its size.
 struct GridLayout<'a> {
     /// The box of each service.
     rows: Vec<Rectangle>,

@@ -15,7 +15,7 @@ pub const ANSWERS_VARIABLE: &str = "SDTD_ANSWERS_ON_STDIN";
 /// The end of a yes-or-no question.
 pub const YES_NO_HINT: &str = " [y/N] ";
 
-/// Whether a program shows the output to the user, and passes their confirmations to standard input.
+/// Whether `SDTD_ANSWERS_ON_STDIN` is set: a program shows the output, and passes the user's answers to standard input.
 #[must_use]
 pub fn is_answered_by_program() -> bool {
     std::env::var_os(ANSWERS_VARIABLE).is_some()
@@ -33,7 +33,7 @@ pub fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Prints a question to standard error, and reads a line as the answer.
+/// Prints a question to standard error, and returns the next line of input, trimmed; fails at the end of the input.
 ///
 /// # Errors
 /// When nobody is there to answer, or the answer is the end of the input (Ctrl-D).
@@ -78,7 +78,7 @@ pub fn ask_until_valid<T>(
     }
 }
 
-/// Asks a yes-or-no question. Anything but yes means no.
+/// Asks a yes-or-no question; only `y`, `yes`, `o` and `oui` in any case mean yes, and the end of the input means no.
 ///
 /// # Errors
 /// When nobody is there to answer.
@@ -107,7 +107,7 @@ pub fn print_note(text: &str) {
     let _ = writeln!(anstream::stderr().lock(), "note: {text}");
 }
 
-/// Prints a failure to standard error, or as a JSON object to standard output.
+/// Prints a failure with secrets masked: to standard error, or as a JSON object to standard output.
 pub fn print_failure(failure: &CommandFailure, as_json: bool) {
     // If this can't be written, there is nowhere to report that.
     let _ = if as_json {

@@ -55,7 +55,7 @@ pub(super) fn format_number(number: f64) -> String {
     )
 }
 
-/// Returns the cells with a host's CPU, disk and network load.
+/// Returns six cells of a host's load: CPU, disk busy, bytes written, link busy, bytes received and bytes sent.
 pub(super) fn format_host_usage_cells(usage: &HostUsage) -> [String; 6] {
     [
         format_percent(usage.cpu),
@@ -103,7 +103,7 @@ pub(super) fn build_hosts_table(hosts: &[HostSnapshot]) -> TextTable {
     }
 }
 
-/// Returns the table of instances with their state, CPU, memory and metrics.
+/// Returns the table of instances, sorted by name, with their state, CPU, memory and metrics.
 pub(super) fn build_instances_table<'a>(
     instances: impl Iterator<Item = &'a InstanceSnapshot>,
 ) -> TextTable {

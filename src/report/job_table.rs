@@ -11,7 +11,7 @@ use sdtd_plan::job_model::{JobState, JobsByEngine, ObservedJob, RolloutPhase};
 use super::output::Output;
 use super::style::remove_control_characters;
 
-/// The status of a job, as a table row or in JSON.
+/// A job's engine, state, health, errors, latest run and restore point, as a table row or in JSON.
 #[derive(Debug, Serialize)]
 pub struct JobRow {
     job: JobName,
@@ -31,7 +31,7 @@ pub struct JobRow {
 }
 
 impl JobRow {
-    /// Creates the row of a job that its engine has a record of.
+    /// Creates the row of a deployed job, noting how the inventory differs; a rejected rollout counts as failed.
     fn of_deployed(
         cluster: &Cluster,
         engine: &ServiceName,

@@ -34,7 +34,7 @@ pub(super) fn phase_heading(name: &str) -> String {
     strong(phase_title(name))
 }
 
-/// Returns the title of a phase for people, such as `Planning` for `plan`.
+/// Returns the title of a phase for people, such as `Planning` for `plan`; an unknown name stays as it is.
 pub(super) fn phase_title(name: &str) -> &str {
     match name {
         "facts" => "Checking the hosts",
@@ -118,7 +118,7 @@ pub(super) fn plan_lines(text: &str, steps: usize, unchanged: usize) -> Vec<Stri
     lines
 }
 
-/// Returns the line of a wave that starts.
+/// Returns the line of a wave that starts: its title and its number of batches.
 pub(super) fn wave_started(wave: &str, batches: usize) -> String {
     format!(
         "{}  {}",

@@ -64,7 +64,8 @@ impl MessagePrinter {
         }
     }
 
-    /// Prints how many messages were read, shown and skipped, unless it is quiet or the output was closed.
+    /// Fails if a write has failed, else prints the counts of messages; if quiet, only when some were skipped.
+    /// Prints nothing if the output was closed.
     ///
     /// # Errors
     /// When messages could not be written; a reader that went away is no error.
@@ -89,7 +90,7 @@ impl MessagePrinter {
         Ok(())
     }
 
-    /// Writes a message as a line to the buffered output.
+    /// Writes a message as a line to the buffered output; verbose text and hex begin with its place, time and key.
     fn write_line(&mut self, message: &StoredMessage) -> io::Result<()> {
         let PrinterOptions {
             format,

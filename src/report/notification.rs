@@ -18,7 +18,7 @@ use super::style::remove_control_characters;
 /// How long a webhook or a command may take.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// The message that an alert has begun or is over.
+/// The message that an alert has begun or is over, or a test: cluster, kind, subject, host, cause, help and text.
 #[derive(Debug, Default, Serialize)]
 pub struct AlertNotification {
     v: u32,
@@ -86,7 +86,7 @@ impl AlertNotification {
     }
 }
 
-/// Where alerts are sent.
+/// Where alerts are sent: an optional webhook, and an optional shell command.
 pub struct AlertChannels {
     /// The address to which each is posted as JSON.
     pub webhook: Option<reqwest::Url>,
@@ -95,7 +95,8 @@ pub struct AlertChannels {
 }
 
 impl AlertChannels {
-    /// Sends a message to the webhook and to the command, each within 30 seconds, and returns the result of each.
+    /// Sends a message to the webhook, then to the command, and returns a result for each of them that is set.
+    /// Each may take 30 seconds.
     pub async fn send_notification(
         &self,
         notification: &AlertNotification,
@@ -125,7 +126,8 @@ impl AlertChannels {
     }
 }
 
-/// Posts a message as JSON. Errors do not show the address, which is a secret.
+/// Posts a message as JSON, without following redirects; fails unless it gets a success status within 30 seconds.
+/// Errors do not show the address, which is a secret.
 async fn post_to_webhook(
     url: &reqwest::Url,
     notification: &AlertNotification,
@@ -156,7 +158,7 @@ async fn post_to_webhook(
     Ok(())
 }
 
-/// Runs a shell command with the text of a message on its input, and its fields in the environment.
+/// Runs a shell command with a message on its input and in `SDTD_ALERT_*`; fails unless it succeeds within 30 seconds.
 async fn run_alert_command(command: &str, notification: &AlertNotification) -> anyhow::Result<()> {
     let AlertNotification {
         cluster,

@@ -53,7 +53,7 @@ impl Output {
         }
     }
 
-    /// Creates an output that keeps its text in memory, and a handle to read that, for tests.
+    /// Creates an output without colors that keeps its text in memory, and a handle to read that.
     #[must_use]
     pub fn captured() -> (Self, CapturedOutput) {
         let captured = CapturedOutput::default();
@@ -243,7 +243,7 @@ pub(super) fn color_diff_line(line: &str) -> String {
     }
 }
 
-/// The text that an output in memory has received, for tests.
+/// A shared buffer with the text that an output in memory has received.
 #[derive(Debug, Clone, Default)]
 pub struct CapturedOutput {
     bytes: Arc<Mutex<Vec<u8>>>,

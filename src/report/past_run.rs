@@ -8,7 +8,7 @@ use sdtd_model::event::EventKind;
 
 use super::run_log::read_log;
 
-/// An earlier run, as the list of runs shows it.
+/// The summary of an earlier run: its ID, cluster, command, start, duration, exit code, result and log file.
 #[derive(Debug, Clone, Serialize)]
 pub struct PastRun {
     /// Its ID.

@@ -36,7 +36,7 @@ impl WaveProgress {
     }
 }
 
-/// The progress of a host's batch: how many of its steps have ended.
+/// The progress of a host's batch: its start, and how many steps it has, how many ended, and how many made changes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct BatchProgress {
     began_ms: u64,
@@ -102,7 +102,7 @@ impl RunProgress {
         }
     }
 
-    /// Counts a finished step. Returns its batch if this was the last step, and it succeeded.
+    /// Counts a finished step; the last or a failed one ends its batch, which is returned only if none failed.
     fn count_step(
         &mut self,
         at_ms: u64,

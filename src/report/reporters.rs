@@ -11,7 +11,7 @@ use super::{
     TerminalScreen, Verbosity,
 };
 
-/// The format of standard output.
+/// The format of standard output: live on a terminal and plain elsewhere, always plain lines, or JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OutputFormat {
     /// Live on a terminal, plain lines elsewhere.

@@ -13,7 +13,7 @@ use super::{Reporter, SecretMask};
 /// The least time between two logged progress events of a transfer.
 const PROGRESS_MS: u64 = 1000;
 
-/// Why the log of a run can't be read.
+/// Why the log of a run can't be read: the file is unreadable, or one of its lines is not an event.
 #[derive(Debug, thiserror::Error)]
 pub enum RunLogError {
     /// The file could not be read.
@@ -70,7 +70,7 @@ impl RunLog {
         state.join("runs").join(name + ".jsonl")
     }
 
-    /// Creates the log file of a run, readable by its owner only.
+    /// Creates the log file of a run and its folder, and keeps it open for appending; only its owner can read it.
     fn open_file(&mut self, run: &str) -> io::Result<()> {
         let path = Self::path_of_run(&self.state, run);
         if let Some(dir) = path.parent() {

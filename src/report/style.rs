@@ -6,7 +6,7 @@ use owo_colors::OwoColorize;
 
 pub use sdtd_model::text_for_people::count_noun;
 
-/// The mark at the beginning of a line that shows a result, such as `✓`.
+/// The mark that begins a line, such as `✓`: done, unchanged, failed, skipped, warning or waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatusMark {
     /// Done or proven.

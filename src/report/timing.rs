@@ -28,7 +28,8 @@ pub struct PhaseTiming {
     pub slowest: Option<(String, u64)>,
 }
 
-/// Computes from a run's events when each phase began and ended. Each phase is followed by its waves.
+/// Computes from a run's events when each phase and wave began and ended, its slowest host, and the critical path.
+/// The first phase is `connect`. Each phase is followed by its waves.
 #[must_use]
 pub fn phase_timings(events: &[Event]) -> Vec<PhaseTiming> {
     let end = events.last().map_or(0, |event| event.at_ms);

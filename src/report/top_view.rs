@@ -28,7 +28,7 @@ const KEYS: [[&str; 2]; 9] = [
 /// The most lines that name sources which do not answer.
 const MISSING_LINES: usize = 3;
 
-/// One of the four lists of `sdtd top`.
+/// One of the four lists of `sdtd top`: hosts, instances, topics or groups.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum TopTab {
     #[default]
@@ -326,7 +326,7 @@ impl TopPage {
     }
 }
 
-/// Returns a line that says whether the cluster is healthy, and one for each of up to `max_missing` missing sources.
+/// Returns a line with the counts of healthy hosts, instances and partitions, and up to `max_missing` silent sources.
 fn format_health_lines(
     cluster: &str,
     snapshot: &ClusterSnapshot,

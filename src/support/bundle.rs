@@ -31,7 +31,7 @@ impl SupportBundle {
         }
     }
 
-    /// Adds a text file, with known secrets and everything that looks like one masked.
+    /// Adds a text file with secrets and what looks like one masked; drops a leading `/` and each `..` from its path.
     pub fn add_text(&mut self, path: &str, text: &str) {
         // Paths of hosts are absolute, and those of templates are the user's own: none leads outside.
         let inside = Path::new(path).components();

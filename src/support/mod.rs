@@ -146,7 +146,7 @@ fn add_checks(bundle: &mut SupportBundle, checks: &[HostCheck]) {
     bundle.add_json("check.json", &checks);
 }
 
-/// Adds the facts and the present files of each host, except files that only `sdtd check` reads.
+/// Adds the anonymized facts and the present files of each host, except files that only `sdtd check` reads.
 fn add_hosts(bundle: &mut SupportBundle, view: &ClusterView, facts: &Facts) {
     // What only `check` looks into says more of the user's network than of the cluster.
     let checked = PreflightFix::block_locations().map(|(path, _)| path);

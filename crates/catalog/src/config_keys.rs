@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The keys of the service's own configuration files that the inventory's `config:` may set.
+/// The rules for the inventory's `config:`: the known keys, the reserved ones, and values that lists must contain.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigKeys {
@@ -31,7 +31,7 @@ pub enum ReservedKey {
     Word(KeySubstitute),
 }
 
-/// An inventory key that does the same as a reserved key.
+/// Why a key is reserved, and what to write in the inventory instead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct KeySubstitute {

@@ -7,7 +7,8 @@ use sdtd_model::id::RoleName;
 
 use super::probe::{DriverAction, Probe};
 
-/// The folders in which an instance keeps its data. The inventory's `data:` names them.
+/// The rules for an instance's data folders: one or several, the path that marks data, and how lost data come back.
+/// The inventory's `data:` names the folders.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DataFolderSpec {
@@ -35,7 +36,7 @@ pub struct DataFolderSpec {
     pub refill: Option<DataRefillSpec>,
 }
 
-/// How an instance that started with empty folders gets its data back.
+/// The driver action that restores the data of an instance that started empty, and the probes that must hold before.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DataRefillSpec {

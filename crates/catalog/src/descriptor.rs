@@ -118,13 +118,13 @@ impl ServiceDescriptor {
         self.versions.keys().next().map(String::as_str)
     }
 
-    /// Returns the settings of a service for which the inventory sets none.
+    /// Returns the default value of each setting (null without one), overridden by what the default version enforces.
     #[must_use]
     pub fn default_settings(&self) -> BTreeMap<String, serde_json::Value> {
         self.settings_of_version(self.default_version().unwrap_or_default())
     }
 
-    /// Returns the settings of a version for which the inventory sets none: defaults, and what the version enforces.
+    /// Returns the default value of each setting (null without one), overridden by what this version enforces.
     #[must_use]
     pub fn settings_of_version(&self, version: &str) -> BTreeMap<String, serde_json::Value> {
         let default = |(name, setting): (&String, &SettingSpec)| {
@@ -136,7 +136,7 @@ impl ServiceDescriptor {
         settings
     }
 
-    /// Returns each earlier combination of settings from which a migration leads to these.
+    /// Returns a copy of `settings` for each migration that ends at them, with its setting put back to `from`.
     pub fn settings_before_migration<'a>(
         &'a self,
         settings: &'a BTreeMap<String, serde_json::Value>,
@@ -232,7 +232,7 @@ impl ServiceDescriptor {
         idle.filter(|hook| !used.contains(hook)).collect()
     }
 
-    /// Returns the hook scripts that only a cluster with security needs.
+    /// Returns the hooks that only security needs: `after_phase`, and those of the roles' `refused_clients` probes.
     #[must_use]
     pub fn security_hooks(&self) -> Vec<&str> {
         let mut hooks = Vec::from_iter(self.security.after_phase.as_deref());
@@ -259,7 +259,7 @@ impl ServiceDescriptor {
     }
 }
 
-/// How a service runs the inventory's `jobs:`, for services that run programs of users.
+/// The hook that manages the inventory's `jobs:`, and the file types it runs, for services that run programs of users.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobEngineSpec {
@@ -269,7 +269,7 @@ pub struct JobEngineSpec {
     pub files: IndexMap<String, SettingCondition>,
 }
 
-/// The package of a service and where it comes from.
+/// The package of a service: its link on the hosts, its file names, its sources, and the setting that chooses one.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PackageSpec {
@@ -286,7 +286,8 @@ pub struct PackageSpec {
     pub chosen_by: Option<String>,
 }
 
-/// A source of a package. All texts are *templates* with `version`, `release` and `arch`.
+/// A source of a package: an archive, Maven, pip, `jlink`, the hosts' distribution, sdtd itself, or a folder.
+/// All texts are *templates* with `version`, `release` and `arch`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum PackageSourceSpec {
@@ -365,7 +366,8 @@ impl PackageSourceSpec {
     }
 }
 
-/// A key of the service's own that the inventory may use under the service's name.
+/// A service's own key in the inventory: its type, default and allowed values, and whether and how it can change.
+/// The inventory has it under the service's name.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingSpec {
@@ -423,7 +425,7 @@ impl SettingSpec {
     }
 }
 
-/// The type of a [`SettingSpec`].
+/// The type of a [`SettingSpec`]: a text, a whole number, a boolean, a unique identifier or a secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SettingKind {
@@ -441,7 +443,7 @@ pub enum SettingKind {
     Secret,
 }
 
-/// A command-line tool of a service.
+/// A command-line tool of a service: its file name in `bin/`, and the command that it runs.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommandLineTool {

@@ -119,7 +119,7 @@ const RENAMED_VALUES: [(&str, &str, &str, &str); 3] = [
     ("roles.*.init.*", "instances", "each", "all"),
 ];
 
-/// A value of a YAML file. Maps keep the order of their keys.
+/// A YAML value: null, a boolean, an integer, a text, a list or an ordered map, but never a decimal number.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(untagged)]
 enum YamlValue {
@@ -397,7 +397,7 @@ fn take_value(map: &mut YamlMap, path: &str) -> Option<YamlValue> {
     Some(value)
 }
 
-/// Adds a value to a map at a path, with the maps above it that are missing.
+/// Sets the value at a dotted path, creating missing maps; does nothing if a value on the way is not a map.
 fn put_value(map: &mut YamlMap, path: &str, value: YamlValue) {
     let Some((first, rest)) = path.split_once('.') else {
         map.insert(path.to_owned(), value);

@@ -11,7 +11,7 @@ use minijinja::{Environment, Error, ErrorKind, State};
 use sdtd_model::digest::{to_hex, uuid_from_text};
 use sdtd_model::format::{directives, properties, shell, systemd, xml, yaml};
 
-/// A filter for templates, with its documentation.
+/// A template filter's name, help and example, and the function that adds it to a template engine.
 pub(super) struct TemplateFilter {
     /// Its name in templates.
     pub(super) name: &'static str,

@@ -1,6 +1,6 @@
 //! The environment variables that hooks get: one table, of which the constants and the reference are made.
 
-/// An environment variable of hooks, as the reference describes it.
+/// The reference entry for an environment variable of hooks: its name, what its value is, and when it is set.
 #[derive(Debug, Clone, Copy)]
 pub struct HookVariable {
     /// Its name. `<NAME>` in it stands for a part that differs.

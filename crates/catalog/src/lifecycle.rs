@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::probe::{DriverAction, Probe};
 
-/// How the members of a role depend on each other.
+/// How a role's members depend on each other: as primary and standby, a static or dynamic quorum, or replicas.
 /// Without any section they are independent: the others go on while one restarts. A process that does two jobs, such as
 /// storing data and voting, has two sections.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -41,7 +41,7 @@ pub struct Lifecycle {
     pub replicated_data: Option<ReplicatedDataSpec>,
 }
 
-/// Members of which one works while the others are ready to take over.
+/// The probe that finds the primary, for members of which one works while the others are ready to take over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PrimaryStandbySpec {
@@ -49,7 +49,7 @@ pub struct PrimaryStandbySpec {
     pub primary: Probe,
 }
 
-/// Members that elect a leader and are listed in each other's files.
+/// The probes of a quorum whose members are listed in each other's files: for their state, joining and running alone.
 /// For services that can't change that list while they run. The leader restarts last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -69,7 +69,7 @@ pub struct StaticQuorumSpec {
     pub alone_ready: Vec<Probe>,
 }
 
-/// How the members of a quorum report whether they are the leader or a follower.
+/// The probes for a quorum member's state and for followers in sync, and the values for leader, follower and alone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct QuorumStateSpec {
@@ -87,7 +87,8 @@ pub struct QuorumStateSpec {
     pub synced: Option<Probe>,
 }
 
-/// Members that elect a leader, for services that keep their own list of voters and can change it while they run.
+/// The probes for a quorum's leader and new members, and the driver action that adds and removes its voters.
+/// For services that keep their own list of voters and can change it while they run.
 /// The leader restarts last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -100,7 +101,7 @@ pub struct DynamicQuorumSpec {
     pub joined: Vec<Probe>,
 }
 
-/// Members that have replicas of each other's data.
+/// The probes and driver actions for restarts and data moves of members that have replicas of each other's data.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicatedDataSpec {
@@ -125,7 +126,7 @@ pub struct ReplicatedDataSpec {
     pub after_restart: Option<AfterRestartAction>,
 }
 
-/// What a driver does after the instances of a role were restarted, such as electing the preferred leaders.
+/// A driver action that runs after a role's restart, such as electing the preferred leaders, with its text for plans.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AfterRestartAction {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::probe::Probe;
 
-/// A port of a role's instances that clients reach through the load balancer.
+/// A role's port behind the load balancer, with the balancer's port, protocol, choice of instance, check and timeout.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LoadBalancedEndpoint {
@@ -30,7 +30,7 @@ pub struct LoadBalancedEndpoint {
     pub idle_timeout: Option<u64>,
 }
 
-/// The protocol that the load balancer understands on a [`LoadBalancedEndpoint`].
+/// The protocol that the load balancer understands on a [`LoadBalancedEndpoint`]: HTTP or plain TCP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LoadBalancerMode {
@@ -41,7 +41,7 @@ pub enum LoadBalancerMode {
     Tcp,
 }
 
-/// How the load balancer chooses the instance for a client.
+/// Which instance the load balancer gives a client: the least busy one, the same one each time, or one for all clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum BackendSelection {

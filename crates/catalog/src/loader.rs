@@ -16,7 +16,7 @@ use crate::{RoleSpec, ServiceDescriptor};
 #[folder = "../../templates/"]
 struct EmbeddedTemplates;
 
-/// Why a catalog can't be loaded.
+/// Why a catalog can't be loaded: an unreadable file, an invalid folder name, or an invalid `service.yaml`.
 #[derive(Debug, thiserror::Error)]
 pub enum CatalogError {
     /// A file could not be read.
@@ -109,7 +109,7 @@ impl ServiceFolder {
     }
 }
 
-/// The files of a service's folder, by path inside it.
+/// The files of a service's folder by path inside it: the content of text files, and the local paths of binary ones.
 #[derive(Debug, Clone, Default)]
 struct ServiceFiles {
     texts: BTreeMap<String, String>,
@@ -135,7 +135,7 @@ pub struct Catalog {
     notes: Vec<String>,
 }
 
-/// The definition of a fault drill in the catalog.
+/// The unparsed YAML text of a fault drill in the catalog, and where it was read from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DrillFile {
     /// Where it was read from, for messages.
@@ -316,7 +316,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Adds the service whose files were read from `dir`; fails if its descriptor is not valid.
+    /// Adds or replaces the service read from `dir`, with a note if it has outdated keys; fails on a bad descriptor.
     fn add_service(
         &mut self,
         service: ServiceName,
@@ -465,7 +465,7 @@ fn validate_descriptor(descriptor: &ServiceDescriptor) -> Result<(), (String, St
     Ok(())
 }
 
-/// Reads the service folders that are embedded in the binary.
+/// Reads the folders that are embedded in the binary, also `_lib` and `_drills`, with every file as text.
 fn read_embedded_folders() -> ServiceFolders {
     let mut folders = ServiceFolders::new();
     for path in EmbeddedTemplates::iter() {

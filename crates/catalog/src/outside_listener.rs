@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::probe::Probe;
 
-/// A port for clients outside the cluster's network, for services whose members tell clients where the others are.
+/// A port for clients outside the cluster's network, with a warning about its risk and the probes that verify it.
+/// For services whose members tell clients where the others are.
 /// An instance opens it only if its host has an `outside:` address in the inventory.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// The values for the templates of `package` in `service.yaml`.
+/// The values for the templates of `package` in `service.yaml`: the version, its `values`, and the architecture.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct PackageTemplateValues {
     /// The version of the service.
@@ -17,7 +17,7 @@ pub struct PackageTemplateValues {
     pub arch: ArchitectureNames,
 }
 
-/// The names of an architecture.
+/// The names of an architecture in the inventory, in Debian, and in Java's builds.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ArchitectureNames {
     /// Its name in the inventory: `x86_64`, `aarch64` or `armhf`.
@@ -28,7 +28,7 @@ pub struct ArchitectureNames {
     pub short: String,
 }
 
-/// The values for the templates of `tools` in `service.yaml`.
+/// The values for the templates of `tools` in `service.yaml`: folders, the version's `values`, and all packages.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ToolTemplateValues {
     /// The folders of the service.
@@ -39,7 +39,7 @@ pub struct ToolTemplateValues {
     pub services: BTreeMap<String, InstalledPackage>,
 }
 
-/// The folders that the command-line tools of a service can use.
+/// The folders that the command-line tools of a service can use: its package and its configuration.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ToolPaths {
     /// The link that points at the installed package, so that tools still work after an upgrade.
@@ -48,21 +48,21 @@ pub struct ToolPaths {
     pub config: String,
 }
 
-/// The package of a service on a host.
+/// The path of the link that points at a service's package on a host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct InstalledPackage {
     /// The link that points at it; empty if the service has no package.
     pub home: String,
 }
 
-/// The values for the templates of `profile` in `service.yaml`.
+/// The values for the templates of `profile` in `service.yaml`: only the folders of the service.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ProfileTemplateValues {
     /// The folders of the service.
     pub paths: ProfilePaths,
 }
 
-/// The folders that the login shells of a host can use.
+/// The folders of a service that login shells can use: its package, its configuration and its logs.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ProfilePaths {
     /// The link that points at the installed package, such as `/opt/thing`; empty if the service has none.

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::RoleName;
 
-/// A check of an instance or its service, such as `tcp: client`.
-/// The answer is yes, not yet or broken, and can have a captured value.
+/// A check of an instance or service by TCP, HTTP, sent text, hook, quorum state or driver, or a combination of these.
+/// An example is `tcp: client`. The answer is yes, not yet or broken, and can have a captured value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Probe {
@@ -90,7 +90,7 @@ impl Probe {
     }
 }
 
-/// The method of an HTTP probe.
+/// The method of an HTTP probe: `GET`, `HEAD` or `OPTIONS`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum HttpMethod {

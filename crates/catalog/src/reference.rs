@@ -127,7 +127,7 @@ pub fn template_reference() -> String {
     out
 }
 
-/// Returns the sections about the values of type `T` that templates read, under this title.
+/// Returns Markdown sections on the template values `T` and its inner types, with no key marked as required.
 fn value_reference<T: JsonSchema>(title: &str) -> String {
     // Templates only read the values, so none is required.
     let remove_required = RecursiveTransform(|schema: &mut Schema| {
@@ -233,7 +233,7 @@ fn section_title(name: &str) -> String {
     }
 }
 
-/// Appends the Markdown for one alternative of a schema's `oneOf` or `anyOf`.
+/// Appends one alternative of a `oneOf` or `anyOf` as list items or a table; nothing if it has no names or keys.
 fn write_variant(out: &mut String, choice: &Json) {
     let help = schema_text(choice, "description")
         .map(|help| format!(": {help}"))

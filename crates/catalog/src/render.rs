@@ -110,7 +110,7 @@ pub(super) struct FolderTemplates {
 }
 
 impl FolderTemplates {
-    /// Creates the templates from their texts by path. Each is compiled when it is first rendered.
+    /// Creates the templates from a folder's own texts and the shared ones. Each is compiled when it is first rendered.
     pub(super) fn new(
         texts: BTreeMap<String, String>,
         shared: Arc<BTreeMap<String, String>>,
@@ -181,12 +181,12 @@ fn create_text_engine() -> Environment<'static> {
 /// Stands before the name of a template that another one includes; no template's text begins like this.
 const INCLUDED: char = '\0';
 
-/// Returns the error message for a text of a descriptor that includes a file.
+/// Returns the error message that a text in `service.yaml` can't include the file `name`.
 fn include_error(name: &str) -> String {
     format!("a text in service.yaml can't include `{name}`: only the templates under `files:` can")
 }
 
-/// Returns the template syntax: a line that holds only a control tag leaves no line in the output.
+/// Returns the template syntax: lines with only a control tag are dropped, and the final newline is kept.
 fn template_syntax() -> SyntaxConfig {
     let mut builder = SyntaxConfig::builder();
     builder

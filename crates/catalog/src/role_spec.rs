@@ -18,7 +18,8 @@ use super::scaling_spec::ScalingSpec;
 use super::security_spec::RoleTlsSpec;
 use super::setting_condition::SettingCondition;
 
-/// A kind of process of a service, such as a server or a worker. Each of its processes is an instance.
+/// A kind of process of a service, such as a worker: its count, ports, files, command, probes and restart rules.
+/// Each of its processes is an instance.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSpec {
@@ -144,7 +145,7 @@ fn one() -> u16 {
 }
 
 impl RoleSpec {
-    /// Whether a port of the role exists in a security phase.
+    /// Whether a port exists in a security phase; always true for a role without `tls`, even for an unknown port.
     #[must_use]
     pub fn has_port_in(&self, port: &str, phase: SecurityPhase) -> bool {
         self.tls
@@ -214,7 +215,8 @@ impl CountRule {
     }
 }
 
-/// How instances get their numbers. A number is assigned once, recorded on the hosts, and never changes.
+/// The range from which instances get their numbers, and the setting that can change where it begins.
+/// A number is assigned once, recorded on the hosts, and never changes.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InstanceNumberRule {
@@ -238,7 +240,7 @@ impl InstanceNumberRule {
     }
 }
 
-/// The memory that an instance needs on its host.
+/// The memory that an instance needs on its host: a heap or a cache, and a fixed overhead.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemorySpec {
@@ -261,7 +263,7 @@ impl MemorySpec {
     }
 }
 
-/// The size of a heap or cache, which depends on the host's memory.
+/// The size of a heap or cache as a percentage of the host's memory, within limits, and whether users can override it.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemorySizeRule {
@@ -308,7 +310,7 @@ pub struct RoleFileSpec {
     pub dynamic_keys: Option<String>,
 }
 
-/// Returns the permissions of a file that names none.
+/// Returns the default permissions of a role's file: `0644`.
 fn default_file_mode() -> String {
     "0644".to_owned()
 }
@@ -328,7 +330,7 @@ pub enum FileChangeAction {
     Restart,
 }
 
-/// A step that initializes an instance, such as formatting its data folder. It runs only once.
+/// A hook that initializes an instance once, such as by formatting its data folder, with where and when it runs.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InitStepSpec {
@@ -356,7 +358,7 @@ pub struct InitStepSpec {
     pub within: u64,
 }
 
-/// The instances on which an initialization step runs.
+/// The instances on which an initialization step runs: all, or only the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum InitStepScope {
@@ -367,12 +369,12 @@ pub enum InitStepScope {
     First,
 }
 
-/// Returns the seconds that an initialization step may take, or an instance to become ready, by default.
+/// Returns the seconds that an initialization step may take, or an instance to become ready, by default: 120.
 fn default_start_timeout() -> u64 {
     120
 }
 
-/// The process of an instance: its command, environment and limits.
+/// The process of an instance: its command, environment, permissions and limits, and how it reloads and stops.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProcessSpec {
@@ -421,7 +423,7 @@ pub struct ProcessSpec {
     pub after_units: Vec<String>,
 }
 
-/// A signal that makes a process read its files again.
+/// A signal that makes a process read its files again: SIGHUP, SIGUSR1 or SIGUSR2.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum ReloadSignal {
@@ -433,17 +435,18 @@ pub enum ReloadSignal {
     Usr2,
 }
 
-/// Returns the default limit of open files.
+/// Returns the default limit of open files: 65,536.
 fn default_open_files() -> u64 {
     65_536
 }
 
-/// Returns the seconds that an instance may take to stop by default.
+/// Returns the seconds that an instance may take to stop by default: 30.
 fn default_stop_timeout() -> u64 {
     30
 }
 
-/// How running instances are restarted. They restart one at a time, unless the user allows more.
+/// The rules for restarts: probes before a stop, a time limit, drain hooks, and which unhealthy instances go first.
+/// Instances restart one at a time, unless the user allows more.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RestartSpec {
@@ -461,7 +464,7 @@ pub struct RestartSpec {
     pub unhealthy_first: Option<UnhealthyRestartSpec>,
 }
 
-/// How to recognize instances that run but are unhealthy, which restart first.
+/// The probes that find running but unhealthy instances, which restart first, and those that must hold before they do.
 /// The others can't become healthy before.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -495,7 +498,7 @@ pub struct DrainHooks {
     pub within: u64,
 }
 
-/// Returns the seconds that the probes and the drain hooks of a restart may take by default.
+/// Returns the seconds that the probes and the drain hooks of a restart may take by default: 600.
 fn default_restart_timeout() -> u64 {
     600
 }
@@ -512,7 +515,7 @@ impl Default for RestartSpec {
     }
 }
 
-/// The probes of `sdtd status` for an instance.
+/// The probes by which `sdtd status` finds an instance's role in the cluster, its version and its health.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StatusProbes {
@@ -534,7 +537,8 @@ pub struct StatusProbes {
     pub counted: Option<String>,
 }
 
-/// What a role that watches the cluster may see. For services that watch the others.
+/// Marks a role as a monitor of the cluster, and names the settings with which it may also read messages.
+/// For services that watch the others.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MonitorSpec {
@@ -543,7 +547,7 @@ pub struct MonitorSpec {
     pub reads_messages_when: Option<SettingCondition>,
 }
 
-/// A probe that returns a text with numbers, and the patterns that find each number in it.
+/// A probe that returns a text, the patterns that find gauges, counters and exported numbers in it, and alert limits.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MetricsSpec {

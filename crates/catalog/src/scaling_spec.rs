@@ -27,7 +27,7 @@ pub struct ScalingSpec {
     pub min_members: Option<MinimumMembersSpec>,
 }
 
-/// How many members must remain so that each piece of data still has enough replicas.
+/// The key of `config:` with the number of replicas, and its default: at least that many members must remain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MinimumMembersSpec {

@@ -8,7 +8,8 @@ use sdtd_model::security::SecurityPhase;
 
 use super::probe::{DriverAction, Probe};
 
-/// What `security: on` needs of a service as a whole. Its roles have `tls`.
+/// A service's rules for `security: on`: refused versions and keys, how users are created, and a hook after each phase.
+/// The rules of its roles are in their `tls`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceSecuritySpec {
@@ -27,7 +28,8 @@ pub struct ServiceSecuritySpec {
     pub after_phase: Option<String>,
 }
 
-/// How a role uses TLS. Each of its instances gets a certificate, and its templates follow the values in `security`.
+/// How a role uses TLS: which ports it adds, replaces or leaves open, and its certificates' names and reloading.
+/// Each of its instances gets a certificate, and its templates follow the values in `security`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleTlsSpec {
@@ -55,7 +57,7 @@ pub struct RoleTlsSpec {
 }
 
 impl RoleTlsSpec {
-    /// Whether a port of the role exists in a phase.
+    /// Whether a port exists in a phase: all do, except TLS-only ports in `Plain` and replaced ports in `Closed`.
     #[must_use]
     pub fn has_port_in(&self, port: &str, phase: SecurityPhase) -> bool {
         match phase {

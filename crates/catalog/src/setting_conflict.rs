@@ -8,7 +8,7 @@ use sdtd_model::id::RoleName;
 use super::render::TemplateRenderer;
 use super::setting_condition::SettingCondition;
 
-/// The `config:` maps that a rule applies to.
+/// The `config:` maps that a rule applies to: that of the service, or that of each topic.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum KeyScope {

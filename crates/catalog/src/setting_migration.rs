@@ -30,7 +30,7 @@ pub struct SettingMigration {
     pub undo: Option<MigrationUndoHook>,
 }
 
-/// An intermediate value of a migration.
+/// An intermediate value of a migration, with the probes that must hold before the next one, and the value to undo to.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IntermediateValue {
@@ -100,7 +100,7 @@ impl SettingMigration {
         self.through.iter().any(|between| between.value == value)
     }
 
-    /// Returns the hook scripts that the migration needs, as probes or to undo it.
+    /// Returns the hooks of the migration's `exec` probes, except nested ones, and the hook that undoes it.
     pub fn hooks(&self) -> impl Iterator<Item = &str> {
         let values = self.through.iter();
         let probes = values.flat_map(|between| &between.before_next);
@@ -111,7 +111,7 @@ impl SettingMigration {
         hooks.chain(self.undo.iter().map(|undo| undo.hook.as_str()))
     }
 
-    /// Returns the probes that must pass before an instance is changed to a value; empty if there are none.
+    /// Returns the probes that must hold before a change to `value`: `before_next` of the value before it, if any.
     #[must_use]
     pub fn gate_for(&self, value: &str) -> &[Probe] {
         let at = |between: &&IntermediateValue| self.next_value(&between.value) == Some(value);

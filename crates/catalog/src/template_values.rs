@@ -42,7 +42,8 @@ pub struct TemplateValues {
     pub services: BTreeMap<String, OtherServiceValues>,
 }
 
-/// The template values for TLS. An instance must work with others that are one phase ahead or behind.
+/// The template values for TLS: what the security phase requires, the certificate files, and dependents without TLS.
+/// An instance must work with others that are one phase ahead or behind.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct SecurityValues {
     /// Whether the instance must accept TLS: from the phase `open` on.
@@ -61,7 +62,7 @@ pub struct SecurityValues {
     pub plaintext_dependents: BTreeMap<String, Vec<String>>,
 }
 
-/// The template values of the cluster.
+/// The template values of the cluster: its name and, for monitors, its description as JSON.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ClusterValues {
     /// Its name in the inventory.
@@ -70,7 +71,7 @@ pub struct ClusterValues {
     pub description: String,
 }
 
-/// The template values of the host on which an instance runs.
+/// The template values of an instance's host: its name, addresses, rack, architecture, memory and processor cores.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct HostValues {
     /// Its name in the inventory, such as `pi1`.
@@ -91,7 +92,8 @@ pub struct HostValues {
     pub cpus: u32,
 }
 
-/// The service of an instance. Its `settings` from `service.yaml` are values here too, such as `service.greeting`.
+/// The template values of an instance's service: its name, version, upstream keys, user and settings.
+/// Each of its `settings` from `service.yaml` is a value here, such as `service.greeting`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ServiceValues {
     /// The settings that the descriptor defines. A setting with the name of another value here is hidden by it.
@@ -135,7 +137,8 @@ pub struct InstanceValues {
     pub cache_mb: Option<u64>,
 }
 
-/// Files and folders on the host of an instance. Those of its service belong to all its instances there.
+/// The folders on an instance's host for its package, configuration, data, logs, temporary files, hooks and state.
+/// Those of its service belong to all its instances there.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct PathValues {
     /// The root folder of a host with `connection: local`, which is part of all other paths; else empty.
@@ -158,7 +161,7 @@ pub struct PathValues {
     pub state: String,
 }
 
-/// A member of a role, as other instances see it.
+/// A member of a role as templates see it: its number, name, role, host, address, rack and ports.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct MemberValues {
     /// Its number; null if the role has no `id`.
@@ -211,7 +214,7 @@ pub struct EndpointValues {
     pub members: Vec<BackendValues>,
 }
 
-/// An instance behind a load-balanced endpoint.
+/// An instance behind a load-balanced endpoint: its name, host, address, port, and the port for checks.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct BackendValues {
     /// A name that is unique among the instances of the endpoint, such as `pi1` or `pi1-2`.
@@ -226,7 +229,7 @@ pub struct BackendValues {
     pub check_port: Option<u16>,
 }
 
-/// The template values of any service of the cluster, under `services.<name>`.
+/// The template values under `services.<name>`: any service's version, upstream keys, settings, home, user and members.
 /// The members of each of its roles are a list with the role's name: `services.db.node` lists the members of the role
 /// `node`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]

@@ -10,7 +10,7 @@ use sdtd_model::id::ServiceName;
 use super::probe::DriverAction;
 use super::setting_condition::SettingCondition;
 
-/// A supported upstream version.
+/// A supported upstream version: its template values, what it requires, and the versions that can upgrade to it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VersionSpec {
@@ -48,7 +48,7 @@ pub struct FinalizationSpec {
     pub raises: Option<FeatureRaiseSpec>,
 }
 
-/// The feature levels that a driver raises once an upgrade is finalized.
+/// The driver action that raises feature levels when an upgrade is finalized, and the value that has the new levels.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FeatureRaiseSpec {

@@ -200,7 +200,7 @@ impl<'a> DataLossDrill<'a> {
         self.drill_host(member)?.begin_fault(&self.id, &order).await
     }
 
-    /// Ends the faults of all these members, and returns the first error.
+    /// Ends the faults on the hosts of all these members, even if one fails, and returns the first error.
     async fn end_faults(&self, members: &[&InstanceView]) -> Result<(), Problem> {
         let mut lifted = Ok(());
         for member in members {

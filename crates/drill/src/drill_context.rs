@@ -115,7 +115,7 @@ impl DrillContext {
         taken.map_err(|failure| first(failure.problems).unwrap_or_else(unknown))
     }
 
-    /// Ends the faults that interrupted drills left on hosts, and returns these hosts.
+    /// Ends the faults that interrupted drills left on connected hosts, and returns the hosts that had one.
     ///
     /// # Errors
     /// When something can't be ended.

@@ -22,7 +22,7 @@ const GRACE: u64 = 30;
 /// The here-document delimiter of the script that is stored on the host to end a fault.
 const KEPT: &str = "@sdtd-kept";
 
-/// The process of a unit, identified by its ID and start time.
+/// The process of a unit: its ID and start time, which identify it, and its state, such as paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct UnitProcess {
     /// The process ID.
@@ -44,7 +44,7 @@ impl UnitProcess {
 /// The process of each unit; `None` for a unit that does not run.
 pub type UnitProcesses = BTreeMap<String, Option<UnitProcess>>;
 
-/// A fault to cause on one host.
+/// A fault to cause on one host: its kind, its target, the affected units and ports, and its duration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostFault {
     /// The kind of fault.
@@ -93,7 +93,7 @@ fn port_list(ports: &[u16]) -> String {
     all.join(",")
 }
 
-/// A connected host on which drills cause faults.
+/// A connected host on which drills cause faults, with its folders for sdtd's state and for ending a fault.
 pub struct DrillHost<'a> {
     /// The host's name.
     pub name: String,
@@ -182,8 +182,8 @@ impl DrillHost<'_> {
         Ok(left.and_then(|left| left.parse().ok()))
     }
 
-    /// Stores a script on the host that ends a fault, and then causes the fault.
-    /// A timer runs the script if nobody else does.
+    /// Causes a fault on the host, after storing a script that ends it and setting a timer to run that script.
+    /// The timer only takes effect if nobody else ends the fault.
     ///
     /// # Errors
     /// When the host refuses, or the fault of another drill is there.

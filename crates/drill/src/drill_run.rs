@@ -35,7 +35,8 @@ pub enum DrillOutcome {
     NotHere,
 }
 
-/// The result of a drill, as printed and in JSON.
+/// The result of a drill: its outcome, target, evidence, problems and timings, and the verdict on its load.
+/// It is printed, or written as JSON.
 #[derive(Debug, Clone, Serialize)]
 pub struct DrillReport {
     /// The drill's name.
@@ -145,8 +146,8 @@ struct DrillRun<'a> {
 }
 
 impl DrillRun<'_> {
-    /// Prepares the drill, causes its fault and judges the result, all under the cluster's lock.
-    /// If the fault is to kill another run of sdtd, that run has the lock meanwhile.
+    /// Prepares the drill, causes its fault and judges it under the cluster's lock, released for a run to be killed.
+    /// That other run of sdtd needs the lock itself. A bad verdict is no error: it is in the report.
     async fn run_phases(&mut self) -> Result<(), Problem> {
         let lock = self.context.acquire_lock().await?;
         let begun = self.prepare().await;
@@ -173,7 +174,7 @@ impl DrillRun<'_> {
         done
     }
 
-    /// Causes the fault, waits until the cluster is healthy again, and judges the load.
+    /// Causes the fault or deliberate loss, waits for recovery, and writes the verdict to the report, even a bad one.
     async fn make_fault_and_judge(&mut self) -> Result<(), Problem> {
         if self.drill.fault == FaultSpec::Lose {
             self.lose_messages().await?;
@@ -183,7 +184,7 @@ impl DrillRun<'_> {
         self.judge().await
     }
 
-    /// Makes the cluster lose acknowledged messages, to show that the check notices.
+    /// Makes the cluster lose acknowledged messages, stops the load, and records the evidence; fails without a target.
     async fn lose_messages(&mut self) -> Result<(), Problem> {
         let (Some(target), Some(load)) = (&self.target, &mut self.load) else {
             return Err(Problem::new(
@@ -202,7 +203,7 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Ends leftover faults, waits until the cluster is healthy, starts the load, and chooses the target.
+    /// Ends leftover faults, waits for health, starts the load, and chooses a target unless a run is to be killed.
     async fn prepare(&mut self) -> Result<(), Problem> {
         for host in self.context.end_leftover_faults().await? {
             let text = format!("{host}: ended a fault that an earlier drill left behind");
@@ -240,7 +241,7 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Causes the fault on the target's host, observes it, ends it, and waits until the target has recovered.
+    /// Causes the target's fault, ends it, waits a limited time for recovery, and records the observations and times.
     async fn make_fault(&mut self) -> Result<(), Problem> {
         let (Some(target), Some(load)) = (&self.target, &mut self.load) else {
             return Err(Problem::new(
@@ -276,7 +277,7 @@ impl DrillRun<'_> {
         lasted.and(lifted.map(|_| ())).and(back)
     }
 
-    /// Starts sdtd to restart a role, kills it halfway, and runs it again.
+    /// Starts sdtd to restart a role, kills it after the first member, runs it again, and records what was observed.
     async fn kill_restart(&mut self) -> Result<(), Problem> {
         let from = unix_time_ms();
         let output_file = self.report.record.with_extension("run");
@@ -299,7 +300,7 @@ impl DrillRun<'_> {
         )
     }
 
-    /// Starts sdtd to add replicas to the load's topic, kills it while data move, and runs it again.
+    /// Starts sdtd to add replicas to the load's topic, kills it while data move, runs it again, and records that.
     async fn kill_move(&mut self) -> Result<(), Problem> {
         let from = unix_time_ms();
         let output_file = self.report.record.with_extension("run");

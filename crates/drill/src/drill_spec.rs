@@ -38,7 +38,7 @@ pub fn drill_reference() -> String {
     sdtd_catalog::schema_reference(HEAD, "NAME.yaml", &schema)
 }
 
-/// The description of a drill.
+/// A drill as its file describes it: the target, the fault and its duration, and what must be observed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct DrillSpec {
@@ -64,7 +64,7 @@ pub struct DrillSpec {
     pub expect: DrillExpectations,
 }
 
-/// The target of a fault.
+/// The target of a fault: the possible roles, and which of their members is chosen.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct FaultTarget {
@@ -104,7 +104,7 @@ impl From<RoleSelector> for String {
     }
 }
 
-/// Which member of a role is the target.
+/// Which member is the target: any, the leader of most partitions, or one for which a probe holds or does not hold.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum MemberSelector {
@@ -119,7 +119,7 @@ pub enum MemberSelector {
     IsNot(Probe),
 }
 
-/// The fault that a drill causes.
+/// A drill's fault: a killed, stopped or paused process, no network, power or disk space, a killed sdtd, or data loss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultSpec {
@@ -160,7 +160,7 @@ impl FaultSpec {
     }
 }
 
-/// What must be observed besides the fault itself.
+/// What must be observed besides the fault: replicas in or out of sync, a takeover, and the longest pause of writes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct DrillExpectations {
@@ -175,7 +175,7 @@ pub struct DrillExpectations {
     pub pause: Option<u64>,
 }
 
-/// What the drill must show about in-sync replicas.
+/// Whether at least one of the target's replicas must fall out of sync, or all must stay in sync.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum InSyncExpectation {

@@ -55,7 +55,7 @@ async fn find_unhealthy(prober: &Prober) -> Vec<String> {
     }
 }
 
-/// Probes all instances and quorums, and describes each failed probe.
+/// Runs the `ready` probes of all instances and checks each quorum; describes each that fails or takes over 30 seconds.
 async fn unhealthy_instances(prober: &Prober) -> Vec<String> {
     let prober = prober.with_shared_answers();
     let mut asks = Vec::new();
@@ -79,7 +79,7 @@ async fn unhealthy_instances(prober: &Prober) -> Vec<String> {
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Probes all services as a whole, and describes each failed probe.
+/// Runs the `verify` probes of each service that has instances, and describes each that fails or takes over 30 seconds.
 async fn unhealthy_services(prober: &Prober) -> Vec<String> {
     let mut wrong = Vec::new();
     for (service, probes) in &prober.view.verify {

@@ -27,7 +27,7 @@ const GOES_ON: Duration = Duration::from_secs(150);
 const END: Duration = Duration::from_secs(200);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Reads the record of a running load while it grows.
+/// The acknowledgements read so far from a running load's record, with the position at which reading continues.
 #[derive(Debug, Default)]
 pub struct LoadRecordTail {
     place: u64,
@@ -36,7 +36,7 @@ pub struct LoadRecordTail {
 }
 
 impl LoadRecordTail {
-    /// Reads the acknowledgements that were added to the record since the last call.
+    /// Collects the acknowledgements added to the record since the last call; skips bad lines and a missing file.
     pub fn read_new_entries(&mut self, record: &Path) -> std::io::Result<()> {
         let mut file = match File::open(record) {
             // The load makes it when it begins.
@@ -200,7 +200,7 @@ impl LoadProcess {
         self.tail.longest_pause_ms(since_ms)
     }
 
-    /// Stops the load, and waits until it has ended. Kills it if that takes too long.
+    /// Stops the load and waits for its end; fails if it ends with an error, or has to be killed after 200 seconds.
     ///
     /// # Errors
     /// When the load fails, or has to be killed.

@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::drill_host::{UnitProcess, UnitProcesses};
 use super::drill_spec::{DrillSpec, FaultSpec, InSyncExpectation};
 
-/// What was observed before, during and after a fault.
+/// What was observed around a fault: the target's processes, port, replicas and disk, its successor, and killed runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct FaultObservations {
     /// The processes before the fault.
@@ -40,7 +40,7 @@ pub struct FaultObservations {
     pub lost: Vec<String>,
 }
 
-/// What was observed of a run of sdtd that was killed during a rolling restart.
+/// How far a rolling restart got before sdtd was killed, whether it still ran then, and the second run's exit code.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct KilledRun {
     /// Whether it was still running when it was killed.
@@ -53,7 +53,7 @@ pub struct KilledRun {
     pub again: Option<i32>,
 }
 
-/// What was observed of a run of sdtd that was killed while data moved.
+/// How many partitions were moving when sdtd was killed, how many the second run completed, and that run's exit code.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct KilledMove {
     /// Whether it was still running when it was killed.

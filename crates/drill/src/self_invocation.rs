@@ -54,7 +54,7 @@ impl SelfInvocation {
     }
 }
 
-/// Returns the last three lines of a child's output file, joined for a message.
+/// Returns the last three lines of a child's output file, joined by ` / `; empty if the file can't be read.
 pub fn last_output(output_file: &Path) -> String {
     let text = std::fs::read_to_string(output_file).unwrap_or_default();
     let lines: Vec<&str> = text.lines().rev().take(3).collect();

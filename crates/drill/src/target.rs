@@ -27,7 +27,7 @@ pub fn candidate_targets<'a>(view: &'a ClusterView, drill: &DrillSpec) -> Vec<&'
     view.members.iter().filter(is_one).collect()
 }
 
-/// Returns the members that can have the drill's fault, or the reason why there are none.
+/// Returns the members of the drill's roles (for a full disk, those with their own disk), or why the drill can't run.
 ///
 /// # Errors
 /// Why there are none.

@@ -82,7 +82,7 @@ pub trait MessageClient: Send + Sync {
 /// A function that a producer calls with messages once all in-sync replicas have them.
 pub type AcknowledgementHandler<'a> = dyn FnMut(&[QueuedMessage]) + Send + 'a;
 
-/// Receives the messages that a consumer reads.
+/// Receives a consumer's messages and notes for the user, and can end the consumer when it takes or flushes messages.
 pub trait MessageSink: Send {
     /// Takes a message, and returns `Break` if it is the last one wanted.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()>;
@@ -137,7 +137,8 @@ impl fmt::Display for TopicPartition {
 /// An offset for each of several partitions.
 pub type PartitionOffsets = BTreeMap<TopicPartition, i64>;
 
-/// A position in a partition. One outside the stored messages means the nearer end.
+/// A position in a partition: its start, its end, an offset, a distance from the end, or a time.
+/// One outside the stored messages means the nearer end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogPosition {
     /// The oldest stored message.
@@ -223,7 +224,7 @@ pub struct StoredMessage {
     pub content: MessageContent,
 }
 
-/// A message that waits to be written.
+/// A message that waits to be written, with its partition if one is chosen, and the time at which it is due.
 #[derive(Debug, Clone)]
 pub struct QueuedMessage {
     /// Its partition; with `None` the hash of its key decides, or else the producer.
@@ -234,7 +235,7 @@ pub struct QueuedMessage {
     pub content: MessageContent,
 }
 
-/// How a producer compresses batches of messages.
+/// How a producer compresses batches of messages: with LZ4, or not at all.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BatchCompression {
@@ -255,7 +256,7 @@ pub struct ProducerOptions {
     pub timeout: Duration,
 }
 
-/// The partitions that a consumer reads: all, given ones, or its share as a member of a group.
+/// The partitions that a consumer reads: all, given ones, given ones from given offsets, or its share in a group.
 #[derive(Debug, Clone)]
 pub enum PartitionSelection {
     /// All partitions, also those that are added meanwhile. No offsets are committed.

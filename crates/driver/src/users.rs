@@ -41,7 +41,7 @@ pub trait Users: Send + Sync {
     fn client_settings(&self, access: &ClientAccess) -> BTreeMap<&'static str, String>;
 }
 
-/// How a service's logins differ from the wanted ones.
+/// The logins that must change, those that exist but are not wanted, and the monitors with outdated permissions.
 #[derive(Debug, Clone, Default)]
 pub struct LoginComparison {
     /// The wanted logins that must change, each with a description such as `set its password`.
@@ -52,7 +52,7 @@ pub struct LoginComparison {
     pub outdated_monitors: BTreeSet<ServiceName>,
 }
 
-/// Everything that a program needs to log in.
+/// Everything that a program needs to log in: the servers, the login, its password, and the trusted authorities' file.
 #[derive(Serialize)]
 pub struct ClientAccess {
     /// The servers, as `HOST:PORT,HOST:PORT`.

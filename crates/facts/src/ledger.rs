@@ -9,7 +9,8 @@ use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
-/// How a path on a host belongs to a cluster, which decides how it is removed with the cluster.
+/// How a path belongs to a cluster: as a file, a folder, a whole tree, or a borrowed folder that existed before.
+/// This decides how it is removed with the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PathClaim {
@@ -28,7 +29,7 @@ pub enum PathClaim {
     },
 }
 
-/// Everything that sdtd created on a host for one cluster.
+/// The paths, system users, and marked blocks in others' files that sdtd created on a host for one cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ledger {
     /// Files, links and folders.
@@ -70,7 +71,7 @@ impl Ledger {
         }
     }
 
-    /// Applies an entry such as `+ file` to a path or name; returns false if its sign or kind is unknown.
+    /// Applies an entry such as `+ file` to `name`; `- path` also drops all paths below. Returns false if unknown.
     fn apply_entry(&mut self, sign_and_kind: &str, name: &str) -> bool {
         let name = name.to_owned();
         match sign_and_kind.split(' ').collect::<Vec<_>>()[..] {
@@ -145,7 +146,7 @@ impl PathClaim {
     }
 }
 
-/// Another cluster that sdtd deployed to the same host.
+/// Another cluster that sdtd deployed to the same host: its name prefix, ledger, units and ports.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NeighborCluster {
     /// The prefix of its folder, link and unit names, if it has one.

@@ -173,7 +173,8 @@ pub struct DirFact {
     pub owner: String,
 }
 
-/// The state of a systemd unit, or of an instance that a control script runs on a local host.
+/// The state of a unit: whether it is active and enabled, its process, restarts and configuration fingerprint.
+/// It is a systemd unit, or an instance that a control script runs on a local host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnitFact {
     /// Whether its process runs or is being started.
@@ -207,7 +208,7 @@ impl UnitFact {
 /// Seconds for which an instance must run after an automatic restart to count as stable.
 const YOUNG: u64 = 60;
 
-/// A TCP port on which a program listens.
+/// A TCP port on which a program listens, with its address and, if visible, the ID and name of the process.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ListeningPort {
     /// The address to which it is bound.

@@ -9,7 +9,7 @@ use crate::model::{
     DirFact, DiskSpace, FileFact, HostFacts, HostRecord, ListeningPort, RECORD_FORMAT, UnitFact,
 };
 
-/// Why a host's facts can't be used.
+/// Why a host's facts can't be used: a torn answer, an unsupported architecture, or an unreadable or newer record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FactsError {
     /// The answer is incomplete, or is no answer of the facts script.
@@ -214,7 +214,7 @@ impl FactsReader {
         self.units.insert(name.to_owned(), fact);
     }
 
-    /// Returns the facts once all lines are read; parses the host's record and the ledgers from its files.
+    /// Builds the facts with record and ledgers; fails on a bad record or architecture, or without memory or time.
     fn finish(mut self) -> Result<HostFacts, FactsError> {
         for unit in self.units.values_mut() {
             if let Some((uptime, memory)) = unit.pid.and_then(|pid| self.processes.get(&pid)) {
@@ -276,7 +276,8 @@ impl FactsReader {
         file.map(|file| parse_record(&file.text)).transpose()
     }
 
-    /// Returns the architecture of the host's programs, which may have 32 bits on a 64-bit kernel.
+    /// Returns the architecture of the host's programs, not of its kernel; fails for unsupported ones such as `armv6`.
+    /// The programs may have 32 bits on a 64-bit kernel.
     fn architecture(&self) -> Result<CpuArchitecture, FactsError> {
         let (machine, bits, debian) = &self.kernel;
         // Debian's Java does not run there, and Raspberry Pi OS calls it armhf all the same.

@@ -27,7 +27,7 @@ impl DirectNetwork {
 
 #[async_trait::async_trait]
 impl Dialer for DirectNetwork {
-    /// Opens a TCP connection; looks the name up first unless the last attempt got an answer.
+    /// Opens a TCP connection to a name's cached or looked-up address, which stays cached if it accepts or refuses.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
         // Removed first, since the caller drops an attempt that takes too long.
         let known = self.lock_addresses().remove(host);

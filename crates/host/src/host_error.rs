@@ -7,7 +7,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 
-/// The error of a request to a host, such as a refused login or a lost connection.
+/// Why a request to a host failed: its connection, SSH key, login, sudo, storage, a timeout, or unusable facts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HostError {
     /// No connection could be made.

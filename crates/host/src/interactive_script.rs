@@ -44,7 +44,7 @@ impl InteractiveScript {
         Ok(talk)
     }
 
-    /// Sends lines to the script.
+    /// Writes a text to the script's input and flushes it, without adding a line break.
     ///
     /// # Errors
     /// When the connection is lost.

@@ -151,7 +151,7 @@ fn lost_lock_problem(answers: &[(HostName, Result<LockResponse, HostError>)]) ->
     .with_help("check what the other run does (`sdtd status`), then run the same command again")
 }
 
-/// The result of one attempt to acquire the cluster's lock.
+/// The result of one attempt to acquire the cluster's lock: taken, held by another run, or a tie between runs.
 enum LockAttempt {
     /// This run has it.
     Taken,
@@ -275,7 +275,7 @@ impl ClusterLock {
         self.lock.lost.get().cloned()
     }
 
-    /// Stops the renewal and releases the lock on all hosts.
+    /// Stops the renewal and releases the lock on all hosts, ignoring hosts that fail.
     pub async fn release(self) {
         self.renewing.abort();
         let HeldLock {

@@ -82,7 +82,7 @@ fn machine_name() -> String {
     }
 }
 
-/// A request to take, renew, release or break the cluster's lock on one host.
+/// A request to take, take over from a dead owner, renew, release or break the cluster's lock on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockRequest {
     /// Take the lock, if it is free or has expired.

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// A package file on this machine that is to be uploaded to a host.
+/// A package file on this machine that is to be uploaded to a host, with its SHA-256 and the number of bytes to upload.
 #[derive(Debug, Clone, Copy)]
 pub struct PackageUpload<'a> {
     /// The file on this machine.

@@ -70,7 +70,7 @@ impl PersistentConnections {
         }
     }
 
-    /// Closes the persistent connections with these names, or all, and returns how many were open.
+    /// Closes the connections with these names, or all, removes leftover folders, and returns how many it closed.
     ///
     /// A run that uses one keeps it until it ends.
     ///

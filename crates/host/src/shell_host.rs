@@ -44,7 +44,7 @@ pub enum PrivilegeMethod {
     Password(String),
 }
 
-/// A host with a shell, over SSH or on this machine.
+/// A host with a shell: the channel by which commands reach it, and how they get root's privileges.
 pub struct ShellHost {
     /// How commands reach the host.
     pub channel: CommandChannel,
@@ -528,7 +528,8 @@ fn connection_lost(error: io::Error) -> HostError {
     HostError::Lost(error.to_string())
 }
 
-/// Returns how long a step may take. Slow SD cards and large packages are normal.
+/// Returns how long a step may take: 60 seconds, or longer for packages, units, one-time hooks and removals.
+/// Slow SD cards and large packages are normal.
 fn step_timeout(step: &Step) -> Duration {
     Duration::from_secs(match step {
         Step::Package { size, .. } => 120 + size / 500_000,

@@ -180,7 +180,7 @@ impl SshConnection {
         Ok(())
     }
 
-    /// Returns an ssh master that works. Tests one that was idle, and reconnects if the host does not answer.
+    /// Returns a working ssh master: tests an idle one, and reconnects if needed, but not within 30 s of a failure.
     ///
     /// # Errors
     /// When the host can't be reached again.
@@ -295,7 +295,7 @@ impl SshConnection {
         })
     }
 
-    /// Opens a stream to a port as seen from the host.
+    /// Opens a stream through SSH to an address and port as seen from the host; first reconnects if necessary.
     ///
     /// # Errors
     /// When nothing listens there or the connection is lost.
@@ -334,7 +334,7 @@ fn claim_persistent_name(
     claimed.map_err(keep_error)
 }
 
-/// Opens a new SSH connection, and saves it for later runs if its name was claimed.
+/// Writes an ssh configuration into `directory` and connects with it; with a `claim`, the connection outlives the run.
 async fn open_session(
     options: &SshOptions,
     directory: &Path,
@@ -410,7 +410,7 @@ fn ssh_configuration(options: &SshOptions) -> String {
     text
 }
 
-/// Joins the messages of an error and all its causes.
+/// Joins the messages of an error and its causes with colons, and skips those that the text already contains.
 ///
 /// openssh has the reason in the causes.
 fn join_causes(error: &dyn std::error::Error) -> String {

@@ -1,6 +1,6 @@
 //! The results of steps and hook scripts on a host.
 
-/// The result of a step on a host.
+/// The result of a step on a host: changed, unchanged, stale plan, package to resend or to upload, or failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StepResult {
     /// It changed something.

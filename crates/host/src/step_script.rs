@@ -153,7 +153,7 @@ fn write_step_call(
     let _ = writeln!(calls, "step {n} {call}");
 }
 
-/// Returns the shell call that creates or replaces a file. Appends the function that prints its text.
+/// Returns the shell call that writes a `Step::File`, and appends a function that prints its text; empty for others.
 fn write_file_call(n: usize, step: &Step, functions: &mut String) -> String {
     let Step::File {
         path,
@@ -177,7 +177,7 @@ fn write_file_call(n: usize, step: &Step, functions: &mut String) -> String {
     )
 }
 
-/// Returns the shell call that unpacks a package. Appends the function that adds its tools.
+/// Returns the shell call that unpacks a `Step::Package`, and appends a function that adds its tools; empty for others.
 fn write_package_call(
     state_paths: &HostStatePaths,
     n: usize,

@@ -136,7 +136,7 @@ fn short_plain_text(node: &YamlNode) -> Option<String> {
     (is_short && !text.chars().any(char::is_control)).then_some(text)
 }
 
-/// Reads the value of an upstream key as text. Reports lists, maps and missing values.
+/// Reads the value of an upstream key as text, which may have several lines. Reports lists, maps and missing values.
 fn read_config_value(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,

@@ -85,7 +85,7 @@ impl DraftHosts {
 }
 
 impl InventoryDraft {
-    /// Formats the whole inventory as YAML, with comments.
+    /// Formats the inventory as commented YAML, with each service's default version written out.
     #[must_use]
     pub fn to_yaml(&self, catalog: &Catalog) -> String {
         let mut out = format!(

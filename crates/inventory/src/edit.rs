@@ -7,7 +7,7 @@ use sdtd_model::format::yaml::write_scalar;
 use super::nearest::quote_for_message;
 use super::yaml_tree::{self, YamlNode, YamlValue};
 
-/// Why a value of the inventory can't be changed.
+/// Why an edit is refused: invalid YAML, a missing key, a list or map, an alias, a variable, or side effects.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EditError {
     /// The file could not be read as YAML.
@@ -166,7 +166,7 @@ fn append_to_list(
     Ok(format!("{before}{rest}{gap}{more}{below}"))
 }
 
-/// Returns the text with `key: new` as the first entry of the map `parent`, which is created if it has no value.
+/// Returns the text with `key: new` added first in the map or empty value `parent`; fails for an alias, text or list.
 fn add_key(
     text: &str,
     parent: &YamlNode,

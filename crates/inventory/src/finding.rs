@@ -25,7 +25,7 @@ pub enum FindingSeverity {
 /// The maximum number of findings that are shown; the others are only counted.
 const MAX_DRAWN: usize = 200;
 
-/// An error or a warning about the inventory, with its position in the file.
+/// An error or a warning about the inventory, with its code, cause, help text and positions in the file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The error code.

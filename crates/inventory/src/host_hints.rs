@@ -72,7 +72,7 @@ pub(super) fn corrected_host_map(items: &[YamlNode]) -> Option<String> {
     Some(format!("hosts: {{ {}{more} }}", lines.join(", ")))
 }
 
-/// Returns the line `name: address` for an item of a list of hosts; `None` if it has no valid address.
+/// Suggests `name: address` for a host list item, with the name corrected or derived; `None` if either stays invalid.
 fn corrected_list_item(item: &YamlNode, nth: usize) -> Option<String> {
     let text = |node: &YamlNode| match &node.value {
         YamlValue::Scalar(scalar) => Some(scalar.written.as_ref().unwrap_or(&scalar.text).clone()),

@@ -108,7 +108,7 @@ fn replace_in_list(
     Ok(Some((range.ok_or_else(unsafe_here)?, String::new())))
 }
 
-/// Returns the change that removes an entry from a map, with its comma or line.
+/// Returns the change that removes a map entry with its comma or lines; fails if it is missing or comes from an alias.
 fn remove_entry(
     text: &str,
     (map, key): (&YamlNode, &str),

@@ -19,7 +19,7 @@ use super::reader::{InventoryReader, describe_value};
 use super::ssh::{self, SshSettings};
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// The values given for one host, before they are checked together.
+/// The values given for one host before they are checked together: addresses, connection, rack, memory, root and SSH.
 #[derive(Default)]
 struct HostDraft<'n> {
     address: Option<(&'n str, SourceSpan)>,
@@ -139,7 +139,7 @@ fn read_host_name(
     name
 }
 
-/// Reads a host whose key is not a valid name. If the key is an address, it becomes the host's address.
+/// Reads a host whose key is not a valid name; without an address, it uses the key if that is a valid address.
 fn read_misnamed_host<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry) -> HostDraft<'n> {
     let mut draft = match &entry.node.value {
         YamlValue::Null => HostDraft::default(),
@@ -230,7 +230,7 @@ fn read_is_local(reader: &mut InventoryReader<'_>, node: &YamlNode) -> bool {
     text == "local"
 }
 
-/// Reads the address of a host, and reports an invalid one.
+/// Reads the address of a host, and returns it with its position; reports an invalid one and returns `None`.
 fn read_address<'n>(
     reader: &mut InventoryReader<'_>,
     node: &'n YamlNode,

@@ -1,6 +1,6 @@
 //! The keys of an inventory: one table for the reader, the JSON Schema and the reference.
 
-/// The type of value that an inventory key accepts.
+/// The type of value that an inventory key accepts, such as a name, path, bounded number, size, choice, list or map.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum InventoryKeyType {
     /// A name as of a host or service.

@@ -148,7 +148,7 @@ fn choose_engine<'a>(
     None
 }
 
-/// Returns the default definition of a job with this file; reports a file that is unreadable or of the wrong kind.
+/// Reads and hashes a job's file into a default definition; reports an unreadable, empty or unsupported file.
 fn read_program(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -196,7 +196,8 @@ fn read_program(
     None
 }
 
-/// Reads one optional key into a job. For an invalid one, it reports the error and returns `None`.
+/// Reads `class`, `args`, `parallelism`, `ready_within` or `config` into a job; reports an invalid or useless key.
+/// Returns `None` then, except for errors inside `config`. Other keys are ignored.
 fn read_job_option(
     reader: &mut InventoryReader<'_>,
     option: &MapEntry,

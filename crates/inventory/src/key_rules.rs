@@ -59,7 +59,7 @@ pub(super) fn check_key_rules(
     }
 }
 
-/// Checks the keys of one `config:` map against the service's rules, and adds findings.
+/// Adds an error or warning for each key of one `config:` map that breaks a `refuses` or `warns` rule of the service.
 fn check_config_scope(
     (service, folder): (&Service, &ServiceFolder),
     scope: &ConfigScope<'_>,
@@ -121,7 +121,7 @@ fn config_scopes<'a>(service: &Service, root: &'a YamlNode) -> Vec<ConfigScope<'
     scopes
 }
 
-/// Returns the `config:` maps of all topics.
+/// Returns the `config:` map of each topic that has one, with its YAML node and its values.
 fn topic_scopes<'a>(cluster: &Cluster, root: &'a YamlNode) -> Vec<ConfigScope<'a>> {
     let topics = cluster.topics.iter();
     let scopes = topics.filter_map(|(name, topic)| {
@@ -190,7 +190,7 @@ struct RuleViolation {
     help: String,
 }
 
-/// Checks the value of a key against a rule. Returns the message if the rule is violated, and `None` if not.
+/// Returns the rendered message and help if a key's value violates a rule; `None` if not, or if it is no single value.
 fn check_key(
     rule: &SettingConflict,
     entry: &MapEntry,

@@ -29,7 +29,7 @@ pub struct LoadedInventory {
     pub path: PathBuf,
 }
 
-/// Why an inventory can't be used.
+/// Why an inventory can't be used: the file can't be read, or it has errors.
 #[derive(Debug, thiserror::Error)]
 pub enum InventoryError {
     /// The file could not be read.
@@ -223,7 +223,8 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
     })
 }
 
-/// Reads `prefix:`, which precedes the names of units, folders and users on the hosts. Reports an invalid one.
+/// Reads the optional `prefix:` for names on the hosts; reports one that is invalid or longer than 12 characters.
+/// It precedes the names of units, folders and users.
 /// It is short, since names of system users have 32 characters at most.
 fn read_prefix(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<ClusterName> {
     const LONGEST: usize = 12;

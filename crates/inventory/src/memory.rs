@@ -21,7 +21,8 @@ struct MemoryShare<'a> {
     given: Option<SourceSpan>,
 }
 
-/// Reports heaps that do not fit into the memory of their hosts. Hosts without `memory:` are not checked.
+/// Reports heaps that alone or together exceed a host's `memory:`, and services for which too few hosts have room.
+/// Hosts without `memory:` are not checked.
 pub(super) fn check_memory(
     cluster: &Cluster,
     root: &YamlNode,
@@ -148,7 +149,7 @@ fn heap_too_large(
         .with_help(help)
 }
 
-/// Creates the error for heaps that together do not fit into the host's memory.
+/// Creates the error for heaps that together exceed a host's memory, at the largest one that is set, else at `memory:`.
 fn heaps_too_large(
     shares: &[MemoryShare<'_>],
     host: &Host,

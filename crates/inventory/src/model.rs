@@ -12,7 +12,8 @@ use sdtd_model::id::{ClusterName, HostName, JobName, RoleName, ServiceName};
 use super::process_options::ProcessOptions;
 use super::security_model::ClusterSecurity;
 
-/// The cluster that a checked inventory describes. Hosts that have left the inventory are added to it later.
+/// The cluster of a checked inventory: hosts, services, topics, jobs and security, plus replaced and renamed hosts.
+/// Hosts that have left the inventory are added to it later.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Cluster {
     /// Its name.
@@ -44,7 +45,7 @@ pub struct Cluster {
     pub renamed: BTreeMap<HostName, HostName>,
 }
 
-/// The replacement of a dead host by another one, which takes over its instances and IDs.
+/// The host that takes over a dead host's instances and IDs, and whether the old host is known to be cleaned up.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostReplacement {
     /// The new host.
@@ -57,7 +58,7 @@ pub struct HostReplacement {
 /// The hosts by name, in the order written.
 pub(super) type HostMap = IndexMap<HostName, Host>;
 
-/// A host of the cluster, as the inventory or the hosts' records describe it.
+/// A host of the cluster: its name, addresses, connection, rack and memory, and whether it has left the inventory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
     /// Its name in the inventory.
@@ -148,7 +149,8 @@ impl HostConnection {
     }
 }
 
-/// A service of the inventory, with defaults for what the inventory leaves out.
+/// A service of the inventory: its version, dependencies, placement, heap, ports, settings and overrides for hosts.
+/// It has defaults for what the inventory leaves out.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Service {
     /// Its name in the catalog.
@@ -216,7 +218,7 @@ pub enum RolePlacement {
     Hosts(Vec<HostName>),
 }
 
-/// Settings of a service for a single host, such as the heap, which override those for all hosts.
+/// The heap, upstream keys, data folders and process options of a service on one host, which override the common ones.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostOverride {
     /// The heap or cache in MiB.
@@ -241,7 +243,7 @@ pub struct DesiredTopic {
     pub config: BTreeMap<String, String>,
 }
 
-/// A job of the inventory: a user's program that a service of the cluster keeps running.
+/// A user's program that a service keeps running: its engine, its local file, its startup time limit and definition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DesiredJob {
     /// The service that runs it.
@@ -254,7 +256,7 @@ pub struct DesiredJob {
     pub definition: JobDefinition,
 }
 
-/// The program and settings of a job. A job is upgraded if any of them changes.
+/// The file type, checksum, main class, arguments, parallelism and settings of a job; a change of any upgrades the job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobDefinition {
     /// The extension of its file, such as `sql`.

@@ -50,7 +50,7 @@ impl ProcessOptions {
     }
 }
 
-/// A file that the inventory adds to a service's hosts.
+/// A file to copy to a service's hosts: a short text that plans show, or an opaque file with its source and SHA-256.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExtraFile {
@@ -65,7 +65,7 @@ pub enum ExtraFile {
     },
 }
 
-/// Where the content of an extra file comes from.
+/// Where the content of an extra file comes from: a text in the inventory, or a path on the operator's machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FileSource {
@@ -129,7 +129,7 @@ impl ProcessOptionReader<'_> {
         }
     }
 
-    /// Reads `jvm:`, one option or a list. Reports and leaves out invalid ones.
+    /// Reads `jvm:`, one option or a list. Reports and leaves out forbidden ones, and reports unknown `{FILE}` names.
     fn read_jvm_options(&self, reader: &mut InventoryReader<'_>, node: &YamlNode) -> Vec<String> {
         let items = match &node.value {
             YamlValue::Seq(items) => items.as_slice(),
@@ -151,7 +151,8 @@ impl ProcessOptionReader<'_> {
         options
     }
 
-    /// Returns why a JVM option is not allowed, and what to write instead; `None` if it is allowed.
+    /// Returns cause and help if a JVM option is malformed, sets heap, class path or jar, or has a relative agent path.
+    /// Returns `None` if it is allowed.
     fn jvm_option_problem(&self, text: &str) -> Option<(String, String)> {
         let name = quote_for_message(text.split(['=', ' ']).next().unwrap_or_default());
         let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| text.starts_with(prefix));
@@ -217,7 +218,7 @@ impl ProcessOptionReader<'_> {
         }
     }
 
-    /// Reads `env:`. Reports and leaves out variables with an invalid name or without effect.
+    /// Reads `env:`. Reports and leaves out invalid or ineffective variables, and reports unknown `{FILE}` names.
     fn read_variables(
         &self,
         reader: &mut InventoryReader<'_>,
@@ -297,7 +298,7 @@ pub fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
         .filter(|name| is_file_name(name))
 }
 
-/// Whether a text is a valid name for an extra file.
+/// Whether a text is a valid extra file name: ASCII letters and digits, and after the first also `.`, `-` and `_`.
 fn is_file_name(name: &str) -> bool {
     let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(inner)

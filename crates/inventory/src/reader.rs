@@ -212,7 +212,7 @@ impl InventoryReader<'_> {
         }
     }
 
-    /// Reads a size such as `256M`, and returns it in MiB. Reports one that is invalid or less than 16 MiB.
+    /// Reads a size such as `256M`, and returns it in MiB. Reports one that is invalid, or not from 16 MiB to 1024 TiB.
     pub(super) fn read_size_mb(&mut self, node: &YamlNode, key: &str) -> Option<u64> {
         const LEAST: u64 = 16;
         let what = quote_for_message(key);
@@ -256,7 +256,7 @@ impl InventoryReader<'_> {
         None
     }
 
-    /// Reads a path on this machine: `~` is the home folder, and relative paths start at the inventory's folder.
+    /// Reads a local path, resolved from `HOME` (`~`) or the inventory's folder; reports `~user` and a missing `HOME`.
     pub(super) fn read_path(&mut self, node: &YamlNode, what: &str) -> Option<PathBuf> {
         let text = self.read_nonempty_text(node, what)?;
         if let Some(rest) = text.strip_prefix('~') {

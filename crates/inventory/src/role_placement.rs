@@ -97,7 +97,7 @@ fn read_host_names(
     is_valid.then(|| found.into_iter().map(|(name, _)| name).collect())
 }
 
-/// Reads a number of instances or a list of hosts for a role. Reports errors, and returns `None` then.
+/// Reads a role's count or list of hosts, and checks it against its limits and the hosts; reports errors as `None`.
 pub(super) fn read_role_placement(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -152,7 +152,7 @@ pub(super) fn read_role_placement(
     }
 }
 
-/// Returns why a role can't have this number of instances, and what to do instead; `None` if it can.
+/// Returns cause and help if a count is out of bounds, too high for the hosts, or not odd as required; else `None`.
 /// `hosts` is the number of hosts, with at most `per_host` instances on each.
 #[must_use]
 pub fn placement_problem(

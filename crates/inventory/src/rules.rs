@@ -95,7 +95,7 @@ fn check_loopback_addresses(cluster: &Cluster, root: &YamlNode, findings: &mut V
     }
 }
 
-/// A port that an instance opens on its host.
+/// A port that an instance opens on its host, with its role, the service that sets it, and its title and position.
 struct OpenPort<'a> {
     /// The role that opens it.
     at: &'a PlacedRole<'a>,

@@ -298,7 +298,7 @@ fn config_schema(descriptor: &ServiceDescriptor) -> Json {
     schema
 }
 
-/// Returns the schema of the values that a service's setting accepts.
+/// Returns the JSON Schema of a service's setting: its type or choices, or a `${NAME}` variable, and its default.
 fn setting_schema(setting: &SettingSpec) -> Json {
     let mut schema = match setting.kind {
         SettingKind::Integer => or_variable(json!({ "type": "integer" })),

@@ -56,7 +56,7 @@ fn secrets_in_lines(text: &str) -> Vec<String> {
     secret.flat_map(|(line, _)| secret_parts(line)).collect()
 }
 
-/// How likely the values in a part of the inventory are secrets.
+/// Which values in a part of the inventory count as secrets: only suspicious ones, also all variables, or all values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ValueSensitivity {
     /// Names, numbers and paths, which are no secrets.

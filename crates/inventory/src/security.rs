@@ -18,7 +18,7 @@ use super::yaml_tree::{self, YamlNode};
 /// The default of `certificate_life` in seconds: five years, since only deploys renew certificates.
 const CERTIFICATE_LIFE: u64 = 1825 * DAY;
 
-/// Reads everything about security, and reports its errors.
+/// Reads `security:`, `certificate_life:` and `users:`; reports their errors, those of `secrets:`, and unfit services.
 pub(super) fn read_security(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -69,7 +69,7 @@ pub(super) fn read_security(
     }
 }
 
-/// Reads `security:`, and reports any value but `on` and `off`.
+/// Reads `security:`, and returns `Unset` if it is missing, or is neither `on` nor `off`, which it reports.
 fn read_switch(reader: &mut InventoryReader<'_>, root: &YamlNode) -> SecuritySwitch {
     let Some(entry) = root.entry("security") else {
         return SecuritySwitch::Unset;
@@ -128,7 +128,8 @@ fn report_conflicts(
     }
 }
 
-/// Returns where the secrets of an inventory's text are, without checking the rest; `None` if that part has errors.
+/// Returns the file or commands of an inventory's `secrets:`, or the default file; `None` if they can't be determined.
+/// It does not check the rest of the inventory, and reports nothing.
 #[must_use]
 pub fn find_secrets_source(text: &str, context: &ReadContext<'_>) -> Option<SecretsSource> {
     let (mut root, mut findings) = yaml_tree::parse_yaml(text).ok()?;

@@ -10,7 +10,7 @@ use sdtd_model::format::contains_in_any_form;
 use sdtd_model::id::LoginName;
 use sdtd_model::security::{AuthorityCertificate, SecurityState};
 
-/// The value of `security:` in an inventory.
+/// The value of `security:` in an inventory: on, off, or not given.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SecuritySwitch {
@@ -23,7 +23,7 @@ pub enum SecuritySwitch {
     Off,
 }
 
-/// The security of a cluster: what the inventory wants, and what the session has added since.
+/// A cluster's security: the inventory's switch, certificate life and logins, and the run's states, secrets and time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSecurity {
     /// The value of `security:`.
@@ -62,7 +62,8 @@ impl ClusterSecurity {
     }
 }
 
-/// What a login may do. Each entry is a name, a prefix followed by `*`, or `*` for all.
+/// The topics that a login may read and write, and the consumer groups and transactional IDs that it may use.
+/// Each entry is a name, a prefix followed by `*`, or `*` for all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoginPermissions {
     /// The topics that it may read.
@@ -75,7 +76,7 @@ pub struct LoginPermissions {
     pub transactions: BTreeSet<String>,
 }
 
-/// Where the operator keeps a cluster's secrets.
+/// Where the operator keeps a cluster's secrets: in a file, or behind shell commands that print and store them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SecretsSource {
     /// In a private file.
@@ -92,7 +93,7 @@ pub enum SecretsSource {
 }
 
 impl fmt::Display for SecretsSource {
-    /// Writes the file's path. Commands are not quoted, since they may contain a passphrase.
+    /// Writes the file's path, or a fixed phrase for commands, since their text may contain a passphrase.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => write!(f, "{}", path.display()),

@@ -90,7 +90,7 @@ impl OptionOwner<'_> {
     }
 }
 
-/// Reads a service, with defaults for all that the inventory leaves out. Reports errors.
+/// Reads a service's settings, options and placement of roles, with defaults for all that is left out. Reports errors.
 pub(super) fn read_service(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -388,7 +388,7 @@ fn read_per_host(
     number
 }
 
-/// Reads the number of a role's instances, or their hosts, into the service. Reports errors.
+/// Reads the count or hosts of the active role with this key into the service; reports errors, or that none is active.
 /// Roles that exclude each other may share a key.
 fn read_count(
     reader: &mut InventoryReader<'_>,
@@ -435,7 +435,7 @@ fn report_meaningless_key<'a>(
     );
 }
 
-/// Reads the version of a service. Reports an unknown one, with a suggestion.
+/// Sets the service's version to the node's value. An unknown version is only reported, with a suggestion.
 fn read_version(
     reader: &mut InventoryReader<'_>,
     owner: &OptionOwner<'_>,
@@ -512,7 +512,7 @@ fn read_ports(
     ports
 }
 
-/// Reads `hosts:` of a service, the values that differ on single hosts.
+/// Reads `hosts:` of a service: heap, `config`, `data` and process options by host. Reports and skips unknown hosts.
 fn read_host_overrides(
     reader: &mut InventoryReader<'_>,
     owner: &OptionOwner<'_>,
@@ -556,7 +556,7 @@ fn read_host_overrides(
 /// The fewest characters of a secret. A shorter one may be an ordinary word, which would be masked in all output.
 const SHORTEST_SECRET: usize = 12;
 
-/// Reads the value of a setting, and reports one of the wrong type or that is not allowed.
+/// Reads a setting as JSON; reports a wrong type, a value not among its choices, or a secret under 12 characters.
 fn read_setting(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,

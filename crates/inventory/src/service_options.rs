@@ -10,7 +10,7 @@ use sdtd_model::id::RoleName;
 
 use super::inventory_keys::{ENV, FILES, InventoryKey, InventoryKeyType, JVM, OVERRIDE, ROLE};
 
-/// The type of value that a service's inventory key accepts.
+/// The kind of a service's inventory key, such as version, count, heap, ports, data, overrides or a descriptor setting.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum ServiceOptionType<'a> {
     /// A known version.

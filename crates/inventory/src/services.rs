@@ -17,7 +17,7 @@ use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 /// The services by name.
 pub type ServiceMap = IndexMap<ServiceName, Service>;
 
-/// Reads `services:`, adds needed services without processes, such as Java, and sorts all by dependency.
+/// Reads `services:`, adds needed services without processes, aligns and checks versions, and sorts by dependency.
 /// Reports errors. A service with errors is included as far as it is readable.
 pub(super) fn read_services(
     reader: &mut InventoryReader<'_>,
@@ -172,13 +172,13 @@ fn setting_without_dependency(
     Some(format!(", or `{setting}: {other}` to `{}`", of.name))
 }
 
-/// Whether an entry names the service, or is most likely a misspelling of its name.
+/// Whether an entry's key is `name`, or is no known service of the inventory and looks like a misspelling of `name`.
 fn is_probably_named(entry: &MapEntry, name: &ServiceName, services: &ServiceMap) -> bool {
     let unread = || !services.contains_key(entry.key.as_str());
     entry.key == name.as_str() || (unread() && find_nearest(&entry.key, [name.as_str()]).is_some())
 }
 
-/// Gives each dependency with `same_version` the version of its service, and reports another one in the inventory.
+/// Gives each `same_version` dependency the version of its service; reports it if the inventory sets a different one.
 fn align_dependency_versions(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -241,7 +241,7 @@ fn check_dependency_versions(
     }
 }
 
-/// Sorts services so that each follows those that it needs. Otherwise the order stays.
+/// Sorts services so that each follows those that it needs, else in the same order; a cycle is broken, not reported.
 #[must_use]
 pub fn sort_by_dependency(mut services: ServiceMap) -> ServiceMap {
     let mut sorted = ServiceMap::new();

@@ -9,7 +9,7 @@ use super::inventory_keys;
 use super::reader::{InventoryReader, describe_value};
 use super::yaml_tree::YamlNode;
 
-/// The values of `ssh:`, for all hosts or for one.
+/// The values of `ssh:`, for all hosts or for one: user, port, key, configuration file, key exchange and persist time.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SshSettings {
     pub(super) user: Option<String>,
@@ -78,7 +78,7 @@ fn read_user(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String
     Some(text.to_owned())
 }
 
-/// Whether a text is a valid login name.
+/// Whether a text is a valid SSH login name: not empty, no leading `-`, only letters, digits and `._-@+\$`.
 #[must_use]
 pub fn is_login_name(text: &str) -> bool {
     let is_allowed = |c: char| c.is_alphanumeric() || "._-@+\\$".contains(c);

@@ -30,7 +30,7 @@ struct TopicService<'a> {
     servers: Option<(String, u16)>,
 }
 
-/// Reads `topics:`, and reports errors. Topics need a service that stores them.
+/// Reads `topics:` and skips invalid names. Reports errors, such as clashing names or no service that stores topics.
 pub(super) fn read_topics(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -72,7 +72,7 @@ pub(super) fn read_topics(
     topics
 }
 
-/// Finds the service of the cluster that stores topics, and the number of its servers.
+/// Finds the first service of the cluster that stores topics, with the instance count of its last role as its servers.
 fn find_topic_service<'a>(
     catalog: &'a Catalog,
     services: &'a ServiceMap,
@@ -125,7 +125,7 @@ fn report_missing_topic_service(
     );
 }
 
-/// Returns whether a topic's name is valid, and reports an invalid one.
+/// Returns whether a topic's name is valid and not internal (`__…`), and reports it if not.
 fn check_topic_name(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> bool {
     let name = &entry.key;
     let inner = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
@@ -156,7 +156,8 @@ fn check_topic_name(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> bool 
     false
 }
 
-/// Reads one topic. Uses the default for a number that is missing or invalid, and reports errors.
+/// Reads a topic, by default with 1 partition and up to 3 replicas; reports invalid values and unworkable replication.
+/// The default also replaces an invalid number.
 fn read_topic(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,

@@ -15,7 +15,7 @@ const MAX_NODES: usize = 100_000;
 /// The number of bytes of text that count as one more node.
 const BYTES_A_NODE: usize = 32;
 
-/// A list or map whose end has not been read yet.
+/// A list or map whose end has not been read yet, with its anchor, pending key, keys so far, maps to merge and size.
 struct OpenNode {
     node: YamlNode,
     anchor: usize,
@@ -47,7 +47,7 @@ impl TreeBuilder {
         self.root.is_some()
     }
 
-    /// Adds a single value. It becomes a key if the innermost node is a map that expects one.
+    /// Adds a single value, as a key if the innermost map expects one. Reports a tag; fails if the tree is too large.
     pub(super) fn add_scalar(
         &mut self,
         value: YamlValue,
@@ -83,7 +83,7 @@ impl TreeBuilder {
         )
     }
 
-    /// Begins a list or a map, to which the next nodes are added. Fails if it would be a key.
+    /// Begins a list or a map, to which the next nodes are added. Reports a tag; fails if it would be a key.
     pub(super) fn open_collection(
         &mut self,
         value: YamlValue,
@@ -117,7 +117,7 @@ impl TreeBuilder {
         Ok(())
     }
 
-    /// Ends the innermost list or map, and merges the maps of its `<<` keys.
+    /// Ends the innermost list or map and adds it to its parent; `<<` keys contribute the entries that a map lacks.
     pub(super) fn close_collection(&mut self, span: SourceSpan) -> BuildResult {
         let Some(mut frame) = self.stack.pop() else {
             return Ok(());
@@ -164,7 +164,7 @@ impl TreeBuilder {
         self.add_node(node, 0, size)
     }
 
-    /// Returns the tree, and the findings that were collected.
+    /// Returns the tree, or a null node for an empty document, and the findings that were collected.
     pub(super) fn finish(self, text: &str) -> (YamlNode, Vec<Finding>) {
         let end = SourceSpan {
             line: 1,
@@ -186,7 +186,7 @@ impl TreeBuilder {
         (matches!(frame.node.value, YamlValue::Map(_)) && frame.key.is_none()).then_some(frame)
     }
 
-    /// Adds a finished node to the innermost list or map, or as the root. Fails if the tree becomes too large.
+    /// Adds a finished node to its parent, or as the root, and saves it under its anchor; fails on too many nodes.
     fn add_node(&mut self, node: YamlNode, anchor: usize, size: usize) -> BuildResult {
         self.size +=
             if matches!(node.value, YamlValue::Seq(_) | YamlValue::Map(_)) && !node.borrowed {

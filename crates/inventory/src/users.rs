@@ -12,7 +12,7 @@ use super::reader::InventoryReader;
 use super::security_model::LoginPermissions;
 use super::yaml_tree::{SourceSpan, YamlNode, YamlValue};
 
-/// Reads the logins of all users, each with the permissions of its user. Reports errors.
+/// Reads each user's `logins`, by default the user's name, with that user's permissions. Reports errors and duplicates.
 pub(super) fn read_logins(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -58,7 +58,7 @@ pub(super) fn read_logins(
     logins
 }
 
-/// Reads a user's list of names that may end with `*`, and reports invalid ones.
+/// Reads a user's list of names that may end with `*`; one with `*` elsewhere is reported, but kept.
 fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -> BTreeSet<String> {
     let mut patterns = BTreeSet::new();
     for (pattern, span) in read_text_list(reader, user, key).unwrap_or_default() {

@@ -11,7 +11,7 @@ use super::yaml_tree::{SourceSpan, YamlNode, YamlValue};
 /// The environment variables that an inventory may use, and `HOME` for `~`.
 pub type InventoryVariables = BTreeMap<String, String>;
 
-/// What happens to a reference to a value of the cluster, which has a dot in its name, such as `${job.name}`.
+/// Whether a reference with a dot in its name, such as `${job.name}`, is refused or kept to be replaced on the hosts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReferencePolicy {
     /// It is an invalid variable.
@@ -46,7 +46,8 @@ pub(super) fn substitute_variables(
     }
 }
 
-/// Replaces the variables in a text. Reports invalid and unknown ones, and leaves them out.
+/// Replaces `${NAME}`, `${NAME:-default}` and `$$` in a text; reports and leaves out invalid and unknown variables.
+/// With `ReferencePolicy::Keep`, references such as `${job.name}` stay.
 fn expand_variables(
     text: &str,
     span: SourceSpan,

@@ -2,7 +2,7 @@
 
 use super::source_span::SourceSpan;
 
-/// A node of the YAML tree with its position.
+/// A node of the YAML tree: its value, its position, and whether it came through an alias or a merge key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct YamlNode {
     /// Its value.
@@ -37,7 +37,7 @@ pub struct YamlScalar {
     pub written: Option<String>,
 }
 
-/// An entry of a YAML map.
+/// An entry of a YAML map: its key, the key's position, and its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MapEntry {
     /// The key.

@@ -157,7 +157,7 @@ impl KafkaClient {
         try_join_all(brokers.map(|broker| self.fetch_metadata_from(broker.id, Some(topics)))).await
     }
 
-    /// Waits until one broker lists the topic with exactly `partitions` partitions, each with a leader.
+    /// Waits until one broker lists the topic with exactly `partitions` partitions, each with a leader, or times out.
     pub(crate) async fn wait_for_leaders(&self, topic: &str, partitions: usize) -> Result<()> {
         let what = || format!("topic {topic} still has partitions without a leader");
         self.poll_until_found(self.timeout() * 3, what, || async {

@@ -49,8 +49,8 @@ impl ChangeExecutor for KafkaDriver {
     }
 }
 
-/// Applies any change except that of a replication factor, which it refuses: `apply_change` handles that.
-/// For topics, logins and cluster settings, waits first until all brokers are registered.
+/// Applies a change to the cluster; for topics, logins, monitors and cluster settings, first waits for all brokers.
+/// A change of the replication factor is refused: `apply_change` handles that.
 async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Result<()> {
     let client = client_of_service(request);
     match change {

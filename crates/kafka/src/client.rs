@@ -166,7 +166,7 @@ impl KafkaClient {
         Err(BrokerError::NoBroker(failures))
     }
 
-    /// Sends a request to the broker with this ID, whose address is looked up if it is not cached.
+    /// Sends a request to a broker by ID; looks up its address if needed, and forgets it on a transport error.
     ///
     /// # Errors
     /// When the cluster does not know that broker, or it does not answer.

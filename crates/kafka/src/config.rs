@@ -121,7 +121,7 @@ impl fmt::Display for ConfigSource {
     }
 }
 
-/// A setting with its value and source, as a broker reports it.
+/// A setting as a broker reports it: its key, value and source, and whether it is read-only or sensitive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigEntry {
     /// Its key.

@@ -103,7 +103,7 @@ impl BrokerConnection {
         &self.addr
     }
 
-    /// Returns the stream, on which another connection can go on after a login.
+    /// Consumes the connection and returns its stream, on which another connection can go on after a login.
     pub(crate) fn into_stream(self) -> BoxedStream {
         self.stream
     }

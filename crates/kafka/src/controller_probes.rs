@@ -103,7 +103,7 @@ pub async fn controller_in_sync(driver_request: DriverRequest<'_>) -> Result<Pro
     })
 }
 
-/// Probes whether a controller may start with empty data: there are at least two others, all of them in sync.
+/// Probes whether a controller may start empty: all others must be in sync; `Broken` if they are fewer than two.
 /// Otherwise the empty one could help to elect a leader that lacks committed records.
 pub async fn can_reinitialize_controller(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {

@@ -36,7 +36,7 @@ fn accepts_connection(at: &BrokerEndpoint) -> bool {
     addresses.any(|a| TcpStream::connect_timeout(&a, DIRECT).is_ok())
 }
 
-/// Returns a way to exchange messages through librdkafka; `None` if this machine can't connect to every broker.
+/// Returns an exchange that writes, and usually reads, through librdkafka; `None` if a broker isn't directly reachable.
 /// On a cluster without any consumer yet, librdkafka only writes: as a reader it would ask for a group coordinator that
 /// does not exist yet ([`super::rdkafka_exchange`]).
 #[cfg(feature = "rdkafka")]

@@ -11,7 +11,7 @@ use sdtd_model::error_code::ErrorCode;
 /// The result of an operation on a cluster, which fails with a [`BrokerError`].
 pub type Result<T, E = BrokerError> = std::result::Result<T, E>;
 
-/// Why a request to a broker or a cluster failed.
+/// Why a cluster operation failed, such as no connection, a timeout, a protocol error, a refusal, or no controller.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BrokerError {
@@ -155,7 +155,7 @@ impl BrokerError {
         )
     }
 
-    /// Whether the same request may succeed a little later.
+    /// Whether a retry may succeed: after a transport error, a missing broker or controller, or temporary refusals.
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::UnknownBroker(_) | Self::NoController(_) | Self::NoLeader => true,
@@ -170,7 +170,7 @@ impl BrokerError {
     }
 }
 
-/// A part of a request, such as one topic, that the broker refused.
+/// A part of a request, such as one topic, that the broker refused, with its error code and message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerRefusal {
     /// What was refused, such as a topic or a partition.

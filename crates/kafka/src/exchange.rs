@@ -262,7 +262,7 @@ async fn retry_until<T, F: Future<Output = Result<T>>>(
     }
 }
 
-/// Encodes a record batch that contains one message.
+/// Encodes one message as an uncompressed record batch, with the current time and without key or producer ID.
 pub(crate) fn record_batch(payload: &[u8]) -> std::result::Result<Bytes, String> {
     let now = SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -41,7 +41,7 @@ const BROKERS: i8 = 1;
 
 #[async_trait]
 impl FeatureUpgrade for KafkaDriver {
-    /// Lists the changes that raise features to `levels`; none if not needed. Fails if a node does not support them.
+    /// Lists the changes that raise features to `levels`, if any; fails if a node is unknown, silent or too old.
     async fn plan_feature_raise(
         &self,
         request: DriverRequest<'_>,
@@ -107,7 +107,8 @@ fn versions_request() -> ApiVersionsRequest {
         .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")))
 }
 
-/// Lists the changes that raise features to the levels `to`; none if not needed. Fails if a node does not support them.
+/// Lists any changes that raise features to `to`; fails if a node is unknown, silent or too old, or a dry run fails.
+/// `kraft.version` is raised last, in a change of its own.
 ///
 /// # Errors
 /// When no broker answers, or nodes do not support the levels: all of these are named.

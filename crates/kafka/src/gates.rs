@@ -93,7 +93,8 @@ async fn is_broker_at(
         .is_ok()
 }
 
-/// Probes whether enough replicas stay in sync for acks=all while this broker and its companions are stopped.
+/// Probes whether enough responsive replicas stay in sync for acks=all while this broker and its companions stop.
+/// Partitions without a replica to spare do not block a broker that stops alone.
 pub async fn probe_min_isr(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,

@@ -54,7 +54,7 @@ impl KafkaClient {
         )
     }
 
-    /// Returns the offset that a consumer group has committed in a partition.
+    /// Fetches the offset that a consumer group has committed in a partition; fails if it has none.
     ///
     /// # Errors
     /// When the group's coordinator does not answer or refuses, or has no such offset.

@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::metadata::{ClusterMetadata, PartitionMetadata};
 
-/// The partitions that are not healthy, by kind of problem. A partition can be in several lists.
+/// The partitions that are offline, under-replicated, or at or below `min.insync.replicas`, and topics with errors.
+/// A partition can be in several lists.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionHealth {
     /// Partitions without a leader, or with a replica whose broker or disk is down.
@@ -79,7 +80,7 @@ impl fmt::Display for PartitionState {
 }
 
 impl PartitionHealth {
-    /// Whether every partition has a leader and all its replicas in sync, so that a broker may be stopped.
+    /// Whether no partition is offline or under-replicated and no topic has an error, so that a broker may be stopped.
     pub fn is_healthy(&self) -> bool {
         self.offline.is_empty() && self.under_replicated.is_empty() && self.broken_topics.is_empty()
     }
@@ -249,7 +250,7 @@ pub fn partitions_below_min_isr_without(
     found.map(PartitionState::of_partition).collect()
 }
 
-/// Whether a broker is registered and in sync after its start.
+/// The state of a broker after its start: ready, not registered, or still catching up with some partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BrokerReadiness {

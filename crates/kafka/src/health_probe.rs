@@ -57,7 +57,7 @@ async fn probe_is_controller(
     })
 }
 
-/// Probes whether the cluster has an active controller, and returns its ID.
+/// Probes whether the cluster has an active controller; `Yes` names it as `broker ID` or `controller ID`.
 async fn probe_has_controller(
     client: &KafkaClient,
     request: DriverRequest<'_>,

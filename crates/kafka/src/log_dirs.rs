@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::client::KafkaClient;
 use super::error::{BrokerRefusal, Result, check_refusals};
 
-/// A log directory of a broker, with its free space and the replicas in it.
+/// A broker's log directory: its path, its error if it is unusable, total and free space, and the replicas in it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogDir {
     /// Its path on the host.
@@ -22,7 +22,7 @@ pub struct LogDir {
     pub replicas: Vec<LogDirReplica>,
 }
 
-/// A replica in a log directory, with its size.
+/// A replica in a log directory: its partition, size and lag, and whether it is being copied from another directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogDirReplica {
     /// The topic.

@@ -44,7 +44,7 @@ pub(super) fn client_of_member(driver_request: DriverRequest<'_>) -> KafkaClient
     client_of_brokers(driver_request, driver_request.member.into_iter())
 }
 
-/// Creates a client that has these brokers as bootstrap servers.
+/// Creates a client with these brokers as bootstrap servers, a 10 s time limit, and sdtd's certificate if it has one.
 pub(super) fn client_of_brokers<'a>(
     driver_request: DriverRequest<'_>,
     brokers: impl Iterator<Item = &'a InstanceView>,

@@ -20,7 +20,7 @@ pub const PREFIX: &str = "__sdtd_probe_";
 pub(crate) const LEFTOVER_AGE: Duration = Duration::from_secs(600);
 const COPIES: usize = 3;
 
-/// The result of writing a message to each broker and reading it back.
+/// The result of a message probe: each broker's latency or error, the consumer group's result, and how cleanup went.
 #[derive(Debug)]
 pub struct ProbeReport {
     /// The temporary topic that was used. It is deleted unless `leftover` says otherwise.
@@ -49,7 +49,7 @@ impl ProbeReport {
     }
 }
 
-/// Whether each broker returned its message, and whether the consumer group worked.
+/// The latency or error of each broker's test message, and whether the consumer group worked.
 struct MessageProbeResult {
     brokers: BTreeMap<i32, Result<MessageLatency>>,
     group: Result<()>,
@@ -62,7 +62,7 @@ impl MessageProbeResult {
     }
 }
 
-/// Creates a temporary topic, writes a message to each broker and reads it back, and deletes the topic.
+/// Tests each broker and a consumer group with messages in a temporary topic; deletes it and those of old probes.
 /// Every broker leads one partition of the topic, which has the usual number of replicas: this finds brokers that do
 /// not replicate. A consumer group commits an offset and reads the message at it. Topics that interrupted probes left
 /// behind are deleted first.
@@ -210,7 +210,7 @@ pub(crate) fn old_probe_topics(metadata: &ClusterMetadata, now: u64, age: Durati
         .collect()
 }
 
-/// Returns the topic to create for a probe, in which each broker leads one partition.
+/// Returns the topic to create for a probe: each broker leads one uncompressed partition with up to three replicas.
 fn probe_topic(name: &str, brokers: &[i32]) -> NewTopic {
     let n = brokers.len();
     let copies = n.min(COPIES);

@@ -22,7 +22,7 @@ pub struct ClusterMetadata {
     pub topics: Vec<TopicMetadata>,
 }
 
-/// A registered broker, with the address that it advertises.
+/// A registered broker: its ID, the host and port that it advertises, and its rack.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerMetadata {
     /// Its id.
@@ -35,7 +35,7 @@ pub struct BrokerMetadata {
     pub rack: Option<String>,
 }
 
-/// A topic with its partitions, in the cluster's metadata.
+/// A topic in the cluster's metadata: its name, whether it is internal, its error code, and its partitions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicMetadata {
     /// Its name.
@@ -48,7 +48,7 @@ pub struct TopicMetadata {
     pub partitions: Vec<PartitionMetadata>,
 }
 
-/// A partition with its leader and replicas, in the cluster's metadata.
+/// A partition in the cluster's metadata: its leader, its replicas, and which of them are in sync or offline.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionMetadata {
     /// Its index.

@@ -27,7 +27,7 @@ const UNKNOWN: &str = "run the same command again; if that does not help, `sdtd 
 
 #[async_trait]
 impl RestartImpact for KafkaDriver {
-    /// Finds out what becomes unavailable while these brokers restart one by one, and what forbids the restarts.
+    /// Finds partitions that are unavailable while these brokers restart, and moves by other tools, which forbid that.
     async fn assess_outage(
         &self,
         request: DriverRequest<'_>,
@@ -127,7 +127,7 @@ async fn ongoing_reassignments(client: &KafkaClient) -> Result<Vec<OngoingReassi
     client.poll_until_found(PATIENCE, String::new, ask).await
 }
 
-/// Whether sdtd moves this partition itself, in the present plan or in an interrupted run.
+/// Whether the plan or an interrupted run moves this partition, or the plan changes its topic's replication factor.
 fn is_sdtd_reassignment(moving: &OngoingReassignment, stops: PlannedStops<'_>) -> bool {
     let place = (moving.topic.as_str(), moving.partition);
     let changes_replication = |change: &&ResourceChange| match &change.change {

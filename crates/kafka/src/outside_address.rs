@@ -21,8 +21,9 @@ const OUTSIDE: &str = "outside";
 /// How long one request may take before the address counts as unreachable.
 const REQUEST: Duration = Duration::from_secs(5);
 
-/// Probes whether a broker advertises its outside address and, if this machine can reach that, answers there.
-/// If it can't, the advertised address is checked through the broker's host.
+/// Probes whether a broker advertises its outside address and answers there; passes with a note if that is unreachable.
+/// If logins are required and sdtd has a certificate, only the certificate at that address is checked.
+/// Otherwise, if it is unreachable, the advertised address is checked through the broker's host.
 pub(super) async fn probe_outside_address(
     driver_request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {
@@ -73,7 +74,8 @@ pub(super) async fn probe_outside_address(
     }
 }
 
-/// Probes whether an outside address leads to the host `address`, by its certificate. Metadata would need a login.
+/// Probes whether an outside address shows the certificate of the host `address`; also `Yes` if it is unreachable.
+/// Metadata would need a login.
 async fn probe_certificate_at(
     endpoint: &BrokerEndpoint,
     identity: &ClientIdentity,

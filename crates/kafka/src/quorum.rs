@@ -58,7 +58,7 @@ impl ControllerQuorum {
         (voter.last_caught_up >= 0).then_some(leader.last_caught_up - voter.last_caught_up)
     }
 
-    /// Returns the observer with this ID that fetched last, and by how many ms it lags (`None` if unknown).
+    /// Returns the latest observer with this ID and its lag in ms, if known; `None` if it or the leader is missing.
     #[must_use]
     pub fn observer(&self, id: i32) -> Option<(&QuorumMember, Option<i64>)> {
         let all = self.observers.iter().filter(|observer| observer.id == id);

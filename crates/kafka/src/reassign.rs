@@ -20,7 +20,7 @@ const PREFERRED: i8 = 0;
 /// The election of any live replica, even if it lacks messages.
 const UNCLEAN: i8 = 1;
 
-/// A partition whose replicas are being moved, as the controller reports it.
+/// A partition that the controller is moving, with all its replicas and those being added and removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OngoingReassignment {
     /// The topic.

@@ -31,7 +31,8 @@ const LATEST: i64 = -1;
 
 #[async_trait]
 impl UncleanElections for KafkaDriver {
-    /// Lists a topic's partitions (or only `partition`) that need an unclean election; fails if none does.
+    /// Lists a topic's leaderless partitions with replica end offsets; fails if no election is needed or possible.
+    /// With `partition`, only that one is looked at.
     async fn leaderless_partitions(
         &self,
         request: DriverRequest<'_>,
@@ -60,8 +61,8 @@ impl UncleanElections for KafkaDriver {
     }
 }
 
-/// Lists a topic's partitions (or only `partition`) that need an unclean election; fails if none does.
-/// Also fetches the end offsets of all live replicas.
+/// Lists a topic's leaderless partitions with their replicas' end offsets; fails if no election is needed or possible.
+/// With `partition`, only that one is looked at. Replicas that do not answer have no end offset.
 ///
 /// # Errors
 /// When no broker answers, there is no such topic or partition, or no unclean election is needed or possible.
@@ -88,7 +89,7 @@ async fn leaderless_partitions(
     Ok(found)
 }
 
-/// Finds the partitions in the metadata that need an unclean election; fails if none does, or if it is impossible.
+/// Lists a topic's leaderless partitions; fails if none exist, or one has a live in-sync replica or no live replica.
 pub(super) fn find_leaderless(
     metadata: &ClusterMetadata,
     topic: &str,
@@ -151,7 +152,7 @@ pub(super) fn find_leaderless(
     Ok(all)
 }
 
-/// Elects a live replica for each of these partitions that has no leader, and waits until all are led.
+/// Elects a live replica for each of these partitions without a leader, which may lose messages, and waits for that.
 /// Messages that the elected replicas lack are lost.
 ///
 /// # Errors

@@ -58,7 +58,7 @@ impl Voters for KafkaDriver {
     }
 }
 
-/// The next step towards adding a voter or removing one.
+/// The next step of a change of voters: done, wait, add a voter, remove one, or give up since it is impossible.
 #[derive(Debug, PartialEq)]
 enum VoterChangeStep {
     /// The change is complete.
@@ -109,7 +109,7 @@ async fn voter_status(
     })
 }
 
-/// Returns the directory ID of a voter unless the quorum lists its present address with all these ports.
+/// Returns a voter's directory ID if the quorum lists it, but not at its present address with all `ports`; else `None`.
 fn find_directory_of_moved_voter(
     quorum: &ControllerQuorum,
     member: &InstanceView,
@@ -226,7 +226,8 @@ pub async fn apply_voter_change(
     })
 }
 
-/// Returns the next step towards giving a controller a vote, or towards removing its vote if `votes` is false.
+/// Returns the next step to give a controller a vote, or to remove it if `votes` is false; waits while others lag.
+/// A reinitialized controller loses its old vote first. Fixed voters and the only voter can't change.
 fn next_step(quorum: &ControllerQuorum, id: i32, votes: bool) -> VoterChangeStep {
     let present_vote = quorum.voter(id);
     if has_static_voters(quorum) {

@@ -5,7 +5,8 @@ use std::fmt;
 use crate::error_code::ErrorCode;
 use crate::event::Problem;
 
-/// The kind of a failure; each has its own exit code.
+/// Why a command failed: an error, wrong use, unreachable, unverified, locked, refused, changes pending or interrupted.
+/// Each kind has its own exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
     /// Something failed.

@@ -23,7 +23,7 @@ pub struct Event {
     pub kind: EventKind,
 }
 
-/// The kinds of events that a run reports, each with its data.
+/// What a run reports: its start and end, phases, hosts, packages, plan, waves, steps, waits, checks and messages.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum EventKind {
@@ -194,7 +194,7 @@ impl EventKind {
     }
 }
 
-/// How a step, batch, wave or check ended.
+/// How a step, batch, wave or check ended: changed, OK without a change, failed, or skipped.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "kebab-case")]
 pub enum Outcome {

@@ -16,7 +16,7 @@ use crate::event::{Event, EventKind, Problem, SCHEMA};
 /// The number of unread events above which progress events are dropped.
 const LAG: usize = 256;
 
-/// Sends a run's events to the reporters. Clones send to the same reporters.
+/// Sends a run's events with their times to the reporters, and counts the unread ones. Clones share the channel.
 #[derive(Debug, Clone)]
 pub struct EventSink {
     sender: UnboundedSender<Event>,

@@ -204,7 +204,7 @@ impl<'de> Deserialize<'de> for InstanceId {
     }
 }
 
-/// The CPU architecture that a host's programs are built for.
+/// The CPU architecture that a host's programs are built for: 64-bit x86, 64-bit ARM or 32-bit ARM.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]

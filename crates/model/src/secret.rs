@@ -57,7 +57,7 @@ pub fn is_secret_key(name: &str) -> bool {
     NAME.is_match(name)
 }
 
-/// Replaces the secrets in a line of a configuration file with dots.
+/// Replaces the secrets in a line of a configuration file with dots; after a secret key, the whole rest of the line.
 #[must_use]
 pub fn mask_line(line: &str) -> String {
     // XML comes first: a `=` or `:` in its value does not end a key.
@@ -120,7 +120,8 @@ pub fn star_out_secrets(lines: &str) -> String {
     out
 }
 
-/// Lists the secret values in configuration files, both as written and unescaped.
+/// Lists the values of secret keys in a configuration file, as written and unescaped, and the passwords inside them.
+/// Omits booleans, short numbers and masked texts. Values in XML are only listed unescaped.
 #[must_use]
 pub fn secret_values(text: &str) -> Vec<String> {
     let mut values = Vec::new();

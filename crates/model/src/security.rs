@@ -12,7 +12,8 @@ pub const DAY: u64 = 86_400;
 /// The name that every instance's certificate has. sdtd verifies it, since it connects through the instance's host.
 pub const TUNNEL_NAME: &str = "localhost";
 
-/// How far a cluster has come from plaintext to TLS. Instances in two neighboring phases work together.
+/// How far a cluster has come to TLS: plaintext only, TLS accepted too, TLS between instances, or plaintext refused.
+/// Instances in two neighboring phases work together.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -60,7 +61,7 @@ impl fmt::Display for SecurityPhase {
     }
 }
 
-/// The certificate of a certificate authority, without its key.
+/// The certificate of a certificate authority as PEM, with its ID and expiry time, but without its key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AuthorityCertificate {
     /// The random ID in its subject.
@@ -71,7 +72,7 @@ pub struct AuthorityCertificate {
     pub pem: String,
 }
 
-/// The phase and the certificate authorities with which all instances run.
+/// The TLS phase with which all instances run, the trusted certificate authorities, and which of them issues.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SecurityState {
     /// The phase.
@@ -133,7 +134,8 @@ impl SecurityRecord {
     }
 }
 
-/// What a certificate says. Plans and hosts keep this instead of the certificate, which lies in a file with its key.
+/// What a certificate says: its subject, host names, issuer, time of issue and lifetime.
+/// Plans and hosts keep this instead of the certificate, which lies in a file with its key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateSpec {
     /// The common name of its subject: the name of a service, or `sdtd`.

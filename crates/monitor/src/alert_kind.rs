@@ -11,7 +11,8 @@ pub(crate) const FORECAST_DISK_FRACTION: f64 = 0.4;
 /// The busy fraction of a CPU from which a host is overloaded.
 pub(crate) const BUSY_CPU_FRACTION: f64 = 0.85;
 
-/// A kind of thing that can be wrong with a cluster. Causes come before their symptoms.
+/// The kind of an alert: a failed host or instance, bad partitions, a high metric, a full disk, lag, overload or drift.
+/// Causes come before their symptoms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AlertKind {
     /// A host does not answer.
@@ -132,7 +133,7 @@ impl AlertKind {
         }
     }
 
-    /// Whether restarts, moves or drills can cause it for a while, so that nobody is notified during a run of sdtd.
+    /// Whether a run of sdtd can cause this kind, so that nobody is notified meanwhile: true for all but `DiskFilling`.
     #[must_use]
     pub fn is_expected_during_runs(self) -> bool {
         self != Self::DiskFilling

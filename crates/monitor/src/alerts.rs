@@ -25,7 +25,7 @@ const DISK_SAMPLE_INTERVAL_S: u64 = 240;
 /// The seconds over which a disk's free space is extrapolated; half of them must be known.
 const DISK_WINDOW_S: u64 = 3600;
 
-/// Something that is wrong with the cluster.
+/// Something that is wrong with the cluster: its kind, subject, host, measured value, cause and start time.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Alert {
     /// Its kind.
@@ -56,7 +56,7 @@ impl Alert {
         }
     }
 
-    /// Returns the text by which the alert is recognized in later snapshots.
+    /// Returns the key that identifies the alert across snapshots: kind and subject, with all outages as one kind.
     #[must_use]
     pub fn key(&self) -> String {
         match self.kind.is_outage() {
@@ -92,7 +92,7 @@ impl Alert {
         alert_after.map_or(self.kind.definition().delay_s, |delay| delay.as_secs())
     }
 
-    /// Whether a snapshot lacks the data to tell if the condition still holds.
+    /// Whether a snapshot can't tell if the alert is over: data is missing, or its instance is not known to be healthy.
     #[must_use]
     pub fn is_undecidable_in(&self, snapshot: &ClusterSnapshot) -> bool {
         let instance = snapshot
@@ -169,14 +169,14 @@ impl OpenAlerts {
             .collect()
     }
 
-    /// Records that a change was sent.
+    /// Records that a change was sent: adds or replaces an alert that has begun, and removes one that is over.
     pub fn record_change(&mut self, change: AlertChange) {
         self.0.retain(|open| open.key() != change.alert.key());
         self.0.extend((!change.is_over).then_some(change.alert));
     }
 }
 
-/// The moment from which a consumer group is expected to catch up.
+/// A consumer group's lag and end offsets at the moment from which it must catch up, and whether its alert has fired.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct LagBaseline {
     /// In seconds since 1970.
@@ -188,7 +188,7 @@ struct LagBaseline {
     has_fired: bool,
 }
 
-/// Remembers since when each alert's condition holds, and how the free space of disks changes.
+/// Keeps the current alerts with their start times, the recent free space of disks, and each group's lag baseline.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct AlertTracker {
     /// The alerts of the last snapshot.
@@ -206,7 +206,7 @@ impl AlertTracker {
         &self.alerts
     }
 
-    /// Replaces the alerts by those of a snapshot taken at `now`; those that continue keep their start.
+    /// Replaces the alerts by those of a snapshot, and tracks disk space and lags; continuing alerts keep their start.
     pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, now: u64) {
         let mut alerts = list_outages(snapshot);
         alerts.extend(list_partition_alerts(snapshot));
@@ -236,7 +236,7 @@ impl AlertTracker {
         self.alerts = alerts;
     }
 
-    /// Forgets the alerts that a run of sdtd can cause, so that their delays begin again.
+    /// Forgets the alerts that a run of sdtd can cause and all lag baselines, so that their delays begin again.
     pub fn forget_alerts_caused_by_runs(&mut self) {
         self.alerts
             .retain(|alert| !alert.kind.is_expected_during_runs());
@@ -321,7 +321,8 @@ fn instance_alert(kind: AlertKind, instance: &InstanceSnapshot, cause: &str) -> 
     }
 }
 
-/// Lists the hosts that do not answer, and the instances on other hosts that are down, frozen or unhealthy.
+/// Lists alerts for silent hosts, and for instances on the other hosts that are down, frozen or unhealthy.
+/// Failed health probes raise no alert while a peer of the same role is down.
 fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
     let (mut alerts, mut dead_hosts) = (Vec::new(), Vec::new());
     for host in &snapshot.hosts {

@@ -9,7 +9,7 @@ use sdtd_model::event::Problem;
 
 use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, sampling_timer};
 
-/// A broker with its samples so far.
+/// A broker's address with its last full samples and the last end offsets of the partitions that it leads.
 pub(crate) struct BrokerSampler {
     pub broker: BrokerAddress,
     /// The last three full samples.
@@ -28,7 +28,7 @@ impl BrokerSampler {
         }
     }
 
-    /// Samples the broker every 1 to 4 seconds for ever, and records its failures.
+    /// Samples the broker for ever: end offsets every 1 to 4 seconds, everything every 5 to 20; records failures too.
     pub async fn sample_forever(self: Arc<Self>, client: Arc<dyn MessageClient>) {
         let mut timer = sampling_timer(FAST_INTERVAL);
         let started = tokio::time::Instant::now() - FAST_INTERVAL / 2;

@@ -93,7 +93,7 @@ impl HostSnapshot {
     }
 }
 
-/// An instance with the usage of its processes and the metrics that its descriptor defines.
+/// An instance with the usage of its processes, its descriptor's metrics and their limits, and its role and health.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct InstanceSnapshot {
     /// Its ID.
@@ -134,7 +134,7 @@ impl InstanceSnapshot {
     }
 }
 
-/// The part of a snapshot that is sampled on one host.
+/// The samples of one host and of its instances, and which of them do not answer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HostReport {
     /// The host.
@@ -155,7 +155,7 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// Starts to sample all hosts of the session and the metrics of their instances.
+    /// Starts to sample all hosts of the session and their instances' metrics; unreachable hosts once they answer.
     pub fn watch_hosts(&mut self, session: &Session, prober: &Prober) {
         let (paths, view) = (session.host_state_paths(), &prober.view);
         let metrics = RoleMetrics::collect_from_catalog(&session.catalog, view);
@@ -273,7 +273,8 @@ impl Collector {
         reports
     }
 
-    /// Returns a snapshot of the hosts in these reports, with what has been sampled so far of the brokers.
+    /// Builds a snapshot from these host reports and the brokers' samples: topics, groups, and metrics of each broker.
+    /// These metrics are `led_partitions` and `messages/s`.
     #[must_use]
     pub fn snapshot_with_reports(&self, reports: Vec<HostReport>) -> ClusterSnapshot {
         let windows = BrokerWindows::collect(&self.brokers);

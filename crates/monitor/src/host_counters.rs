@@ -7,7 +7,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// The bytes of a sector in `/proc/diskstats`, whatever the disk's own size is.
 const SECTOR_BYTES: f64 = 512.0;
 
-/// The counters and gauges of a host at one moment. Times are in seconds, sizes in bytes.
+/// The raw counters of a host at one moment: CPU, memory, temperature, disks, network, processes and the lock's age.
+/// Times are in seconds, sizes in bytes.
 #[derive(Debug, Default)]
 pub(crate) struct HostCounters {
     pub uptime: f64,

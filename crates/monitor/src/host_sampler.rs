@@ -75,7 +75,8 @@ impl HostSampler {
         }
     }
 
-    /// Samples the host and its instances for ever. The prober must be connected to the host.
+    /// Samples the host and its instances' metrics for ever; after a failure, records it, reconnects and starts again.
+    /// The prober must be connected to the host.
     pub async fn sample_forever(self: Arc<Self>, prober: Prober) {
         let remote = &prober.connected_hosts[&self.host];
         let usage = async {
@@ -141,7 +142,7 @@ impl HostSampler {
     }
 }
 
-/// Returns a prober that is connected to a host: this one, or a new one as soon as the host answers.
+/// Returns this prober if it is connected to the host; else retries every 5 seconds and returns one for that host only.
 pub(crate) async fn wait_for_connection(
     mut prober: Prober,
     host: Host,

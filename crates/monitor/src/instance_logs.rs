@@ -32,7 +32,7 @@ pub struct ExitDiagnosis {
     pub log: Vec<String>,
 }
 
-/// Returns a line of shell that sets `log` to the path of an instance's log.
+/// Returns a line of shell that sets `log` to an instance's log file, or to its `.out` file if the log does not exist.
 #[must_use]
 pub fn log_choice_script(instance: &InstanceView) -> String {
     // A local host has no journal: the standard output is in a file beside the log.
@@ -69,7 +69,7 @@ pub async fn fetch_log_lines(
     Ok(lines.split_off(lines.len().saturating_sub(count)))
 }
 
-/// Asks systemd how an instance ended, and reads its log. Leaves out what the host does not answer.
+/// Asks systemd how an instance ended, and picks a few telling lines of its log; omits what the host does not answer.
 pub async fn diagnose_exit(prober: &Prober, instance: &InstanceView) -> ExitDiagnosis {
     let mut diagnosis = ExitDiagnosis::default();
     let is_local_host = prober.view.roots.contains_key(&instance.id.host);

@@ -20,7 +20,7 @@ pub(crate) fn sampling_timer(period: Duration) -> Interval {
     timer
 }
 
-/// A host, broker or instance that does not answer, with the cause.
+/// A host, broker or instance that does not answer, with the cause and the time since its last answer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct MissingSource {
     /// The name of the host or instance.
@@ -86,7 +86,7 @@ impl<T> SampleHistory<T> {
         }
     }
 
-    /// Adds a sample in place of the oldest, or marks the source as failing until the next sample.
+    /// Adds a sample and drops the oldest if the buffer is full; an error marks the source as failing until the next.
     pub fn record_result(&self, result: Result<T, String>) {
         let mut content = self.lock();
         content.error = result.as_ref().err().cloned();

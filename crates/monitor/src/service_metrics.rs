@@ -11,7 +11,7 @@ use sdtd_run::verify::Prober;
 
 use crate::sample_history::{SLOW_INTERVAL, SampleHistory, sampling_timer};
 
-/// The numbers in one answer of a probe.
+/// The numbers in one answer of a probe, by name: the gauges and counters, and those to export to Prometheus.
 pub(crate) struct MetricsSample {
     /// The gauges and counters.
     values: IndexMap<String, f64>,
@@ -90,7 +90,8 @@ impl MetricsSampler {
     }
 }
 
-/// Returns for each metric the sum of the numbers that its pattern captures; leaves out those without a match.
+/// Sums the numbers that each metric's pattern captures, and collects those of `export`; fails for an invalid pattern.
+/// Metrics without a match are left out.
 fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<MetricsSample, String> {
     let mut values = IndexMap::new();
     for (name, pattern) in spec.gauges.iter().chain(&spec.counters) {

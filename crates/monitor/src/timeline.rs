@@ -14,7 +14,7 @@ const POINT_CAPACITY: usize = 900;
 /// The number of events that are kept.
 const EVENT_CAPACITY: usize = 100;
 
-/// The values of all charts in one second; `None` where no source answers.
+/// The charts' values in one second: message rate, lag, network, disk writes, busiest CPU and disk; `None` if unknown.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct ChartPoint {
     /// The time in seconds since 1970.
@@ -83,7 +83,7 @@ fn combine_hosts(
         .map(|value| value.round() as u64)
 }
 
-/// What can happen to an instance between two snapshots.
+/// What can happen to an instance between two snapshots: it starts, stops, freezes, is lost, or gets another role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TransitionKind {
@@ -147,7 +147,7 @@ pub struct ClusterTimeline {
 }
 
 impl ClusterTimeline {
-    /// Adds the transitions since the last snapshot, and a point unless there is one for this second.
+    /// Adds instances' changes of state or role, and at most one chart point per second; drops the oldest when full.
     pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, time: u64) {
         if self.points.back().is_none_or(|point| point.time < time) {
             self.points

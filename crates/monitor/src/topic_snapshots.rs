@@ -32,7 +32,7 @@ pub struct TopicSnapshot {
     pub partitions: Vec<PartitionSnapshot>,
 }
 
-/// A partition with its replicas, its stored offsets and its rate of new messages.
+/// A partition with its leader and replicas, whether it is healthy, its stored offsets and its rate of new messages.
 #[derive(Debug, Clone, Serialize)]
 pub struct PartitionSnapshot {
     /// Its index, leader and replicas.

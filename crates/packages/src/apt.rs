@@ -70,7 +70,7 @@ impl AptSystem {
         })
     }
 
-    /// Returns a hash of the host's release, architecture and package sources. It names the folder of package lists.
+    /// Returns a short hash of the host's release, architecture, sources and keys, which names apt-get's work folder.
     fn lists_key(&self) -> String {
         let is_source = |path: &Path| path.starts_with("etc/apt") || path.starts_with("usr");
         let sources = self.files.iter().filter(|(path, _)| is_source(path));

@@ -29,7 +29,7 @@ const FORMAT: u32 = 1;
 /// The most bytes that are read as a manifest.
 const TEXT: u64 = 1024 * 1024;
 
-/// The list of the packages in a bundle, with their checksums.
+/// The list of the packages in a bundle, with a hash of that list and the version of its format.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct BundleManifest {
     format: u32,
@@ -162,7 +162,8 @@ impl BundleManifest {
         Err(wrong(NONE.to_owned()))
     }
 
-    /// Parses and checks a manifest; `place` names the bundle in errors.
+    /// Parses a manifest; fails for another format version, a wrong hash, or a file name that leads out of the bundle.
+    /// `place` names the bundle in errors.
     fn parse(text: &str, place: &Path) -> Result<Self, PackageError> {
         let wrong = |why: String| bundle_error(place, why);
         let parsed = serde_json::from_str(text);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ArchiveFormat, CpuArchitecture, PackageArchive};
 
-/// The manifest's entry of one package in a bundle.
+/// A package in a bundle's manifest: name, version, architectures, file, SHA-256, size, archive layout and origin.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct BundleEntry {
     pub(crate) name: String,

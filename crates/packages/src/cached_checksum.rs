@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use super::checksums::FileChecksums;
 use super::{ArchiveFormat, PackageArchive, PackageError, archive_layout};
 
-/// The checksums and the layout of a file, saved so that an unchanged file is not read again.
+/// A file's checksums, archive layout and origin, saved with its size and time so that it is not read again unchanged.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CachedChecksum {
     /// Not saved: the cache may be moved, or be reached by another path.

@@ -104,7 +104,7 @@ impl ExpectedChecksum {
     }
 }
 
-/// Returns the text in lower case if it consists of `digits` hexadecimal digits.
+/// Returns the trimmed text in lower case if it consists of exactly `digits` hexadecimal digits; else `None`.
 pub(crate) fn parse_hex(text: &str, digits: usize) -> Option<String> {
     let text = text.trim();
     let fits = text.len() == digits && text.chars().all(|c| c.is_ascii_hexdigit());

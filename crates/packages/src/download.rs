@@ -92,7 +92,8 @@ impl NetworkAccess {
         }
     }
 
-    /// Sends one request for a file, or for its rest if the file has not changed, and saves the response in `part`.
+    /// Makes one attempt to download a file or its rest into `part`; a cut or a busy server gives `Interrupted`.
+    /// It starts again if the file has changed, and fails if the server refuses or sends a web page.
     async fn try_download(
         &self,
         url: &str,
@@ -136,7 +137,7 @@ impl NetworkAccess {
         }
     }
 
-    /// Sends an HTTP request. Fails at once if the server was unreachable before in this run.
+    /// Sends a GET request; remembers a server that is unreachable, and fails at once for it in the rest of the run.
     async fn request(
         &self,
         url: &str,

@@ -170,7 +170,7 @@ impl PackageError {
         Some(help.to_owned())
     }
 
-    /// Whether the search goes on with the next source after this error. A damaged file ends it.
+    /// Whether the next source is tried: after a failed download or tool, when offline, or for a wrong architecture.
     pub(crate) fn allows_next_source(&self) -> bool {
         match self {
             Self::Unreachable { .. }

@@ -188,7 +188,7 @@ impl PackageCache {
         .await
     }
 
-    /// Packs texts and files into a package in the cache; those in `bin/` are executable.
+    /// Packs texts and local files, each by its path, into the cached tar file `place`; those in `bin/` are executable.
     async fn pack_files(
         &self,
         (texts, others): (&BTreeMap<String, String>, &BTreeMap<String, PathBuf>),

@@ -103,7 +103,7 @@ impl std::fmt::Display for MavenCoordinate {
 }
 
 impl JarLockFile {
-    /// Parses a lock file: a line for each jar, with its coordinate and its SHA-256.
+    /// Parses lines of coordinate and SHA-256 into sorted jars; fails for a bad line, a repeated file name or no jars.
     ///
     /// # Errors
     ///

@@ -43,7 +43,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A package as an archive file on the operator's machine, checked and ready to be uploaded.
+/// A checked archive on the operator's machine, ready for upload: its path, SHA-256, size, layout and origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PackageArchive {
     /// The path of the file.
@@ -70,7 +70,7 @@ pub enum ArchiveFormat {
     TarGz,
 }
 
-/// Progress of finding, downloading or building a package.
+/// Progress in getting a package: a source is tried or passed over, another run is awaited, or bytes or jars arrive.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PackageProgress {
     /// A source is asked for the package.

@@ -121,7 +121,6 @@ impl MavenClient {
 }
 
 /// Reads Maven's output, reports each jar as progress, and returns the error lines; fails after five silent minutes.
-/// Fails if Maven writes nothing for five minutes.
 async fn read_output(
     stdout: ChildStdout,
     lock: &JarLockFile,

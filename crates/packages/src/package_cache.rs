@@ -223,7 +223,7 @@ impl PackageCache {
         UserPackage::from_user_folder(file.clone(), claims).map(Some)
     }
 
-    /// Returns the user's package file as a package if its checksum is cached; `None` if it must be read first.
+    /// Checks the user's file by its cached checksum and returns it as a package; `None` if it must be read first.
     ///
     /// Fails if the checksum or the architecture is wrong.
     fn cached_user_package(
@@ -241,7 +241,8 @@ impl PackageCache {
         Ok(Some(user_package.apply_manifest(cached).into_archive()))
     }
 
-    /// Checks the user's package file, reading it if necessary, and caches its checksum.
+    /// Returns the user's file as a package after checking architecture and checksum; hashes it only if not cached.
+    /// A new checksum is saved in the cache.
     async fn read_user_package(
         &self,
         user_package: UserPackage,

@@ -11,7 +11,7 @@ use tokio::process::Command;
 use super::cache_files::run_blocking;
 use super::{PackageError, PipDistribution, archive_writer};
 
-/// Downloads a distribution into `work`, and packs its wanted folder into the file `package` there.
+/// Downloads a distribution with `pip3` and packs its wanted folder into `work/package`; fails if that has no files.
 /// `pip` compares the checksum before it runs any code of the distribution.
 pub(crate) async fn build_package(
     distribution: &PipDistribution,

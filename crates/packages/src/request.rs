@@ -49,7 +49,7 @@ pub(crate) fn arch_in_file_name(name: &str) -> Option<CpuArchitecture> {
     })
 }
 
-/// A place from which a package is downloaded, or a way to build it.
+/// Where a package comes from: a release archive, Maven, pip, files of the catalog, sdtd itself, or the local JDK.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum PackageSource {

@@ -8,7 +8,7 @@ use super::checksums::{ExpectedChecksum, FileChecksums};
 use super::request::arch_in_file_name;
 use super::{CpuArchitecture, PackageError, PackageSource};
 
-/// A package file that the user provides, with the checksums that it must have.
+/// A package file that the user provides, with the checksums that it must have and, from a bundle, layout and origin.
 #[derive(Debug)]
 pub(crate) struct UserPackage {
     pub(crate) file: PathBuf,

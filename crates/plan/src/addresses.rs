@@ -43,7 +43,7 @@ impl ChangedAddress {
         })
     }
 
-    /// Returns the problem that forbids the change of address; `None` if the voter list can be updated with it.
+    /// Returns why the address must not change; `None` if a dynamic quorum's member on an SSH host keeps its port.
     pub(super) fn address_change_refusal(&self, input: PlanInput<'_>) -> Option<Problem> {
         let host = input.cluster.hosts.get(&self.member.host);
         let role = input

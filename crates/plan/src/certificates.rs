@@ -47,7 +47,8 @@ pub fn installed_certificate(
 }
 
 impl RenderContext<'_> {
-    /// Returns the certificate that an instance should have; `None` if its role has no TLS or security was never set.
+    /// Returns an instance's certificate: the installed one if it can be kept, else a new one; only paths in plaintext.
+    /// `None` if its role has no TLS or security was never set.
     pub(super) fn desired_certificate(
         &self,
         role: &RoleSpec,
@@ -96,7 +97,8 @@ impl RenderContext<'_> {
         }))
     }
 
-    /// Returns the names by which clients reach an instance: those of its host, and of load balancers before it.
+    /// Returns a certificate's names: `localhost`, the instance's own and outside address, and those of load balancers.
+    /// Load balancers count only if the role has endpoints.
     fn certificate_names(&self, role: &RoleSpec, member: &InstanceView) -> BTreeSet<String> {
         let mut names = BTreeSet::from([TUNNEL_NAME.to_owned(), member.address.clone()]);
         let outside = member

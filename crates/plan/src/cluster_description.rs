@@ -17,7 +17,7 @@ use crate::memory_budget::memory_budget;
 use crate::model::{ClusterView, InstanceView, RoleRef};
 use crate::render_context::RenderContext;
 
-/// Everything that a monitor on a host knows about its cluster.
+/// A cluster as a monitor knows it: instances, hosts, metrics, the topic service, planned memory and the diagram.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ClusterDescription {
     /// The instances, and those of their probes that only connect to ports.
@@ -34,7 +34,7 @@ pub struct ClusterDescription {
     pub diagram: Diagram,
 }
 
-/// A host in a [`ClusterDescription`].
+/// A host in a [`ClusterDescription`]: its name, its address and sdtd's state folder on it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HostDescription {
     /// Its name.
@@ -72,7 +72,7 @@ impl RoleMetrics {
     }
 }
 
-/// Describes the cluster for which a context renders files, for a monitor on `own_host`.
+/// Describes the cluster for a monitor on `own_host`, without secrets, leaving instances or probes that run hooks.
 pub(super) fn describe_cluster(
     context: &RenderContext<'_>,
     own_host: &HostName,

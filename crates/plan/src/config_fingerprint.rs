@@ -100,7 +100,8 @@ impl ConfigFingerprint {
     }
 }
 
-/// How the configuration with which an instance was started differs from the desired one, in what requires a restart.
+/// How a running instance's configuration differs from the desired one: not at all, only in dynamic keys, or in more.
+/// Only differences that would require a restart count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FingerprintDifference {
     /// In nothing that requires a restart.

@@ -9,7 +9,7 @@ use sdtd_model::security::CertificateSpec;
 use crate::empty_data_guard::EmptyDataGuard;
 use crate::model::{FolderClaim, InstanceView};
 
-/// A file that an instance should have.
+/// A file that an instance should have: its path, text, mode and owner, and whether a change needs a restart or reload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredFile {
     /// The template in the service's folder from which it was rendered; `None` for units and other files.
@@ -46,7 +46,7 @@ impl DesiredFile {
     }
 }
 
-/// A folder that an instance should have.
+/// A folder that an instance should have: its path, its mode, and how the host's ledger records it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredFolder {
     /// Its path on the host.
@@ -76,7 +76,7 @@ pub struct DesiredInitStep {
     pub again: bool,
 }
 
-/// The files of an instance's certificate on its host.
+/// The paths of an instance's TLS files: its key with the certificate, the trusted authorities, and a description.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificatePaths {
     /// The key, followed by the certificate.

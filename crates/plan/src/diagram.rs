@@ -21,7 +21,7 @@ pub struct Diagram {
     pub hosts: Vec<DiagramHost>,
 }
 
-/// A service in a diagram, with its connections to other services.
+/// A service in a diagram: its name, its version and its connections to other services.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiagramService {
     /// Its name.

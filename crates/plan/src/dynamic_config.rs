@@ -15,7 +15,7 @@ pub use crate::service_change::DynamicConfig;
 /// The dynamic configuration drift that drivers found, by running instance.
 pub type DriftByInstance = BTreeMap<InstanceId, DynamicConfigDrift>;
 
-/// How the dynamic configuration of a running instance differs from the desired one.
+/// The setting changes that a running instance accepts, those that need a restart, and whether overrides would remain.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DynamicConfigDrift {
     /// The changes that it accepts while it runs, for people.

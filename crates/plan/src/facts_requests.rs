@@ -18,7 +18,7 @@ use crate::preflight_fixes::PreflightFix;
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 
-/// Returns the facts that each host must report for a plan.
+/// Returns for each host the request that names the paths, units, users and disks that it must report for a plan.
 /// They cover every role on every host, since only the records tell what runs where.
 #[must_use]
 pub fn facts_requests(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<HostName, FactsRequest> {
@@ -72,7 +72,7 @@ pub fn facts_requests(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<HostName
         .collect()
 }
 
-/// Returns the facts that one host must report.
+/// Builds the request that names the paths, markers, units, users, disks and DNS names that one host must report.
 fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
     let host = &context.cluster.hosts[name];
     let paths = HostPaths::new(context.cluster, host);

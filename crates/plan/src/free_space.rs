@@ -11,8 +11,8 @@ use crate::planning_context;
 
 use super::plan_input::{PackageTrees, PlanInput};
 
-/// Returns the free disk space in bytes for the data of each member of a role.
-/// Members that share a disk get equal parts. Members whose hosts were not asked are left out.
+/// Returns the free bytes for the data of each member of a role; members on the same host get equal parts.
+/// Members whose hosts were not asked are left out.
 #[must_use]
 pub fn free_bytes(
     input: PlanInput<'_>,
@@ -43,9 +43,8 @@ pub fn free_bytes(
     members.filter_map(free_bytes_of).collect()
 }
 
-/// Returns the free space of several disks in bytes; folders on the same disk count once.
-/// They are recognized by their equal figures, so two equal disks that are equally full count once too, which errs on
-/// the safe side.
+/// Sums the free space of disks in bytes; entries with equal size and free space count once, as the same disk.
+/// So two equal disks that are equally full count once too, which errs on the safe side.
 fn sum_free_bytes(disks: &[&DiskSpace]) -> u64 {
     let disks: BTreeSet<(u64, u64)> = disks.iter().map(|d| (d.total_mb, d.free_mb)).collect();
     disks.iter().map(|(_, free_mb)| free_mb << 20).sum()

@@ -13,7 +13,7 @@ use sdtd_model::id::{HostName, ServiceName, is_name_suffix};
 
 use crate::secret_settings::{fixed_secret_entries, secret_settings};
 
-/// Returns the cluster with values for its generated settings, such as cluster IDs and secrets.
+/// Returns a copy of the cluster with its IDs and secrets filled in: recorded, from the inventory, or made from `seed`.
 /// Of an ID, a recorded value comes first, then that of the inventory, else a new one is derived from `seed`, which is
 /// unique to the cluster.
 #[must_use]

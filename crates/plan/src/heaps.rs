@@ -66,7 +66,7 @@ struct HeapDemand {
 }
 
 impl HeapSizes {
-    /// Computes the heap sizes of all placed instances, and of leaving ones as long as they exist.
+    /// Computes the heaps of all placed and leaving instances, reduced on hosts whose memory is too small for all.
     #[must_use]
     pub fn new(input: HeapInput<'_>, placement: &Placement) -> Self {
         let mut heaps = BTreeMap::new();

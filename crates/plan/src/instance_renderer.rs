@@ -98,7 +98,8 @@ impl RenderContext<'_> {
         Ok(data.iter().map(guard).collect())
     }
 
-    /// Renders a file of an instance; `None` if its path is empty, since this version has no such file.
+    /// Renders an instance's file, private to its owner if it contains a secret; `None` if its path renders empty.
+    /// An empty path means that this version has no such file.
     fn render_file(
         &self,
         service_context: &ServiceContext<'_>,
@@ -240,7 +241,7 @@ impl RenderContext<'_> {
         })
     }
 
-    /// Returns all initialization steps of an instance, including those that are done already.
+    /// Returns the initialization steps that apply to an instance, done or not; some apply only to a role's first one.
     fn init_steps(
         &self,
         role: &RoleSpec,

@@ -8,7 +8,8 @@ use sdtd_inventory::{DesiredJob, JobDefinition};
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
 
-/// One submission of a job. The engine keeps it alive until it ends; after that it never runs again.
+/// One submission of a job: its ID, its definition, and the saved state from which it starts.
+/// The engine keeps it alive until it ends; after that it never runs again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRun {
     /// Its ID of 32 hexadecimal digits. It is recorded before the submission, which can therefore be repeated.
@@ -46,7 +47,7 @@ pub enum RolloutPhase {
     Rejected,
 }
 
-/// The state of a job's run, as its engine reports it.
+/// The state that an engine reports for a run: absent, starting, running, restarting, failed, stopped or finished.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
@@ -154,7 +155,8 @@ pub struct JobChange {
     pub action: JobAction,
 }
 
-/// A change of a job. It can be repeated, also after an interruption.
+/// A change of a job: deploy a version, stop it, or write a savepoint.
+/// It can be repeated, also after an interruption.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobAction {
@@ -166,7 +168,7 @@ pub enum JobAction {
     Savepoint,
 }
 
-/// The state with which a job starts: its own latest, none, or a given savepoint.
+/// The state with which a job starts: its latest (with or without rerunning a finished job), none, or a savepoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobStart {

@@ -16,7 +16,8 @@ use crate::model::{FORMAT, Plan, Wave};
 use crate::plan_basis::plan_basis;
 use crate::plan_input::{PlanError, PlanInput};
 
-/// Returns the wave, if any, that stops jobs before other changes; refuses to upgrade an engine with unknown jobs.
+/// Returns the wave, if any, that stops removed or moved jobs and those of upgraded engines, before other changes.
+/// Refuses to upgrade an engine whose jobs are unknown.
 pub(super) fn job_stop_waves(input: PlanInput<'_>) -> Result<Vec<Wave>, PlanError> {
     let mut changes = Vec::new();
     for (engine, jobs) in input.jobs {

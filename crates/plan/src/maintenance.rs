@@ -37,8 +37,8 @@ pub fn plan_stops(input: PlanInput<'_>, hosts: &[HostName]) -> Plan {
     plan_in_sequence(input, cluster_view(input), waves.collect())
 }
 
-/// Plans to start all instances on a host, and to wait until their roles are healthy again.
-/// What drivers do after restarts follows, such as the election of preferred leaders.
+/// Plans to start all instances on a host, wait until their roles are healthy, and then elect preferred leaders.
+/// The election follows only for roles that have a driver action after restarts.
 #[must_use]
 pub fn plan_start_host(input: PlanInput<'_>, host: &HostName) -> Plan {
     let view = cluster_view(input);

@@ -21,7 +21,7 @@ use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterC
 /// The version of the plan format. A saved plan of another version is refused.
 pub const FORMAT: u32 = 4;
 
-/// Everything that a command will change, in order, and the cluster as it will be afterwards.
+/// A command's changes as ordered waves, with the resulting cluster, warnings, memory budgets and a hash of its inputs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     /// Format version ([`FORMAT`]).
@@ -142,7 +142,8 @@ impl fmt::Display for RoleRef {
     }
 }
 
-/// The steps of a wave on one host. They are sent as one script, which ends at the first failure.
+/// The steps of a wave on one host, with the reasons for them and the instance that they change, if any.
+/// They are sent as one script, which ends at the first failure.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Batch {
     /// The host.
@@ -222,7 +223,8 @@ impl ResourceChange {
     }
 }
 
-/// A change on a host. It can be repeated, and fails if the host is no longer as planned.
+/// One change on a host: to a user, folder, file, link, package, certificate, kernel setting or unit, or a hook run.
+/// It can be repeated, and fails if the host is no longer as planned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub enum Step {
@@ -388,7 +390,8 @@ pub enum Step {
     },
 }
 
-/// How the ledger records a folder that a step creates or takes over, if it needs an entry.
+/// How a folder is cleaned up later: removed once empty, removed with its content, given back, or not tracked at all.
+/// The ledger records this for a folder that a step creates or takes over.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FolderClaim {
@@ -422,7 +425,7 @@ impl FolderClaim {
     }
 }
 
-/// A change of a unit's state, such as a restart.
+/// A change of a unit: start, stop, restart, reload, enable, disable, or only record its new configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UnitChange {

@@ -21,8 +21,7 @@ use crate::host_paths::HostPaths;
 use crate::model::Step;
 use crate::packages;
 
-/// Adds a ledger to the facts of each host that has a record but no ledger.
-/// It is empty, unless an earlier version of sdtd wrote the record: then it is derived from that.
+/// Gives each host with a record but no ledger one in its facts: derived from an older sdtd's record, else empty.
 pub fn derive_missing_ledgers(
     (cluster, catalog): (&Cluster, &Catalog),
     facts: &mut BTreeMap<HostName, HostFacts>,
@@ -165,7 +164,8 @@ pub fn help_for_taken_host(other: &str) -> String {
     )
 }
 
-/// Returns the steps that remove those things in a ledger whose paths `takes` selects.
+/// Returns the steps that remove the ledger paths that `takes` selects; shared folders only if empty, borrowed never.
+/// Borrowed folders are emptied and given back.
 /// Files and trees come first, then folders from the inside out.
 pub fn ledger_removals(ledger: &Ledger, takes: impl Fn(&str) -> bool) -> Vec<Step> {
     let (mut steps, mut folders) = (Vec::new(), Vec::new());

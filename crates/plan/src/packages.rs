@@ -223,7 +223,7 @@ pub fn packages_on_hosts(
     trees
 }
 
-/// Returns the package from which a host should run a service, and what is missing if it is not installed.
+/// Chooses a service's package on a host, reusing an intact one, and says what is missing; `None` if it has no package.
 /// An unpacked package of the wanted version is kept, wherever it came from, unless the user gave a package file: then
 /// only that file's content will do.
 #[must_use]
@@ -402,7 +402,8 @@ pub fn missing_packages(
     keys
 }
 
-/// Returns the request for a service's package: its sources, rendered for the service's version and an architecture.
+/// Returns the request to fetch or build a service's package for an architecture, from its allowed sources except apt.
+/// The sources are rendered for the service's version.
 ///
 /// # Errors
 /// When a template of the descriptor can't be rendered, or its lock file is not there.

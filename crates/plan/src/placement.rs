@@ -15,7 +15,7 @@ use crate::initialized_data::InitializedData;
 use crate::model::RoleRef;
 use crate::renamed_hosts;
 
-/// The hosts and numbers of all instances, with those that join or leave.
+/// The hosts and numbers of all instances, with those that join or leave, and the problems that forbid the placement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Placement {
     /// All instances with their numbers, service by service, then by number, then by host.

@@ -7,7 +7,7 @@ use sdtd_model::digest::to_hex;
 use crate::plan_input::PlanInput;
 use crate::preflight_fixes::PreflightFix;
 
-/// Returns the hash of everything that a plan depends on, by which an outdated plan is recognized.
+/// Hashes a plan's inventory, stable facts, driver changes and main options, by which an outdated plan is recognized.
 /// What changes by itself is left out: clock, free space, uptime.
 pub(super) fn plan_basis(input: PlanInput<'_>) -> String {
     let mut sum = Sha256::new();

@@ -84,7 +84,7 @@ impl<'a> PlanInput<'a> {
     }
 }
 
-/// Why a plan can't be made.
+/// Why a plan can't be made: a template can't be rendered, the change is not safe, or preflight checks failed.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     /// A template of a service can't be rendered.

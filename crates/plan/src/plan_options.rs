@@ -6,7 +6,8 @@ use sdtd_model::id::{InstanceId, ServiceName};
 
 use crate::roll_options::RollOptions;
 
-/// What a plan does besides following the inventory, such as a rollback. By default nothing.
+/// A plan's options: instances to reinitialize, rollback, what to finalize, a security action, and restart limits.
+/// By default the plan only follows the inventory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PlanOptions {
     /// Instances that lost their data and are to start empty.
@@ -23,7 +24,7 @@ pub struct PlanOptions {
     pub roll_options: RollOptions,
 }
 
-/// What a plan does about security besides following the inventory.
+/// A plan's extra security action: none, finalize the phase, or trust, finalize or reset a certificate authority.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum SecurityAction {
     /// Nothing: it stops before any step that would lock out a program.

@@ -72,7 +72,7 @@ impl fmt::Display for UnitChange {
     }
 }
 
-/// How much detail the text of a plan has.
+/// How much a plan's text shows: the usual diffs, or also new files in full and sdtd's internal files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlanDetail {
     /// The changed lines of files, and the sizes of new files.
@@ -160,7 +160,7 @@ pub fn memory_text(plan: &Plan) -> String {
     out
 }
 
-/// Appends the text of a wave: its title, its batches and the changes by drivers.
+/// Appends the text of a wave: its title, its batches with equal ones merged, and its job and driver changes.
 fn write_wave(out: &mut String, wave: &Wave, view: &ClusterView, detail: PlanDetail) {
     let order = match wave.width {
         Some(1) => ", one at a time".to_owned(),
@@ -219,8 +219,7 @@ fn batch_text(batch: &Batch, detail: PlanDetail) -> String {
     out
 }
 
-/// Appends the text of a step, with the changed lines of a file.
-/// Internal files are left out unless full detail is wanted.
+/// Appends the text of a step, with a diff of its file; internal files are left out unless full detail is wanted.
 fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
     match step {
         Step::File {
@@ -292,7 +291,7 @@ fn diff_text(before: &str, after: &str) -> String {
     out
 }
 
-/// Returns the plan with masked secret values in the texts of its files.
+/// Returns a copy of the plan with secrets masked in its files, and with all arguments and settings of jobs masked.
 #[must_use]
 pub fn mask_plan(plan: &Plan) -> Plan {
     let mut plan = plan.clone();

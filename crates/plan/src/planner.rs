@@ -251,7 +251,7 @@ pub fn rendered_files(
     Ok(files.collect())
 }
 
-/// Returns the instances that have lost their data.
+/// Returns the instances on reachable hosts whose data folders held data and are now empty or no longer configured.
 ///
 /// # Errors
 /// When a template can't be rendered.

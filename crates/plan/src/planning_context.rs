@@ -46,7 +46,7 @@ pub fn planned_placement(
     placement
 }
 
-/// Calls `work` with the cluster as it will be after the plan's last migration phase.
+/// Calls `work` with the input and render context as of the last migration phase, generated values included.
 pub(super) fn with_final_phase<T>(
     input: PlanInput<'_>,
     work: impl FnOnce(PlanInput<'_>, &RenderContext<'_>) -> T,
@@ -132,7 +132,8 @@ pub(super) fn package_trees(input: PlanInput<'_>, placement: &Placement) -> Pack
     trees.into_iter().flatten().collect()
 }
 
-/// Returns the package from which one host runs each service; nothing for an unreachable host.
+/// Returns a host's package for each service and its added files; in a rollback the previous ones, none if unreachable.
+/// A rollback has no packages of added files.
 fn host_package_trees(input: PlanInput<'_>, placement: &Placement, host: &Host) -> PackageTrees {
     let (name, mut trees) = (&host.name, PackageTrees::new());
     let Some(facts) = input.facts.get(name) else {

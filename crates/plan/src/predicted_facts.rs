@@ -41,7 +41,7 @@ pub fn facts_after_waves(
     facts
 }
 
-/// Changes a host's predicted facts as a step will change the host; ignores unit, kernel and apt steps.
+/// Changes a host's predicted facts, including its ledger, as a step will change the host; skips unit and kernel steps.
 /// Changes of units are made by [`apply_unit_change`].
 fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
     let who = |owner: &Option<String>| owner.clone().unwrap_or_else(|| host.user.clone());

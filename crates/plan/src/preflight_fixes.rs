@@ -23,7 +23,7 @@ const OWN_NAME_BLOCK: &str = "own name";
 /// The file with host names that the system looks up first.
 const HOSTS: &str = "/etc/hosts";
 
-/// A problem of a host that `sdtd check --apply` can fix.
+/// A host problem that `sdtd check --apply` can fix: too high a swappiness, or an own name that does not resolve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PreflightFix {
@@ -91,7 +91,7 @@ impl PreflightFix {
         }
     }
 
-    /// Returns the steps of the fix.
+    /// Returns the steps that set the swappiness to 1 now and at boot, or that add the host's name to `/etc/hosts`.
     pub(super) fn steps(&self) -> Vec<Step> {
         let block = |path: String, name: &str, text: String| Step::Block {
             path,

@@ -154,7 +154,8 @@ pub fn states_to_keep(
     all
 }
 
-/// Replaces the texts of the desired files by those before the last change, and updates the fingerprints.
+/// Resets the desired files to their texts before the last change, else to their present ones, for a rollback.
+/// It also brings back removed added files, leaves certificates as they are, and updates the fingerprints.
 pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [DesiredInstance]) {
     for one in desired {
         let Some(facts) = context.facts.get(&one.member.id.host) else {

@@ -34,7 +34,7 @@ impl RelayChain {
     }
 }
 
-/// Returns the relay chains for the packages of a plan, as far as they are worthwhile.
+/// Groups the SSH hosts that get the same package in a wave into relay chains, and drops chains that save too little.
 #[must_use]
 pub fn plan_relay_chains(waves: &[Wave], cluster: &Cluster) -> Vec<RelayChain> {
     let mut chains = Vec::new();

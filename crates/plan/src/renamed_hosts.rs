@@ -67,7 +67,7 @@ pub fn under_new_name(renamed: &BTreeMap<HostName, HostName>, id: &InstanceId) -
     InstanceId { host, ..id.clone() }
 }
 
-/// Describes hosts that have a new name since the last deploy.
+/// Returns a notice for each renamed host whose own record does not list the renaming yet.
 #[must_use]
 pub fn describe_renamed_hosts(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
     let is_written = |old: &HostName, new: &HostName| {

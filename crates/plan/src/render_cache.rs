@@ -40,7 +40,8 @@ impl<K: Ord, V: Clone> LazyMap<K, V> {
     }
 }
 
-/// Values that templates of all instances share, each computed on first use.
+/// Caches what all instances' templates share: numbers, views, members, endpoints, tool starters and dynamic keys.
+/// Each value is computed on first use.
 #[derive(Default)]
 pub struct RenderCache {
     pub(super) numbers: OnceLock<BTreeMap<InstanceId, Option<u32>>>,

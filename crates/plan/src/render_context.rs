@@ -19,7 +19,7 @@ use crate::parallel::parallel_map;
 use crate::placement::Placement;
 use crate::render_cache::RenderCache;
 
-/// Everything that is needed to render the templates of all instances.
+/// Holds what templates are rendered from: cluster, catalog, facts, placement, package folders, heaps and a cache.
 pub struct RenderContext<'a> {
     /// The cluster that the inventory describes.
     pub cluster: &'a Cluster,
@@ -41,7 +41,7 @@ pub struct RenderContext<'a> {
     pub shared: RenderCache,
 }
 
-/// A service's folder together with its settings from the inventory.
+/// A service's name, its folder in the catalog, its settings from the inventory, and the cluster's security phase.
 #[derive(Clone, Copy)]
 pub(super) struct ServiceContext<'a> {
     pub(super) name: &'a ServiceName,
@@ -51,7 +51,8 @@ pub(super) struct ServiceContext<'a> {
 }
 
 impl<'a> ServiceContext<'a> {
-    /// Returns an instance's ports by name: the inventory's or else the role's, one higher for each further instance.
+    /// Returns an instance's ports in this security phase by name; each further instance on a host gets the next port.
+    /// The first instance has the inventory's ports, or else the role's.
     pub(super) fn instance_ports(&self, id: &InstanceId, role: &RoleSpec) -> IndexMap<String, u16> {
         let mut ports = role.ports.clone();
         ports.retain(|name, _| role.has_port_in(name, self.phase));
@@ -82,7 +83,7 @@ impl<'a> RenderContext<'a> {
         })
     }
 
-    /// Whether a role exists with the service's settings.
+    /// Whether the cluster has a role's service, and the service's settings meet the role's `when` condition.
     pub(super) fn has_role(&self, role: &RoleRef) -> bool {
         let role_spec = self.catalog.role_spec(&role.service, &role.role);
         let service = self.cluster.services.get(&role.service);
@@ -257,7 +258,7 @@ impl<'a> RenderContext<'a> {
         })
     }
 
-    /// Returns the views of all instances that exist and are to be removed.
+    /// Returns the views of all instances to be removed, including those on hosts that the inventory no longer lists.
     #[must_use]
     pub fn leaving_instances(&self) -> Vec<InstanceView> {
         let goes = |(id, _): &&(InstanceId, Option<u32>)| !self.cluster.is_listed(&id.host);

@@ -15,7 +15,8 @@ use crate::host_paths::HostPaths;
 use crate::model::{ResourceChange, RoleRef};
 use crate::service_change::earlier_format::decode_earlier_change;
 
-/// The changes with which a driver moves data and votes while members of a role join, leave or start empty.
+/// The driver changes that move data and votes while members of a role join, leave or start empty, by when they apply.
+/// It also names the members that start empty, and says whether the voters are fixed.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RoleMoves {
     /// What happens before any member starts empty.
@@ -41,7 +42,7 @@ pub struct RoleMoves {
 /// The moves of data by role.
 pub type MovesByRole = BTreeMap<RoleRef, RoleMoves>;
 
-/// A line of the hosts' list of unfinished moves: the moves of one role.
+/// A line of the hosts' list of unfinished moves: a role, its moves, and members that start empty with their refill.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MoveRecordLine {
     /// The role.
@@ -61,7 +62,7 @@ pub struct MoveRecordLine {
     pub reinitialized: BTreeSet<InstanceId>,
 }
 
-/// The moves of a role that an interrupted run had begun.
+/// What an interrupted run had begun for a role: data moves, members that start empty, and changes that refill them.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InterruptedMoves {
     /// The moves in order.
@@ -72,7 +73,7 @@ pub struct InterruptedMoves {
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
 }
 
-/// Returns the text of the list in which hosts keep unfinished moves, with a line for each role.
+/// Formats the hosts' list of unfinished moves: a JSON line for each role with moves or with members that start empty.
 #[must_use]
 pub fn format_move_records(moves: &MovesByRole) -> String {
     let line = |(role, moves): (&RoleRef, &RoleMoves)| {
@@ -92,16 +93,16 @@ pub fn format_move_records(moves: &MovesByRole) -> String {
         .collect()
 }
 
-/// Parses the list of unfinished moves that a host keeps, also if an earlier version wrote it.
-/// Invalid lines are left out.
+/// Parses the list of unfinished moves that a host keeps, and silently skips invalid lines.
+/// It also reads what an earlier version wrote.
 #[must_use]
 pub fn parse_move_records(text: &str) -> Vec<MoveRecordLine> {
     let lines = text.lines().map(serde_json::from_str);
     lines.filter_map(Result::ok).collect()
 }
 
-/// Deserializes changes in the present format or in that of earlier versions.
-/// Unknown changes are left out: the rest of the line counts all the same.
+/// Deserializes changes in the present format or in that of earlier versions, and silently skips unknown ones.
+/// The rest of the line counts all the same.
 fn read_changes<'de, D: Deserializer<'de>>(json: D) -> Result<Vec<ResourceChange>, D::Error> {
     let changes = Vec::<Json>::deserialize(json)?;
     Ok(changes.into_iter().filter_map(read_change).collect())
@@ -127,7 +128,7 @@ pub(super) fn keep_earlier_move_records(wanted: &str, now: Option<&FileFact>) ->
     text.to_owned()
 }
 
-/// Returns the data moves that hosts have recorded as begun and that may not be complete, by role.
+/// Merges the unfinished data moves and reinitializations that hosts have recorded, by role; ignores replaced hosts.
 #[must_use]
 pub fn interrupted_moves(
     cluster: &Cluster,

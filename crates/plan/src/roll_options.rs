@@ -11,7 +11,7 @@ use sdtd_model::event::Problem;
 
 use crate::model::{Plan, RoleRef};
 
-/// The user's options for rolling restarts.
+/// The user's options for rolling restarts: how many members may be down at once, and `--min-isr-only`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct RollOptions {
     /// How many members of any role may be down at once; `None`: one.

@@ -44,7 +44,7 @@ impl ScalingStage {
         Some(self.placement.members_of(only).cloned().collect())
     }
 
-    /// Returns the placement after the stage, when nothing joins or leaves any more.
+    /// Returns a copy of the stage's placement with its lists of joining and leaving members cleared.
     fn placement_after(&self) -> Placement {
         Placement {
             joining: BTreeSet::new(),
@@ -71,8 +71,8 @@ pub fn is_safe_member_change<T: Ord>(old: &BTreeSet<T>, new: &BTreeSet<T>) -> bo
     majority(old) + majority(new) > old.union(new).count()
 }
 
-/// Returns the stages from the present members to the wanted ones.
-/// The last one is for everything that may change at once.
+/// Splits a change of members into stages; members of quorums join or leave one at a time, in stages of their own.
+/// There is always a last stage, for everything that may change at once.
 #[must_use]
 pub fn scaling_stages(
     wanted_placement: &Placement,

@@ -117,7 +117,7 @@ pub fn secrets_to_mask(input: PlanInput<'_>) -> Vec<String> {
     values
 }
 
-/// Returns the text of a host's `secrets.json` with the values of these secrets added; `None` if there are none.
+/// Returns a host's `secrets.json` with each secret's value first and up to 3 earlier ones; `None` without secrets.
 pub(super) fn secrets_file_text(
     secrets: &[SecretSetting<'_>],
     paths: &HostPaths,
@@ -137,7 +137,7 @@ pub(super) fn secrets_file_text(
     Some(serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
 }
 
-/// Gives each secret the latest value that these texts of restored files contain, among those that hosts keep.
+/// Sets each secret to its latest stored value that occurs in the restored files' `texts`, or to `None` if none does.
 pub(super) fn restore_secret_values<'a>(
     secrets: &mut [SecretSetting<'a>],
     stored: &'a [StoredSecrets],
@@ -155,7 +155,7 @@ pub(super) fn restore_secret_values<'a>(
     }
 }
 
-/// Returns the entries by which records say that the fixed secrets exist. They do not contain the values.
+/// Returns a record entry `<service>.<setting>.exists` = `true` for each fixed secret, without the secret's value.
 pub(super) fn fixed_secret_entries(
     cluster: &Cluster,
     catalog: &Catalog,

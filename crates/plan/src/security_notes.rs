@@ -61,7 +61,7 @@ pub fn port_exposures(input: PlanInput<'_>) -> Result<Vec<PortExposure>, PlanErr
     Ok(ports)
 }
 
-/// Lists the ports of all instances, with what their descriptors say about them.
+/// Lists the ports of all planned instances, each with what stays open there; all stay open for a role without TLS.
 fn declared_exposures(context: &RenderContext<'_>) -> Result<Vec<PortExposure>, PlanError> {
     let mut ports = Vec::new();
     for member in context.planned_instances() {

@@ -34,7 +34,8 @@ pub fn recorded_security<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Option<&
         .map(|(record, _)| record)
 }
 
-/// Returns the security steps of a plan in order, each as the record that hosts have meanwhile.
+/// Returns a plan's security steps as host records; a rollback or reinitialization gets only an interrupted step.
+/// The steps are in order; each is the record that hosts have meanwhile. Empty for a cluster that is not deployed.
 fn security_steps(input: PlanInput<'_>) -> Vec<SecurityRecord> {
     let (cluster, options) = (input.cluster, input.options);
     let Some(recorded) = recorded_security(cluster, input.facts) else {
@@ -47,7 +48,8 @@ fn security_steps(input: PlanInput<'_>) -> Vec<SecurityRecord> {
     steps_from(recorded, &cluster.security, options.security)
 }
 
-/// Returns the steps from a recorded state to the one that the inventory and the action want.
+/// Returns the steps from a recorded state to the wanted one; an interrupted step is first completed or taken back.
+/// The inventory and the action say which state is wanted.
 fn steps_from(
     recorded: &SecurityRecord,
     wanted: &ClusterSecurity,
@@ -83,7 +85,7 @@ fn steps_from(
     steps
 }
 
-/// Returns the phase at which a plan ends.
+/// Returns the phase at which a plan ends; it stops before a step that locks out programs, unless that is finalized.
 fn goal_phase(
     recorded: &SecurityRecord,
     switch: SecuritySwitch,
@@ -158,10 +160,10 @@ pub fn final_security_state(input: PlanInput<'_>) -> SecurityState {
         .map_or_else(|| input.cluster.security.state.clone(), |step| step.state)
 }
 
-/// Returns a phase for each security step of a plan; without such steps, the given phases.
+/// Replaces the phases with one for each security step, if there are any; refuses steps that are not safe now.
 ///
 /// # Errors
-/// When there are steps, but a host is unreachable or a setting is being migrated.
+/// When there are steps, but a host is unreachable, a setting is being migrated, or the plan is a rollback.
 pub(super) fn with_security_steps<'a>(
     input: PlanInput<'a>,
     phases: Vec<MigrationPhase<'a>>,
@@ -220,7 +222,7 @@ pub fn security_change_refusal(reason: &str, help: &str) -> Problem {
     .with_help(help)
 }
 
-/// Returns the record that hosts have during a phase of a plan.
+/// Returns the security record that hosts have during a phase of a plan: its state and the previous one.
 pub(super) fn security_record_during(security: &ClusterSecurity) -> SecurityRecord {
     SecurityRecord {
         state: security.state.clone(),

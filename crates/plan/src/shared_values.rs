@@ -42,7 +42,7 @@ impl RenderContext<'_> {
         addresses.peers_of(id)
     }
 
-    /// Returns the environment variables of hooks that list the members of each role of a service.
+    /// Returns a hook variable for each role of a service, which lists its members as blank-separated `address:port`.
     pub(super) fn member_variables(
         &self,
         service_context: &ServiceContext<'_>,
@@ -119,7 +119,7 @@ impl RenderContext<'_> {
         all.into_iter().map(share).collect()
     }
 
-    /// Returns an instance as the templates of other instances read it.
+    /// Returns an instance as the templates of other instances read it: number, names, address, rack and ports.
     fn member_values(&self, m: &InstanceView) -> MemberValues {
         let host = self.cluster.hosts.get(&m.id.host);
         let rack = host.and_then(|h| h.rack.clone());

@@ -15,7 +15,7 @@ use crate::render_cache::ToolStarters;
 use crate::render_context::RenderContext;
 
 impl RenderContext<'_> {
-    /// Renders the lines that a service adds to the login shell's profile; `None` if it adds none.
+    /// Renders a service's `export` and `PATH` lines for the login shell's profile; `None` if it declares no profile.
     ///
     /// # Errors
     /// When a template can't be rendered.
@@ -57,7 +57,7 @@ impl RenderContext<'_> {
         Ok(Some(lines.join("\n")))
     }
 
-    /// Returns the scripts that start a package's command-line tools.
+    /// Returns the cached scripts that start a package's command-line tools, by their path `bin/<tool>`.
     /// They are the same on all hosts with the same root, and are rendered only once for these.
     ///
     /// # Errors
@@ -73,7 +73,7 @@ impl RenderContext<'_> {
         self.shared.tools.get_or_make(key, make)
     }
 
-    /// Renders the scripts that start a package's command-line tools.
+    /// Renders a starter script `bin/<tool>` for each tool of a package; skips tools whose command renders empty.
     fn render_tool_starters(
         &self,
         paths: &HostPaths,

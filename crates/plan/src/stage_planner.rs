@@ -122,7 +122,7 @@ pub(super) fn append_waves(all: &mut Vec<Wave>, waves: Vec<Wave>) {
     }
 }
 
-/// The waves of a stage, its warnings, and what should exist at its end.
+/// The waves of a stage, its warnings, the number of unchanged things, and the instances that should exist at its end.
 pub(super) struct PlannedStage {
     pub(super) waves: Vec<Wave>,
     pub(super) unchanged: usize,
@@ -299,7 +299,8 @@ fn allows_rollback(stage: &StageContext<'_>) -> bool {
         && placement.leaving.is_empty()
 }
 
-/// Returns the title of the operation that updates all records at the end of the stage; `None` if none is needed.
+/// Returns the title of the stage's last record update; `None` unless members or hosts go, or a transition ends.
+/// A transition is a security step or a phase of a migration.
 fn final_records_title(stage: &StageContext<'_>) -> Option<&'static str> {
     let is_final = stage.stage.is_final();
     if !stage.leaving.is_empty() || is_final && are_hosts_dropped_from_records(stage.input.cluster)
@@ -385,7 +386,7 @@ fn leaving_desired_instances(
     Ok(leaving)
 }
 
-/// Returns the roles of the cluster, service by service in dependency order.
+/// Returns the roles that exist with their services' settings, service by service in dependency order.
 pub(super) fn ordered_roles(input: PlanInput<'_>) -> Vec<RoleRef> {
     let mut roles = Vec::new();
     for (service, wanted) in &input.cluster.services {

@@ -382,7 +382,7 @@ fn unit_batches(
         .collect()
 }
 
-/// Returns the steps that change an instance's unit. They drain it before a restart, and refill it afterwards.
+/// Returns the steps that change an instance's unit; if its role drains, a restart drains before and refills after.
 /// A start refills it, too, if it is still drained.
 pub(super) fn unit_steps(
     input: PlanInput<'_>,
@@ -429,7 +429,7 @@ fn push_wave(waves: &mut Vec<Wave>, what: &str, role: &RoleView, batches: Vec<Ba
     }
 }
 
-/// Creates a plan from waves, each of which follows the one before it.
+/// Creates a plan from waves, and replaces each wave's dependencies so that it follows only the one before it.
 pub(super) fn plan_in_sequence(
     input: PlanInput<'_>,
     view: ClusterView,

@@ -146,7 +146,7 @@ impl RenderContext<'_> {
         }
     }
 
-    /// Returns an instance as its own templates read it (`instance`).
+    /// Returns an instance as its own templates read it (`instance`): names, ports, data folders, heap or cache size.
     fn instance_values(
         &self,
         service_context: &ServiceContext<'_>,

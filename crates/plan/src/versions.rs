@@ -31,7 +31,8 @@ pub fn feature_raise_after_finalization<'a>(
     (!not_finalized.contains_key(service)).then_some((raises, to.as_str()))
 }
 
-/// Refuses unsafe changes of versions, each with its reason and the way out.
+/// Refuses unsafe version changes, those made while members change, and finalizing or going back with a host down.
+/// Each refusal has its reason and the way out.
 #[must_use]
 pub fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
     let mut refused: Vec<Problem> = Vec::new();
@@ -63,7 +64,8 @@ pub fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Prob
     refused
 }
 
-/// Refuses the change from a recorded version to the wanted one, if it is not safe; `None` if it is.
+/// Refuses a version change that is not a listed upgrade, can't be pinned, or follows an unfinalized one; else `None`.
+/// Going back to the finalized version is allowed.
 fn version_change_refusal(
     descriptor: &ServiceDescriptor,
     service: &Service,

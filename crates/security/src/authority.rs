@@ -34,7 +34,7 @@ pub struct IssuedCertificate {
 }
 
 impl CertificateAuthority {
-    /// Generates an authority with a new key and a random ID.
+    /// Generates a self-signed authority with a new key and a random ID, valid for 20 years.
     pub fn generate() -> Result<Self, rcgen::Error> {
         let id = format!("ca-{:08x}", uuid::Uuid::new_v4().as_fields().0);
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;

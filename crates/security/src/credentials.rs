@@ -164,7 +164,7 @@ impl Credentials {
         }
     }
 
-    /// Returns sdtd's certificate; `None` if the cluster has no TLS.
+    /// Returns sdtd's certificate, or the reason why it could not be issued; `None` if the cluster has no TLS.
     ///
     /// # Errors
     /// When the key of the cluster's authority is missing.
@@ -175,7 +175,7 @@ impl Credentials {
             .transpose()
     }
 
-    /// Starts TLS on a stream to an instance of the cluster.
+    /// Starts TLS with sdtd's certificate on a stream to an instance; fails if the cluster has no TLS.
     ///
     /// # Errors
     /// When sdtd has no certificate, or the handshake fails.

@@ -9,7 +9,7 @@ pub(crate) fn is_tracked(folder: &Path, name: &str) -> bool {
     run_git(folder, &["ls-files", "--error-unmatch", "--", name]).is_some()
 }
 
-/// Adds a file's name to the repository's own `info/exclude`, unless git ignores the file already.
+/// Adds a file's name to git's `info/exclude`; does nothing outside a repository, or if git ignores the file already.
 pub(crate) fn exclude_file(folder: &Path, name: &str) -> io::Result<()> {
     let Some(list) = run_git(folder, &["rev-parse", "--git-path", "info/exclude"]) else {
         return Ok(());

@@ -40,7 +40,8 @@ pub struct SecretStore {
 }
 
 impl SecretStore {
-    /// Reads the secrets. A file that does not exist has none.
+    /// Reads the secrets from a file or a command; refuses a file that others can access or that git tracks.
+    /// A file that does not exist has none.
     ///
     /// # Errors
     /// When others can read the file, git tracks it, the command fails, or the secrets are not valid.
@@ -63,7 +64,7 @@ impl SecretStore {
         &self.source
     }
 
-    /// Saves secrets if they differ from the stored ones, and reads them back.
+    /// Saves changed secrets and reads them back; refuses if the stored ones have changed since they were read.
     ///
     /// # Errors
     /// When the stored ones have changed since they were read, or the new ones can't be saved.
@@ -95,7 +96,7 @@ impl SecretStore {
     }
 }
 
-/// Reads, parses and checks the secrets.
+/// Reads the secrets from a command or a private file (none if it is missing); refuses short or unusable passwords.
 fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
     let text = match source {
         SecretsSource::File(path) if matches!(path.try_exists(), Ok(false)) => Ok(String::new()),
@@ -156,7 +157,7 @@ fn check_file_is_private(source: &SecretsSource, path: &Path) -> Result<(), Prob
     Ok(())
 }
 
-/// Replaces the file in one step, or passes the secrets to the `save` command.
+/// Excludes the secrets file from git and replaces it in one step, or passes the secrets to the `save` command.
 fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result<()> {
     let text = HEAD.to_owned() + &serde_yaml::to_string(secrets).map_err(io::Error::other)?;
     match source {
@@ -182,7 +183,8 @@ fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result
     }
 }
 
-/// Runs a shell command in a folder with this input, and returns its output. Its errors go to the terminal.
+/// Runs a shell command in a folder with this input, and returns its output; fails unless it exits with 0.
+/// Its errors go to the terminal.
 fn run_shell_command(command: &str, folder: &Path, input: &str) -> io::Result<String> {
     let mut child = Command::new("sh")
         .args(["-c", command])

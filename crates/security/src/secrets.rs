@@ -11,7 +11,8 @@ use sdtd_model::security::{AuthorityCertificate, CertificateSpec};
 
 use crate::authority::{CertificateAuthority, IssuedCertificate};
 
-/// The secrets that the operator keeps for a cluster. It has no `Debug`, so that nothing prints it by mistake.
+/// The secret variables, passwords and certificate authorities that the operator keeps for a cluster.
+/// It has no `Debug`, so that nothing prints it by mistake.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ClusterSecrets {
@@ -27,7 +28,7 @@ pub struct ClusterSecrets {
 }
 
 impl ClusterSecrets {
-    /// Returns all texts that no output may show.
+    /// Returns the authorities' keys, the variables' values and the passwords, which no output may show.
     #[must_use]
     pub fn values_to_mask(&self) -> Vec<String> {
         let keys = self.authorities.iter().map(|authority| &authority.key);
@@ -69,7 +70,7 @@ impl ClusterSecrets {
             .map(|authority| &authority.certificate)
     }
 
-    /// Generates another certificate authority, and returns its certificate.
+    /// Generates another certificate authority, adds it to these secrets as the newest, and returns its certificate.
     ///
     /// # Errors
     /// When the system has no random numbers.
@@ -87,7 +88,7 @@ impl ClusterSecrets {
         self.find_authority(id).map(drop)
     }
 
-    /// Generates a key, and signs a certificate for it.
+    /// Generates a key and a certificate signed by the authority that `spec` names; fails if its key is missing.
     ///
     /// # Errors
     /// When the key of its issuer is missing or damaged.

@@ -21,7 +21,7 @@ pub struct LineSource {
     pub reader: Box<dyn Read + Send>,
 }
 
-/// How the partition of a new message is chosen.
+/// How the partition of a new message is chosen: by its key, as a fixed number, or as its line says.
 #[derive(Debug, Clone, Copy)]
 pub enum PartitionChoice {
     /// By the hash of its key; without a key, by the producer.

@@ -13,7 +13,7 @@ use sdtd_driver::messaging::{MessageContent, StoredMessage};
 
 use crate::quantities::now_ms;
 
-/// How a message is written as a line.
+/// How a message is written as a line: its value as text or hex, or the whole message as JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum MessageFormat {
     /// The value as text.

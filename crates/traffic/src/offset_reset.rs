@@ -10,7 +10,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_monitor::{GroupSnapshot, PartitionSnapshot};
 
-/// Where a reset moves the offsets of a group.
+/// Where a reset moves the offsets of a group: to a position, by a number of offsets, or to those of another group.
 #[derive(Debug, Clone, Copy)]
 pub enum ResetTarget<'a> {
     /// To this position in each partition.
@@ -38,7 +38,7 @@ pub struct OffsetChange {
 }
 
 impl OffsetChange {
-    /// Creates the change to the stored offset that is nearest to `wanted`.
+    /// Creates the change to `wanted`, clamped to the `stored` range, and counts the messages read again or skipped.
     fn new(id: &TopicPartition, old: Option<i64>, wanted: i64, stored: &Range<i64>) -> Self {
         let [from, new] = [old.unwrap_or(stored.start), wanted]
             .map(|offset| offset.max(stored.start).min(stored.end));
@@ -52,7 +52,8 @@ impl OffsetChange {
     }
 }
 
-/// Returns a group's new offsets in these partitions; leaves out those without an offset to shift or to copy.
+/// Plans a group's new offsets, clamped to each partition's log; fails if any partition's leader does not answer.
+/// Leaves out partitions without an offset to shift or to copy.
 ///
 /// # Errors
 /// When the leader of a partition does not answer: a reset is made completely or not at all.

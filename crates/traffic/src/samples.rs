@@ -43,7 +43,7 @@ const PAGES: &[&str] = &[
     "/help",
 ];
 
-/// A kind of invented message.
+/// A kind of invented message: tweets, page views, bike stations or weather readings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum SampleKind {

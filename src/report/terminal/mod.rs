@@ -230,7 +230,7 @@ impl TerminalReporter {
         self.rows.remove_rows_if(|_| true);
     }
 
-    /// Creates a row, or changes its text.
+    /// Creates or updates a live row, with its name padded, secrets masked, and control characters removed.
     fn set_row(&self, key: RowKey, style: RowStyle, name: &str, text: &str) {
         let width = if key == RowKey::Status {
             0

@@ -16,7 +16,7 @@ const HOST_ROWS: usize = 12;
 /// How often spinners and clocks move.
 const TICK: Duration = Duration::from_millis(100);
 
-/// The key of a live row, which also determines its position.
+/// The key of a live row, which also orders the rows: the status, a package, a host, or a wait.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum RowKey {
     /// The progress of the phase or wave.
@@ -29,7 +29,7 @@ pub(super) enum RowKey {
     Waiting(String, String),
 }
 
-/// The layout of a live row: with a spinner or a progress bar.
+/// The layout of a live row: a title with a spinner, an indented spinner, or a progress bar of bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RowStyle {
     /// A spinner at the left edge.
@@ -107,7 +107,7 @@ impl ProgressRows {
         bar.set_message(text);
     }
 
-    /// Returns the progress bar of a row, and adds the row if needed; `None` if there is no room for it.
+    /// Returns the progress bar of a row, and adds it in key order if needed; `None` for a 13th row of a host.
     fn find_or_add_bar(&self, key: RowKey) -> Option<ProgressBar> {
         let mut bars = lock_bars(&self.bars);
         if let Some(bar) = bars.get(&key) {

@@ -195,7 +195,7 @@ pub struct ReadPass {
     pub trouble: Vec<String>,
 }
 
-/// Statistics of one phase of a load, such as the time during the fault.
+/// The duration, message counts and longest pauses of one phase of a load, such as the time during the fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadPhase {
     /// `before`, `during`, `after` or `whole`.
@@ -214,7 +214,7 @@ pub struct LoadPhase {
     pub reader_pause_ms: u64,
 }
 
-/// The messages that the consumer received during the load, compared with the topic's content afterwards.
+/// How many messages the consumer received during the load, which it skipped or are gone, and how often it restarted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConcurrentReadResult {
     /// How many messages it received.

@@ -52,7 +52,8 @@ impl LoadRecordHeader {
     }
 }
 
-/// An event of a load, such as an acknowledgement. Times are in milliseconds since 1970 and never decrease.
+/// An event of a load: an acknowledged, unacknowledged or received message, a restart of the consumer, or the end.
+/// Times are in milliseconds since 1970 and never decrease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "k", rename_all = "kebab-case")]
 pub enum LoadRecordEntry {
@@ -121,7 +122,7 @@ impl LoadRecordEntry {
     }
 }
 
-/// The record of a load, as read from its file.
+/// The record of a load, as read from its file: the header with its parameters, and its events in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadRecord {
     /// The parameters of the load.

@@ -14,7 +14,7 @@ pub struct AssignableBroker {
     pub free: Option<u64>,
 }
 
-/// A partition as input of the replica assignment, with its current replicas and how many it should have.
+/// A partition to assign: its current replicas, size and wanted replica count, and whether it is offline or moving.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AssignedPartition {
     /// The topic.

@@ -24,8 +24,7 @@ pub(super) fn even_out_loads(assignment: &mut AssignmentState<'_>, edges: &mut O
     }
 }
 
-/// Returns the next replica to move to even out loads; `None` if they are even or nothing can move.
-/// It moves from a broker with many replicas to one with few.
+/// Returns (partition, from, to) of the next move from a fuller to an emptier broker; `None` if none would help.
 fn next_shift(
     assignment: &AssignmentState<'_>,
     edges: Option<&ShiftEdges>,

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use super::assignment_state::AssignmentState;
 
-/// Removes surplus replicas and adds missing ones, so that each partition has as many as it should.
+/// Removes surplus replicas, then adds missing ones as far as there are brokers, for the largest partitions first.
 pub(super) fn fill_partitions(assignment: &mut AssignmentState<'_>) {
     let mut order: Vec<usize> = (0..assignment.parts.len()).collect();
     order.sort_by_key(|n| Reverse(assignment.parts[*n].given.bytes));

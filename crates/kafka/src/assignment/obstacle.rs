@@ -11,7 +11,7 @@ use super::assignable::{AssignableBroker, AssignedPartition};
 /// How many topics or partitions are listed in one line.
 const NAMED: usize = 5;
 
-/// Why replicas can't be assigned as desired, such as too few brokers or too little disk space.
+/// Why replicas can't be assigned: too few brokers, too few racks or hosts, too little disk space, or missing leaders.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MoveObstacle {
     /// Topics should have more replicas than there will be brokers.
@@ -176,7 +176,7 @@ pub(super) fn incoming_bytes(moves: &[MovedPartition]) -> BTreeMap<i32, u64> {
     incoming
 }
 
-/// Returns an obstacle for each broker whose free disk space is less than 120 % of the incoming bytes.
+/// Returns an obstacle for each broker whose free disk space is known and less than 120 % of its incoming bytes.
 /// Producers write more in the meantime.
 pub fn disk_space_obstacles(
     brokers: &[AssignableBroker],

@@ -129,7 +129,7 @@ async fn read_under_leader(
     Ok(reading)
 }
 
-/// Reads the whole topic under its current leaders, and finds out which producers wrote duplicated messages.
+/// Reads the whole topic, and looks up its leaders and the producers of duplicates; errors are noted in the result.
 async fn read_topic(client: &KafkaClient, record: &LoadRecord) -> TopicReadResult {
     let (connection, header) = (client.librdkafka_settings(), record.header.clone());
     let known = oracle::acknowledged_ends(record);
@@ -156,7 +156,7 @@ async fn read_topic(client: &KafkaClient, record: &LoadRecord) -> TopicReadResul
     reading
 }
 
-/// Fetches a message and returns which producer wrote it; `None` if that fails.
+/// Fetches the message at a position and returns its producer's ID and epoch; `None` if that fails.
 async fn find_writer(
     client: &KafkaClient,
     topic: &str,

@@ -69,7 +69,7 @@ pub fn find_cluster_problems(state: &ClusterSnapshot) -> Vec<String> {
     wrong
 }
 
-/// Lists the missing brokers and unhealthy partitions that one broker's metadata shows.
+/// Lists the brokers missing in one broker's metadata, and sums up its unhealthy partitions in one more line.
 fn problems_seen_by(id: i32, view: &ClusterMetadata, expected: &[i32]) -> Vec<String> {
     let mut wrong: Vec<String> = expected
         .iter()
@@ -141,7 +141,7 @@ fn leftover_probe_topics(state: &ClusterSnapshot) -> Vec<String> {
         .collect()
 }
 
-/// Fetches the state of the cluster: metadata of every broker, controllers, ongoing moves, and all settings.
+/// Fetches the metadata of each broker that answers, the state of the controllers, ongoing moves, and all settings.
 ///
 /// # Errors
 /// When no broker answers.

@@ -26,7 +26,8 @@ const COPIES: usize = 3;
 /// How long to wait for the concurrent consumer if it receives nothing new.
 const CATCH_UP: Duration = Duration::from_secs(15);
 
-/// Checks that this machine reaches all brokers, creates the topic if it is missing, and checks its settings.
+/// Prepares a load and creates its topic if missing; fails if a broker is unreachable or the topic could lose messages.
+/// Unsuitable settings of the topic are accepted if the load has `may_lose`.
 ///
 /// # Errors
 /// When a broker can't be reached from this machine, or the topic is unsuitable.
@@ -207,7 +208,7 @@ impl ConcurrentReader {
     }
 }
 
-/// Waits until the reader has received all acknowledged messages, or nothing new for 15 s.
+/// Blocks until the reader has as many messages as were acknowledged, gets none for 15 s, or the record is broken.
 fn wait_for_reader(counters: &LoadRecordCounters) {
     let mut seen = (counters.read.load(Ordering::SeqCst), Instant::now());
     loop {

@@ -12,7 +12,7 @@ use super::{check, load};
 
 #[async_trait]
 impl LoadTest for KafkaDriver {
-    /// Checks that this machine reaches all brokers, creates the topic if it is missing, and checks its settings.
+    /// Prepares a load and creates its topic if missing; fails if a broker is unreachable or the topic is unsuitable.
     async fn prepare_load(
         &self,
         request: DriverRequest<'_>,

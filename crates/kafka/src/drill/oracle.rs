@@ -16,7 +16,7 @@ use super::message::StoredMessage;
 /// How many positions are listed in one line.
 const NAMED: usize = 5;
 
-/// The messages found by one read of the whole topic, and who led its partitions.
+/// One read of the whole topic: its messages by position, leaders, producers of duplicates, and read failures.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopicReadResult {
     /// The leader of each partition during the read.
@@ -271,7 +271,7 @@ fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
     wrong
 }
 
-/// Lists phases with too few acknowledged messages to prove anything, or in which the reader received nothing.
+/// Lists phases with too few acknowledged messages or none read; skips the fault's phase if a stall is expected.
 fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Vec<String> {
     let mut wrong = Vec::new();
     for phase in phases {
@@ -313,7 +313,8 @@ fn summarize_phases(evidence: &LoadEvidence<'_>) -> Vec<LoadPhase> {
         .collect()
 }
 
-/// Returns statistics of a load for a period, given as name, start and end in milliseconds since 1970.
+/// Counts a load's acknowledged and read messages in a period, and finds the longest pauses of producer and reader.
+/// The period is given as name, start and end in milliseconds since 1970.
 fn summarize_phase(record: &LoadRecord, (name, from, to): (&str, u64, u64)) -> LoadPhase {
     let mut acked: BTreeMap<i32, u64> = BTreeMap::new();
     let (mut written, mut read) = (Vec::new(), Vec::new());
@@ -384,7 +385,7 @@ fn count_unacknowledged(
     sum
 }
 
-/// Finds acknowledged messages that the concurrent reader missed, and received ones that are no longer there.
+/// Finds acknowledged messages that the concurrent reader skipped, and received ones now gone; counts its restarts.
 fn judge_concurrent_reader(
     record: &LoadRecord,
     last: Option<&TopicReadResult>,

@@ -26,7 +26,8 @@ const LATE: u64 = 1000;
 /// How long one request may take, as in the Java client. librdkafka's default for a frozen broker is a minute.
 const REQUEST_MS: &str = "30000";
 
-/// A message that was sent and not acknowledged yet. librdkafka returns it with the delivery report.
+/// The partition, sequence number and send time of a message that is not acknowledged yet.
+/// librdkafka returns it with the delivery report.
 pub struct PendingMessage {
     partition: i32,
     sequence: u64,
@@ -125,7 +126,7 @@ fn create_producer(
     })
 }
 
-/// Sends messages at a steady rate until the load ends, awaits their acknowledgements, and returns when sending ended.
+/// Sends messages at a steady rate until the load ends, awaits delivery reports, and returns the time sending ended.
 /// The time is in milliseconds since 1970.
 ///
 /// # Errors

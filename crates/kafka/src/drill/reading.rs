@@ -135,7 +135,7 @@ fn is_consumer_unusable(error: &KafkaError) -> bool {
     )
 }
 
-/// Reads the whole topic from offset 0, at least up to the offsets in `known`, and returns what it found.
+/// Reads the whole topic from offset 0, waiting for the offsets in `known`; failures are noted in the result.
 /// A broker that just became the leader may report too early an end, until it knows how much is committed.
 pub fn read_from_beginning(
     connection: &[(String, String)],
@@ -185,7 +185,7 @@ fn partition_end(consumer: &LoadConsumer, topic: &str, index: i32) -> Result<i64
     }
 }
 
-/// Reads messages into `reading` until the end of every partition, and notes partitions that were cut short.
+/// Reads messages into `reading` until every partition ends or nothing arrives for a while; notes those cut short.
 fn read_until_ends(
     consumer: &LoadConsumer,
     header: &LoadRecordHeader,

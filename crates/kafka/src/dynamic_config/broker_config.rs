@@ -159,7 +159,8 @@ pub async fn compare_broker_config(
     })
 }
 
-/// Applies the desired settings to a running broker and waits for them, but skips those that need a restart.
+/// Applies the desired settings to a running broker and waits for them; ignores refused ones that a restart will set.
+/// Settings that can't change while it runs are skipped.
 /// Safe to repeat.
 ///
 /// # Errors
@@ -187,7 +188,7 @@ pub async fn apply_broker_config(
     Ok(())
 }
 
-/// Converts one setting of a response, with its values from all sources.
+/// Converts one setting of a response to whether it can change without a restart, and its value from each source.
 fn read_setting(raw: &DescribeConfigsResourceResult) -> BrokerSetting {
     let own_synonyms = raw.synonyms.iter().filter(|one| one.name == raw.name);
     let value =

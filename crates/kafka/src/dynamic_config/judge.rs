@@ -28,7 +28,7 @@ impl BrokerSetting {
     }
 }
 
-/// A change of one setting of a running broker.
+/// A change of one setting of a running broker: the value to set or remove, and whether a restart would do the same.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingAlteration {
     /// The key of the setting.
@@ -80,7 +80,7 @@ impl fmt::Display for SettingAlteration {
     }
 }
 
-/// The changes to make on a running broker, and the settings that can't be changed while it runs.
+/// The live changes for a broker, the settings that need a restart, and whether dynamic values would override its file.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DynamicConfigDecision {
     /// The changes to make.
@@ -91,7 +91,7 @@ pub struct DynamicConfigDecision {
     pub left: bool,
 }
 
-/// Compares a broker's settings with the desired configuration, and decides what to change while it runs.
+/// Compares a broker's settings with the desired ones, and returns which to change live and which need a restart.
 #[must_use]
 pub fn decide_changes(
     broker_settings: &BTreeMap<String, BrokerSetting>,

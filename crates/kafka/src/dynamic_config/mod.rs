@@ -27,7 +27,7 @@ pub use judge::{BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_
 
 #[async_trait]
 impl DynamicConfiguration for KafkaDriver {
-    /// Lists the changes needed in settings stored for all brokers; none if the brokers do not answer yet.
+    /// Lists the change needed in the `min.insync.replicas` stored for all brokers; none if they do not answer yet.
     async fn compare_cluster_settings(
         &self,
         request: DriverRequest<'_>,

@@ -26,7 +26,8 @@ const HEDGE_DELAY: Duration = Duration::from_millis(200);
 /// The pause before a failed request is sent again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// One connection to each broker, opened on first use. Clones share the connections.
+/// A pool with one lazily opened connection to each broker, for asking one broker or the first that answers.
+/// Clones share the connections.
 #[derive(Clone)]
 pub(super) struct BrokerPool {
     dialer: Arc<dyn Dialer>,

@@ -84,7 +84,7 @@ pub(super) async fn consume_topic(
     }
 }
 
-/// Where a consumer continues in a partition.
+/// Where a consumer continues in a partition: at a known offset, or at a position that must be looked up first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NextRead {
     /// At a position whose offset must be looked up first.
@@ -93,7 +93,7 @@ enum NextRead {
     Fetch(i64),
 }
 
-/// Since when and why a partition can't be read.
+/// Since when and why a partition can't be read, and whether that has lasted for the time limit.
 struct ReadFailure {
     since: Instant,
     cause: String,
@@ -101,7 +101,7 @@ struct ReadFailure {
     is_overdue: bool,
 }
 
-/// The progress of a consumer in one partition.
+/// A consumer's state in one partition: where it continues and ends, its request in flight, and any failure.
 struct PartitionCursor {
     next: NextRead,
     /// The offset at which reading ends; unknown before the first response, and while following.
@@ -157,7 +157,7 @@ struct LeaderResponse {
     answers: Result<BTreeMap<i32, PartitionAnswer>>,
 }
 
-/// Why a consumer stopped reading its assigned partitions.
+/// Why a consumer stopped reading its assigned partitions: it has finished, or its group rebalances.
 #[derive(PartialEq, Eq)]
 enum ReadingEnd {
     /// It has read all that was wanted, or was asked to stop.
@@ -382,7 +382,8 @@ impl TopicConsumer<'_> {
         }
     }
 
-    /// Passes a response's messages to the sink and notes its failures; returns `Break` if the sink has enough.
+    /// Passes a response's messages to the sink and updates the cursors; `Break` if the sink has enough.
+    /// Temporary failures are noted in the cursors. A lasting refusal or a protocol error is returned.
     fn handle_response(&mut self, response: LeaderResponse) -> Result<ControlFlow<()>, Problem> {
         let LeaderResponse {
             broker,

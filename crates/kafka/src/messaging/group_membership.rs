@@ -159,7 +159,8 @@ impl GroupMembership {
             .collect())
     }
 
-    /// Divides the partitions of each topic among the members that subscribe to it. Only a leader is given members.
+    /// Fetches all topics, and divides the partitions of each into ranges for the members that subscribe to it.
+    /// Only a leader is given members; without any, the result is empty.
     async fn assign_partitions(
         &self,
         mut members: Vec<JoinGroupResponseMember>,

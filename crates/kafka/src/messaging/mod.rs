@@ -80,7 +80,7 @@ impl MessageClient for BrokerPool {
         Ok(metadata.topics.iter().map(topic_without_settings).collect())
     }
 
-    /// Asks one broker for all topics, the partitions that it leads, and the groups that it coordinates.
+    /// Asks one broker for all topics, their sizes on its disks, its groups, and the offsets of partitions it leads.
     async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem> {
         let metadata = ClusterMetadata::from(
             self.send_to_broker(broker, &metadata_request(None), i16::MAX)

@@ -65,7 +65,7 @@ impl PartitionLeaders {
     }
 }
 
-/// Fetches the leader of each partition of a topic, in the order of their indexes; fails if the topic is unknown.
+/// Fetches each partition's leader (`None` if it has none) in index order; fails if the topic is unknown.
 async fn fetch_leaders(pool: &BrokerPool, topic: &str) -> Result<Vec<Option<i32>>> {
     let metadata = pool.fetch_metadata(Some(&[topic])).await?;
     let leaders: Vec<_> = metadata

@@ -229,7 +229,8 @@ impl<'a> TopicProducer<'a> {
         Ok(())
     }
 
-    /// Completes the batches that a broker accepted, keeps the others for a retry, and fails on a lasting refusal.
+    /// Reports accepted batches, keeps the others for a retry, and adapts the size limits; fails on a lasting refusal.
+    /// A batch that is too large is split.
     fn handle_response(
         &mut self,
         broker: i32,
@@ -344,7 +345,7 @@ fn is_fully_accepted(response: &ProduceResponse) -> bool {
     partitions.all(|partition| partition.error_code == 0)
 }
 
-/// Asks a broker for a new producer ID, and returns the identity of a first batch.
+/// Asks a broker for a new producer ID, and returns it with its epoch and sequence number 0.
 async fn request_producer_id(pool: &BrokerPool, broker: i32) -> Result<BatchIdentity> {
     let request = InitProducerIdRequest::default().with_transactional_id(None);
     let response = pool.send_to_broker(broker, &request, INIT_VERSION).await?;

@@ -144,7 +144,7 @@ impl BatchReader {
         }
     }
 
-    /// Decodes the next batch; `None` if no complete batch is left.
+    /// Decodes the next batch without aborted messages and transaction markers; `None` if no complete batch is left.
     pub fn read_batch(&mut self) -> Result<Option<DecodedBatch>> {
         let Some(batch) = take_complete_batch(&mut self.records).map_err(anyhow::Error::msg)?
         else {

@@ -33,7 +33,8 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_
 /// How often brokers are asked how many bytes they have: the answer lists all replicas on their disks.
 const BYTES: Duration = Duration::from_secs(5);
 
-/// Applies a change of replicas and waits until it is complete. If moves fail or stall, their throttle stays.
+/// Moves replicas, cancels moves, changes throttles or min ISR, restores leaders or unregisters a broker, and waits.
+/// If moves fail or stall, their throttle stays.
 /// Safe to repeat: an interrupted change is continued.
 ///
 /// # Errors
@@ -100,7 +101,8 @@ pub async fn change_replication(
     Ok(())
 }
 
-/// Sets the throttle, moves the replicas of a batch, waits until they are in sync, and removes the throttle.
+/// Sets the throttle, moves a batch's replicas, waits until they are in sync, and on success removes the throttle.
+/// If the moves are complete already, it only removes the throttle.
 async fn move_batch(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     if !observe_moves(client, &batch.moves)
         .await?

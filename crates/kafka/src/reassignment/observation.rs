@@ -183,7 +183,7 @@ pub(super) async fn observe_moves<'a>(
     })
 }
 
-/// Asks brokers how many bytes of the new replicas they have. Brokers that do not answer count as 0.
+/// Returns the total bytes of the new replicas on their brokers' disks; brokers that do not answer count as 0.
 pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -> u64 {
     let mut wanted: BTreeMap<i32, BTreeSet<PartitionKey<'_>>> = BTreeMap::new();
     for p in pending {
@@ -205,7 +205,7 @@ pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartiti
     sum
 }
 
-/// Fetches the progress of replica moves; `None` for other changes, or if the cluster does not answer.
+/// Fetches how many partitions and bytes of a move are done and left; `None` for other changes or without an answer.
 pub async fn describe_progress(
     client: &KafkaClient,
     change: &ReplicaChange,

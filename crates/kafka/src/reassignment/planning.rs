@@ -42,7 +42,7 @@ pub(super) struct KnownCluster {
     dirs: BTreeMap<i32, Vec<LogDir>>,
 }
 
-/// Lists the changes that bring replicas to where the goal wants them: settings, batches of moves, then leaders.
+/// Plans the `min.insync.replicas` changes, batches of moves and leader elections for a goal; fails on obstacles.
 ///
 /// # Errors
 /// When the cluster does not answer, a member is unknown, or there are obstacles, such as moves by somebody else.
@@ -120,7 +120,7 @@ impl KnownCluster {
     }
 }
 
-/// Fetches metadata, ongoing reassignments and disk usage of the cluster, once the former two agree.
+/// Fetches metadata and ongoing reassignments until they agree, then the disk usage of the brokers that answer.
 pub(super) async fn fetch_known_cluster(client: &KafkaClient) -> Result<KnownCluster> {
     let (metadata, under_way) = fetch_consistent_metadata(client).await?;
     // A broker that does not answer is no reason to stop: other brokers have the same partitions.
@@ -251,7 +251,7 @@ pub(super) fn partition_sizes(known_cluster: &KnownCluster) -> BTreeMap<Partitio
     bytes
 }
 
-/// Returns all partitions for the replica assignment, with their present replicas and how many they should have.
+/// Returns all partitions for the assignment, with size, wanted replica count, and replicas after any ongoing move.
 fn assignable_partitions(
     known_cluster: &KnownCluster,
     wanted: &ReplicaPlacementGoal,
@@ -297,7 +297,7 @@ fn foreign_reassignments<'a>(
         .collect()
 }
 
-/// Returns how many replicas a topic should have according to the goal; `None` if the goal does not say.
+/// Returns the goal's replica count for a topic, or else its own raised to `at_least`; `None` if neither applies.
 fn desired_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> Option<usize> {
     let named = wanted.replication.get(&topic.name).copied();
     let named = named.or(wanted.internal.filter(|_| topic.internal));
@@ -344,7 +344,7 @@ pub(super) fn obstacles_problem(obstacles: &[MoveObstacle]) -> Problem {
     Problem::new(code, causes.join("; ")).with_help(help.join("; "))
 }
 
-/// Returns the changes of `min.insync.replicas` before and after replica counts change; fails if replicas are too few.
+/// Returns `min.insync.replicas` changes for (before, after) the moves; fails if a topic would shrink below its value.
 async fn min_isr_changes(
     client: &KafkaClient,
     (metadata, wanted): (&ClusterMetadata, &ReplicaPlacementGoal),

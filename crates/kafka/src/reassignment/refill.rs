@@ -17,7 +17,7 @@ use super::batches::{create_batch, partitions_by_topic};
 use super::observation::reassignments_by_key;
 use super::planning::{KnownCluster, fetch_known_cluster, obstacles_problem, partition_sizes};
 
-/// Lists the changes that restore the replicas of brokers that start empty: throttle, copying, leaders.
+/// Plans the throttle, copying and leader elections for brokers that start empty; fails if a disk is too small.
 /// The throttle is set before the brokers start, and removed once all replicas are in sync.
 ///
 /// # Errors

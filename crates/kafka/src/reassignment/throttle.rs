@@ -50,7 +50,7 @@ pub(super) fn throttle_for_moves(rate: u64, moves: &[MovedPartition]) -> Replica
     throttle
 }
 
-/// Sets the throttle's rate on its brokers that have none yet, and adds its replicas to the topics' throttle lists.
+/// Sets the throttle's rate on its live brokers that have none, and adds its replicas to the topics' throttle lists.
 /// A rate that somebody else has set is kept. Rates come first, since a listed replica is not limited without one.
 ///
 /// # Errors
@@ -135,8 +135,8 @@ pub(super) async fn remove_throttle(
     Ok(())
 }
 
-/// Replaces the lists of throttled replicas of each topic in the throttle by what `to` returns.
-/// `to` gets the topic, the present list and the throttle's replicas; `None` changes nothing. A list with `*` is kept.
+/// Writes what `to` returns as the throttle lists of the throttle's topics; skips deleted topics and lists with `*`.
+/// `to` gets the topic, the present list and the throttle's replicas; `None` changes nothing.
 async fn update_throttle_lists(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
@@ -185,7 +185,7 @@ async fn registered_brokers(
         .collect())
 }
 
-/// A throttle rate that is set on a broker now.
+/// A broker's current throttle rate, if it is revealed, and whether it is set on that broker or for all.
 struct CurrentThrottleRate {
     /// The rate; `None` if the broker does not reveal it (before Kafka 2.6).
     value: Option<String>,

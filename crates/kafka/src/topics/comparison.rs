@@ -45,7 +45,7 @@ pub enum TopicFinding {
     },
 }
 
-/// Why a topic can't be changed as the inventory wants it.
+/// Why a topic can't be changed as the inventory wants it; the only reason is that it would lose partitions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TopicChangeRefusal {
     /// The number of partitions can't be reduced.
@@ -85,7 +85,8 @@ impl fmt::Display for TopicChangeRefusal {
     }
 }
 
-/// Compares the wanted topics with the existing ones and returns all differences. Changes nothing.
+/// Returns the changes, refusals and unnamed settings by which the wanted topics differ from the existing ones.
+/// Changes nothing.
 /// Other topics are not looked at. A setting only counts as correct if it is set on the topic itself: an equal default
 /// may change with the brokers.
 pub fn compare_topics(

@@ -29,7 +29,7 @@ pub async fn list_topics(client: &KafkaClient) -> Result<Vec<TopicInfo>> {
         .collect())
 }
 
-/// Combines a topic's metadata and settings to what is shown to users.
+/// Combines a topic's partitions and its own settings for display; topics of probes are marked as internal.
 pub(crate) fn build_topic_info(topic: &TopicMetadata, configs: &ConfigsByResource) -> TopicInfo {
     let own_settings = configs
         .get(&ConfigResource::Topic(topic.name.clone()))

@@ -113,7 +113,7 @@ pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     entries.collect()
 }
 
-/// Fetches the entries of all logins, by name.
+/// Fetches the access control entries that allow something, by login name; entries that deny are left out.
 pub(super) async fn fetch_entries(
     client: &KafkaClient,
 ) -> Result<BTreeMap<String, BTreeSet<AclEntry>>> {
@@ -152,7 +152,8 @@ pub(super) async fn fetch_entries(
     Ok(entries)
 }
 
-/// Gives a login exactly these entries. It adds before it removes, so that nothing that stays allowed is ever refused.
+/// Adds and removes access control entries until a login has exactly `wanted`; entries that deny are left alone.
+/// It adds before it removes, so that nothing that stays allowed is ever refused.
 pub(super) async fn set_entries(
     client: &KafkaClient,
     login: &str,

@@ -39,7 +39,8 @@ const SHA_512: i8 = 2;
 
 #[async_trait]
 impl Users for KafkaDriver {
-    /// Compares passwords and permissions, as the first broker that answers knows them.
+    /// Finds logins whose password or permissions differ, unlisted logins, and monitors with outdated permissions.
+    /// The first broker that answers is asked.
     async fn compare_logins(
         &self,
         request: DriverRequest<'_>,
@@ -94,7 +95,7 @@ impl Users for KafkaDriver {
         Ok(self.create_client(Arc::new(dialer), &brokers))
     }
 
-    /// Returns a broker's address with its port for logins.
+    /// Returns `HOST:PORT` of a broker's port for logins; `None` if the instance has no such port.
     fn login_endpoint(&self, instance: &InstanceView) -> Option<String> {
         Some(format!(
             "{}:{}",
@@ -169,7 +170,8 @@ fn certificate_user(service: &ServiceName) -> String {
     format!("CN={service}")
 }
 
-/// Waits until `is_done` holds for the comparison at each broker: they learn of a change one by one.
+/// Waits until `is_done` holds for the login comparison at each reachable broker, for up to a minute each.
+/// Brokers learn of a change one by one.
 async fn wait_for_each_broker(
     request: DriverRequest<'_>,
     wanted: &BTreeMap<LoginName, LoginPermissions>,
@@ -200,7 +202,8 @@ fn reachable_brokers(request: DriverRequest<'_>) -> Vec<&InstanceView> {
         .collect()
 }
 
-/// Compares the wanted logins with those of the first of these brokers that answers.
+/// Asks the first broker that answers which logins differ or are unlisted, and which monitors are outdated.
+/// Passwords are checked by logging in.
 async fn compare_at_brokers(
     request: DriverRequest<'_>,
     brokers: &[&InstanceView],
@@ -260,7 +263,7 @@ fn login_dialer(request: DriverRequest<'_>, login: &LoginName) -> Result<LoginDi
     })
 }
 
-/// Whether the first of these brokers that answers accepts a login.
+/// Logs in at the first broker that answers, and returns whether it accepts the password; fails if none answers.
 async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -> Result<bool> {
     let mut failures = Vec::new();
     for broker in brokers {
@@ -283,7 +286,7 @@ async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -
     Err(BrokerError::NoBroker(failures))
 }
 
-/// Fetches the names of all logins that have a password.
+/// Fetches the names of all logins that have a SCRAM-SHA-512 password.
 async fn fetch_logins(client: &KafkaClient) -> Result<BTreeSet<String>> {
     let answer = client
         .send_to_any(&DescribeUserScramCredentialsRequest::default().with_users(None))

@@ -46,7 +46,8 @@ pub(super) struct LoginDialer {
 }
 
 impl LoginDialer {
-    /// Connects to a broker and logs in; a wrong password is refused with `SASL_AUTHENTICATION_FAILED`.
+    /// Connects to a broker and logs in with SCRAM; fails unless the broker also proves that it knows the password.
+    /// A wrong password is refused with `SASL_AUTHENTICATION_FAILED`.
     pub async fn log_in(&self, host: &str, port: u16) -> Result<BrokerConnection> {
         let mut connection = BrokerConnection::open(&*self.inner, host, port, REQUEST).await?;
         let handshake = connection
@@ -76,7 +77,7 @@ impl LoginDialer {
         })
     }
 
-    /// Sends a message of the exchange, and returns the broker's.
+    /// Sends one SASL message and returns the broker's reply as text; fails if the broker answers with an error code.
     async fn send_step(
         &self,
         connection: &mut BrokerConnection,
@@ -96,7 +97,7 @@ impl LoginDialer {
         Ok(String::from_utf8_lossy(&answer.auth_bytes).into_owned())
     }
 
-    /// Returns the client's last message and the broker's expected one; `None` if the challenge is not valid.
+    /// Returns the client's proof and the signature that the broker must reply with; `None` for an invalid challenge.
     fn answer_challenge(&self, own_nonce: &str, challenge: &str) -> Option<(String, String)> {
         let [nonce, salt, iterations] = ["r=", "s=", "i="]
             .map(|key| challenge.split(',').find_map(|part| part.strip_prefix(key)));

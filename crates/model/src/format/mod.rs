@@ -44,7 +44,7 @@ impl UnwritableValue {
     }
 }
 
-/// Lists the escaped forms in which a text can appear in sdtd's files, if they differ from the text.
+/// Lists a text's escaped forms in properties, XML, shell, directives, JSON, YAML and systemd, except unchanged ones.
 #[must_use]
 pub fn list_written_forms(text: &str) -> Vec<String> {
     let mut forms = vec![

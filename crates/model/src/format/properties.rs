@@ -35,7 +35,7 @@ pub fn escape_key(text: &str) -> String {
     out
 }
 
-/// Appends a character, escaped if properties files need it.
+/// Appends a character, and escapes it if it is a backslash or not printable ASCII.
 fn push_escaped(out: &mut String, c: char) {
     match c {
         '\\' => out.push_str("\\\\"),

@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-/// Writes a value as a YAML scalar, in quotes only if necessary. Numbers and booleans get no quotes.
+/// Writes a YAML scalar: plain if it is a simple word or an unsigned number other than `null`, else in double quotes.
+/// Booleans get no quotes.
 #[must_use]
 pub fn write_scalar(text: &str) -> String {
     let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '/');

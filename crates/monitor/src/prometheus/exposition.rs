@@ -43,7 +43,7 @@ impl MetricFamilies {
 }
 
 impl SampleWriter<'_> {
-    /// Adds a sample of a gauge, unless its value is `None`.
+    /// Adds a sample unless its value is `None`; a metric's first sample also gets its `HELP` and `TYPE` lines.
     fn add_sample(&mut self, name: &str, help: &str, value: impl Into<Option<f64>>) {
         let Some(value) = value.into() else { return };
         let name = format!("{}{name}", self.prefix);
@@ -186,7 +186,7 @@ fn add_broker_metrics(families: &mut MetricFamilies, prefix: &str, snapshot: &Cl
     );
 }
 
-/// Adds the offsets, leaders and replicas of a topic's partitions.
+/// Adds a topic's number of partitions and size on disk, and the offsets, leader and replicas of each partition.
 fn add_topic_metrics(families: &mut MetricFamilies, prefix: &str, topic: &TopicSnapshot) {
     let label = ("topic", topic.name.as_str());
     let count = topic.partitions.len() as f64;

@@ -17,7 +17,7 @@ const PANELS: [[&str; 4]; 10] = [
     ["Network out", "Bps", "sdtd_host_transmit_bytes_per_second", "{{host}}"],
 ];
 
-/// Formats a dashboard as JSON that Grafana imports. `service` is the one with topics, if there is one.
+/// Formats a dashboard as JSON that Grafana imports; without a `service` that has topics, omits the panels about them.
 #[must_use]
 pub fn format_grafana_dashboard(cluster: &str, service: Option<&str>) -> String {
     let source = json!({ "type": "prometheus", "uid": "${source}" });

@@ -19,7 +19,8 @@ const BEGINNING: &str = "groups:
           description: Run `sdtd dashboard`.
 ";
 
-/// Formats a rule for each kind of alert that follows from metrics. Most are silent during a run of sdtd.
+/// Formats a Prometheus rule file with a rule for each kind of alert that metrics show, and one for absent metrics.
+/// Most rules are silent during a run of sdtd.
 ///
 /// `service` is the one with topics, if there is one. `delay_s` replaces the delays of all rules.
 #[must_use]

@@ -16,7 +16,8 @@ const WARNING_TIME: u64 = 180 * DAY;
 /// By how many seconds a host's clock may differ from the operator's. Certificates are backdated by twice as much.
 const CLOCK_TOLERANCE: u64 = DAY / 2;
 
-/// Checks the clocks and the certificates of a cluster with `security:`; `now` is the operator's time.
+/// Checks each host's clock against `now` and, if it is within 12 hours, when its certificates and their issuer expire.
+/// It is for a cluster with `security:`; `now` is the operator's time.
 #[must_use]
 pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) -> Vec<HostCheck> {
     let mut checks = Vec::new();
@@ -49,8 +50,7 @@ pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) ->
     checks
 }
 
-/// Checks for how long an instance's certificate is still valid; `None` if it has none.
-/// It fails only if the instance runs with an expired one.
+/// Warns if an instance's certificate expires soon, and fails if it runs with an expired one; `None` if it has none.
 fn expiry_check(
     cluster: &Cluster,
     member: &InstanceView,

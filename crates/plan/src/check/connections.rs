@@ -21,7 +21,7 @@ use super::HostCheck;
 /// The greatest number of hosts from which one port is tested.
 const SOURCES: usize = 8;
 
-/// A connection to another host that an instance needs.
+/// A needed connection between two hosts: the host that connects, and the listening host, address, port and instance.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequiredConnection {
     /// The host that listens.
@@ -36,7 +36,7 @@ pub struct RequiredConnection {
     pub from: HostName,
 }
 
-/// Why a connection could not be made.
+/// Why a connection could not be made: its packets were dropped, or it was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConnectionFailure {
     /// There was no answer: a firewall drops the packets.

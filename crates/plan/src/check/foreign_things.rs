@@ -137,7 +137,8 @@ struct ForeignThingFinder<'a> {
 }
 
 impl ForeignThingFinder<'_> {
-    /// Returns what exists at a path; `None` if nothing does, or if this cluster or sdtd itself created it.
+    /// Describes a file or folder of others at a path, with its cluster if known; `None` if the path is free or ours.
+    /// Ours is what this cluster or sdtd itself created, except a folder in place of one of its files.
     fn foreign_path(&self, path: &str) -> Option<ForeignObstacle> {
         let facts = self.facts;
         let claim = facts

@@ -42,7 +42,7 @@ pub enum CheckVerdict {
     Fail,
 }
 
-/// A preflight check of one host, with its result and what to do about it.
+/// A preflight check of one host: its name, verdict and finding, and any error code, help and automatic fix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct HostCheck {
     /// The name of the check, such as `memory`.

@@ -12,7 +12,7 @@ use crate::render_context::RenderContext;
 
 use super::HostCheck;
 
-/// Checks that the ports of a host's stopped instances are free. Each port in use gives a failed check.
+/// Returns a failed check for each taken port of a host's stopped instances, else one pass; none without instances.
 pub(super) fn port_checks(
     context: &RenderContext<'_>,
     (host, facts): (&Host, &HostFacts),

@@ -17,7 +17,7 @@ const FULL_MB: u64 = 16;
 /// The highest `vm.swappiness` without a warning. Above it JVMs are swapped out, which makes their pauses long.
 const SWAPPINESS: u32 = 10;
 
-/// Checks one host's system: service manager, name resolution, swappiness and free disk space.
+/// Reports a host's system, and checks its disks if it has instances; on SSH hosts also systemd, names and swappiness.
 pub(super) fn system_checks(
     context: &RenderContext<'_>,
     (host, facts): (&Host, &HostFacts),

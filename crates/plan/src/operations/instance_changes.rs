@@ -10,7 +10,7 @@ use crate::model::{Batch, ResourceChange, Wave};
 use super::OperationKind;
 use super::stage_context::RoleContext;
 
-/// The kind of change that an instance needs in a stage, such as a start, a reload or a restart.
+/// What an instance needs: only new files, a start, join, empty start, reload, restart, or a record of live changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum InstanceChange {
     /// Only files change that it does not read while it runs.

@@ -139,7 +139,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Adds a unit's steps and reasons, and returns the kind of change: `Start` if it crashes, to skip the gates.
+    /// Decides if an instance must start, restart, reload or adopt settings, adds the steps, and returns that kind.
+    /// It also adds the reasons, and steps to drain, refill or enable it. If it crashes, `Start` skips the gates.
     fn plan_unit_change(
         &self,
         desired: &DesiredInstance,

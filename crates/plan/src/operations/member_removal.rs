@@ -34,7 +34,7 @@ impl RoleContext<'_> {
         found.push(self.operation_in_order(OperationKind::MoveLeadership, title, wave));
     }
 
-    /// Adds the operation that removes the leaving members, unless the service keeps a list of its voters.
+    /// Adds the operation that stops leaving members and deletes their files and data, unless they are listed voters.
     pub(super) fn push_member_removal(&self, found: &mut FoundOperations) {
         if self.spec.voter_list().is_none() {
             let leaving = self.leaving_members();

@@ -103,7 +103,7 @@ pub enum OperationKind {
     RemoveUnusedPackages,
 }
 
-/// The section of a plan to which an operation belongs. Sections follow each other in this order.
+/// The sections of a plan, in order: hosts, packages, obsolete roles, roles, voters, and cluster-wide changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PlanSection {
     /// Preparation of hosts before any service changes.
@@ -152,7 +152,7 @@ impl OperationKind {
     }
 }
 
-/// A group of operations that another one waits for, such as all that prepare hosts.
+/// What an operation waits for: host preparation or shutdown, a package, service changes, data records, or everything.
 /// Only those count that the plan has, and that belong before the dependent one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Dependency {
@@ -194,7 +194,7 @@ impl Dependency {
     }
 }
 
-/// Whether the files of starting instances are written in a wave before that of their start.
+/// When the files of starting instances get a wave of their own before the start: never, if it must wait, or always.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum EarlyConfiguration {
     /// No: together with the start.

@@ -37,7 +37,7 @@ impl<'a> RoleContext<'a> {
         is_own_stage && joins && self.member_count() == MEMBERS_FOR_GATES
     }
 
-    /// Returns the probes that must pass before a member restarts.
+    /// Returns the gates before a member restarts: the role's own, or others for a quorum below or growing to three.
     pub(super) fn probes_before_restart(&self) -> Vec<Probe> {
         if self.grows_from_two_to_three() {
             // Either all members form a quorum, or the others do, with a leader that this member does not know.
@@ -57,7 +57,7 @@ impl<'a> RoleContext<'a> {
         peers.chain(alone).collect()
     }
 
-    /// Returns the probes that a member must pass after its restart.
+    /// Returns the probes that a restarted member must pass, relaxed while its role goes between two and three members.
     pub(super) fn ready_probes(&self) -> Vec<Probe> {
         if let Some(join_rules) = self.spec.join_rules()
             && !self.leaving_members().is_empty()

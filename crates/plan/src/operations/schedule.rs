@@ -13,7 +13,7 @@ use crate::model::{Batch, Step, UnitChange, Wave};
 
 use super::{Dependency, EarlyConfiguration, Operation, OperationKind, PlanSection};
 
-/// Orders the operations of a stage into waves, by their kinds and dependencies.
+/// Orders a stage's operations into waves by kind and dependency; a start's files may get an earlier wave of their own.
 /// The order in which they are given does not matter.
 #[must_use]
 pub fn schedule(
@@ -76,8 +76,8 @@ impl Scheduler<'_> {
         named.map(|(index, _)| index).collect()
     }
 
-    /// Moves the steps of a start that need not wait for other services into an operation of their own.
-    /// These are folders, files, and the enabling of units, for which systemd reads all units again.
+    /// Moves a start's folder and file steps into a new operation, drops duplicates, and also enables the units there.
+    /// These need not wait for other services. To enable a unit, systemd reads all units again.
     fn split_off_configuration(&self, start: &mut Operation) -> Operation {
         let waits = |step: &Step| matches!(step, Step::Once { .. } | Step::Unit { .. });
         let service = start.service.clone();

@@ -45,7 +45,7 @@ pub(super) fn certificate_step(
     })
 }
 
-/// Adds the operation that runs the hooks after a security phase, and stores the ports of voters in their list.
+/// If the security phase changes, adds a last operation that runs the services' hooks and updates voters' addresses.
 pub fn push_security_phase_completion(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let cluster = stage.input.cluster;
     let previous = cluster.security.previous.as_ref().map(|state| state.phase);

@@ -13,7 +13,7 @@ use crate::scaling_stages::ScalingStage;
 
 use super::{Dependency, Operation, OperationKind};
 
-/// Everything from which the operations of a stage are planned.
+/// The input for planning a stage: the plan's input, the roles, the staying and leaving instances, and their packages.
 pub struct StageContext<'a> {
     /// The input of the plan.
     pub input: PlanInput<'a>,
@@ -120,8 +120,8 @@ impl<'a> RoleContext<'a> {
         }
     }
 
-    /// Creates an operation of this role that waits for its package and for all earlier changes of its service.
-    /// It also waits for those of the services that its own needs.
+    /// Creates a role's operation that follows host preparation, and the packages and earlier changes of its services.
+    /// These are its own service and those that it needs. It also waits until replaced hosts are switched off.
     pub fn operation_in_order(
         &self,
         kind: OperationKind,

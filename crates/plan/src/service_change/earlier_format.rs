@@ -16,7 +16,7 @@ pub(crate) fn decode_earlier_change(change: &Json) -> Option<ServiceChange> {
     Some(ServiceChange::Replicas(change.into()))
 }
 
-/// A step of moving replicas between brokers, in the format of sdtd up to 0.1.0.
+/// A replica change of sdtd up to 0.1.0: a move, min ISR, leaders, a throttle, a cancellation or an unregistration.
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum EarlierReplicaChange {

@@ -48,7 +48,7 @@ pub enum ServiceChange {
     ClusterSetting(ClusterSettingChange),
 }
 
-/// What a service that watches the cluster may see. It may change nothing.
+/// What a service that watches the cluster may read: only metadata, or messages too. It may change nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MonitorAccess {
@@ -97,7 +97,7 @@ pub struct DynamicConfig {
     pub set_by_inventory: BTreeSet<String>,
 }
 
-/// A change of a setting that the cluster stores for all brokers.
+/// A change of a setting that the cluster stores for all brokers: its key, its present value and the wanted one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSettingChange {
     /// The setting.

@@ -10,7 +10,7 @@ use sdtd_model::text_for_people::join_first;
 /// The number of partitions that are named in one line.
 const NAMED: usize = 3;
 
-/// A step of moving replicas between brokers, such as a batch of moves, a throttle, new leaders or a cancellation.
+/// A step that moves replicas, cancels moves, sets min ISR, restores leaders, (un)throttles, or unregisters a broker.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReplicaChange {
@@ -74,7 +74,7 @@ pub struct MovedPartition {
 /// Replicas by topic, written `partition:broker`.
 pub type ThrottledReplicas = BTreeMap<String, BTreeSet<String>>;
 
-/// A limit for the speed at which certain replicas are copied (KIP-73).
+/// A speed limit for copying replicas (KIP-73): the rate, earlier rates, and the replicas and brokers that it limits.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicationThrottle {
     /// The limit in bytes per second.

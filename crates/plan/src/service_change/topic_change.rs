@@ -19,7 +19,7 @@ pub struct TopicSpec {
     pub config: BTreeMap<String, String>,
 }
 
-/// A change that creates or corrects a topic.
+/// A change that creates or ensures a topic, adds partitions, changes its replication, or sets or removes a setting.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TopicChange {

@@ -74,9 +74,9 @@ impl Executor {
         })
     }
 
-    /// Uploads and runs the steps that are not done yet; a failed step is no error, and is only recorded in `reporter`.
+    /// Uploads packages, issues certificates and runs the remaining steps; a failed step is only noted in `reporter`.
     ///
-    /// Calls `on_uploaded` when the packages are on the host.
+    /// A failed step is no error. Calls `on_uploaded` when the packages are on the host.
     async fn run_remaining_steps(
         &self,
         reporter: &mut StepReporter<'_>,
@@ -169,7 +169,7 @@ impl Executor {
     }
 }
 
-/// Sends the results of a batch's steps as events, and remembers them.
+/// Emits the results of a batch's steps, counts them, and remembers a failure or a package that must be sent.
 struct StepReporter<'a> {
     executor: &'a Executor,
     wave: &'a Wave,

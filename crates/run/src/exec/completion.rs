@@ -217,7 +217,7 @@ impl Executor {
         completion.waves[index].0.send_replace(Some(done));
     }
 
-    /// Runs all batches of a wave and, if none failed, applies its changes by drivers; returns the outcome.
+    /// Runs a wave's batches, in turns or at once, then its driver and job changes if none failed; returns the outcome.
     async fn run_wave_steps(
         self: &Arc<Self>,
         plan: &Arc<Plan>,
@@ -295,7 +295,9 @@ impl Executor {
         problems
     }
 
-    /// Runs a batch after earlier work on its host, with packages from peers if possible; returns whether it succeeded.
+    /// Runs a batch after earlier work on its host and records the result; false if it fails or is skipped.
+    ///
+    /// It is skipped if that work failed or the run is interrupted. Packages come from peers if possible.
     pub(super) async fn run_batch_in_turn(
         &self,
         wave: &Wave,
@@ -334,7 +336,7 @@ impl Executor {
         done
     }
 
-    /// Waits until the instance of a batch is ready, if the batch has one.
+    /// Waits until a batch's instance, if any, is ready, or without probes is running; fails if it dies or time is up.
     pub(super) async fn wait_for_batch_ready(
         &self,
         wave: &Wave,

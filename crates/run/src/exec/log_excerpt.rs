@@ -16,7 +16,7 @@ const EXCEPTIONS: usize = 2;
 /// How many characters of a line are searched for its level.
 const LEVEL_WITHIN: usize = 120;
 
-/// The severity of a log message.
+/// The severity of a log message: error, warning or other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LogSeverity {
     Error,
@@ -112,7 +112,8 @@ fn names_exception(line: &str) -> bool {
     !is_frame && words_of_line.any(|word| word.ends_with("Exception") || word.ends_with("Error"))
 }
 
-/// Returns the main lines of the newest messages, `most` at most. Messages that differ only in numbers appear once.
+/// Returns up to `most` first and exception lines of the newest messages, shortened and in the log's order.
+/// Messages that differ only in numbers appear once.
 fn newest_distinct_lines(messages: &[&LogMessage<'_>], most: usize) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let (mut chosen, mut room) = (Vec::new(), most);
@@ -133,7 +134,7 @@ fn newest_distinct_lines(messages: &[&LogMessage<'_>], most: usize) -> Vec<Strin
     in_order.map(|line| shorten_line(line)).collect()
 }
 
-/// Cuts a line after 400 characters.
+/// Cuts a line that is longer than 400 characters, and marks the cut with `…`.
 fn shorten_line(line: &str) -> String {
     match line.char_indices().nth(WIDTH) {
         Some((end, _)) => format!("{}…", &line[..end]),

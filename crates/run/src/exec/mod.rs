@@ -79,7 +79,7 @@ impl Executor {
     }
 }
 
-/// The problem that made a batch fail, and whether repeating the command may help.
+/// The problem that made a batch fail, whether its host is unreachable, and whether repeating the command may help.
 struct BatchFailure {
     problem: Problem,
     /// Whether the host can't be reached.
@@ -99,7 +99,7 @@ impl From<Problem> for BatchFailure {
     }
 }
 
-/// The result of executing a plan: changes and problems for each host.
+/// The result of a plan: changes and problems by host, lost hosts, those to repair, and whether it was interrupted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExecutionReport {
     /// How many steps changed something, by host.

@@ -160,7 +160,7 @@ impl Executor {
         Ok(())
     }
 
-    /// Waits until systemd has started the command of an instance's unit, for roles without readiness probes.
+    /// Waits until the unit of an instance without readiness probes has started; fails if it crashes or time is up.
     ///
     /// # Errors
     /// As [`Executor::wait_until_ready`].

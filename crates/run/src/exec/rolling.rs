@@ -17,7 +17,7 @@ use super::readiness::{PAUSE, WaitDeadline};
 /// How long an instance must serve no clients before it counts as unhealthy.
 const SILENT: Duration = Duration::from_secs(20);
 
-/// Instances that serve no clients, and so are changed before the others.
+/// The batches of instances that serve no clients and so are changed first, with the gate probes for them.
 struct UnhealthyInstances<'a> {
     batches: Vec<&'a Batch>,
     /// The gate probes that must hold before each of them is changed.
@@ -74,7 +74,7 @@ impl Executor {
         usize::from(!left.is_empty())
     }
 
-    /// Changes the instances that serve no clients, then waits until all are ready; returns how many failed.
+    /// Changes unhealthy instances behind their gate until one fails, waits until they are ready, and counts failures.
     async fn change_unhealthy_instances(
         &self,
         rolling: RollingWave<'_>,
@@ -94,9 +94,9 @@ impl Executor {
         failed + self.wait_until_batches_ready(rolling, &begun).await
     }
 
-    /// Changes the next instance and those that may be down with it, and waits until they are ready; counts the failures.
-    /// It returns their batches too. An instance that needs no change any more is skipped.
-    /// It waits until they are ready. An instance that needs no change any more is skipped.
+    /// Changes the next instance and those that may be down with it; returns their batches and how many failed.
+    ///
+    /// It waits for the gate before, and until they are ready after. One that needs no change any more is skipped.
     async fn run_next_turn<'a>(
         &self,
         rolling: RollingWave<'_>,

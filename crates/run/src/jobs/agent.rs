@@ -56,7 +56,7 @@ impl HookAgent {
         Err(first_problem.unwrap_or_else(|| lost_agent_problem(engine, "has no reachable host")))
     }
 
-    /// Reads the agent's output up to its next answer, and returns the value or error in it.
+    /// Reads the agent's next answer and returns its value or error; fails with its log if none comes in time.
     async fn read_answer<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
         let (engine, mut log) = (&self.engine, Vec::new());
         let deadline = tokio::time::Instant::now() + self.answer_within;

@@ -10,7 +10,8 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
 use sdtd_plan::job_model::{EngineJobs, JobRecord, JobRun, ObservedJob};
 
-/// A request to a job agent. It is sent as one line of JSON, with the job's name under `job`.
+/// A request to a job agent: to access a job's record or files, or to check, submit, inspect, save or end a run.
+/// It is sent as one line of JSON, with the job's name under `job`.
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub enum AgentRequest<'a> {

@@ -72,7 +72,7 @@ impl StartFailure {
 }
 
 impl<A: JobAgent> JobRollout<'_, A> {
-    /// Applies an action to the job, and returns the result for people, such as the path of a savepoint.
+    /// Deploys or stops the job, or writes a savepoint, and returns a text for people, such as the savepoint's path.
     pub async fn apply_action(&mut self, action: &JobAction) -> Result<String, Problem> {
         match (action, self.observe_job().await?) {
             (JobAction::Deploy(wanted, start), observed) => {
@@ -100,7 +100,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Makes the wanted version of the job run, after it has finished an interrupted trial.
+    /// Finishes an interrupted trial, then resumes the job if its version and state stay, or else replaces the version.
+    /// A job that has finished is not run again by a plain resume.
     async fn deploy_version(
         &mut self,
         wanted: &DesiredJob,
@@ -136,7 +137,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Checks a new version, stops the present one if there is any, and tries the new one with that as its fallback.
+    /// Uploads and checks a new version, stops the present one, and tries the new one with that as its fallback.
+    /// If the check refuses the new version, it resumes the present one and fails.
     async fn replace_version(
         &mut self,
         wanted: &DesiredJob,
@@ -240,7 +242,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         self.start_accepted_run(&run, within).await
     }
 
-    /// Records and starts a run of a version that has worked before. If it fails, the engine keeps trying.
+    /// Records and starts a run of a version that worked before; if it does not come up, fails without canceling it.
+    /// The engine then keeps trying.
     async fn start_accepted_run(
         &mut self,
         run: &JobRun,
@@ -256,7 +259,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         })
     }
 
-    /// Submits a run unless the engine has it, and waits until it has finished or has been running for `probation`.
+    /// Submits a run unless the engine has it, and waits until it finishes or stays up for `probation`; else `Ok(Err)`.
     /// The outer error means that the outcome is unknown.
     async fn start_run(
         &mut self,
@@ -299,7 +302,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }))
     }
 
-    /// Ends the recorded run, with a savepoint if it is healthy, and returns the state from which the next continues.
+    /// Stops the recorded run with a savepoint if it runs, else cancels it; returns the path to resume from, if any.
     async fn stop_job(&mut self, record: JobRecord) -> Result<Option<String>, Problem> {
         let run = &record.run;
         let status = self

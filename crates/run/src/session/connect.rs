@@ -17,7 +17,7 @@ use sdtd_model::id::HostName;
 
 use super::leaving_hosts::ConnectResult;
 
-/// Options for connecting to hosts, besides those in the inventory: sudo password, unknown host keys, socket folders.
+/// Options for connecting to hosts: sudo password, unknown host keys, socket folders, and how many connect at once.
 #[derive(Clone)]
 pub struct ConnectOptions {
     /// Whether the keys of unknown hosts are accepted and saved.

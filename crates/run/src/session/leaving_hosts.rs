@@ -133,7 +133,8 @@ impl Session {
     }
 }
 
-/// Returns the hosts that records list and the cluster does not, with their connections from the records.
+/// Returns the hosts that records list and the cluster does not, as leaving hosts; renamed ones are left out.
+/// Their connections come from the records.
 fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {
     let records = || facts.values().filter_map(|f| f.record.as_ref());
     // A renamed host is asked under its new name.

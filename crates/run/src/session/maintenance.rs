@@ -53,11 +53,11 @@ struct BootState {
 }
 
 impl Session {
-    /// Maintains hosts in turn: stops a host's instances, runs the command, and starts them; ends at the first failure.
+    /// Starts the hosts' stopped instances; then for each host stops its instances, runs the command, and starts them.
     ///
-    /// Leaders go last, which is asked again before each host. Stopped instances of these hosts are started first,
-    /// because an interrupted run may have left them so. Those on other hosts stay as they are: no record says who
-    /// stopped them.
+    /// It ends at the first failure, and refuses an outage that `policy` forbids. Leaders go last, which is asked again
+    /// before each host. The first start is needed because an interrupted run may have left instances stopped. Those on
+    /// other hosts stay as they are: no record says who stopped them.
     ///
     /// # Errors
     /// What was not done, or the host that did not come back.
@@ -158,7 +158,7 @@ impl Session {
         ran.and(fail_if_incomplete(&started))
     }
 
-    /// Runs the command on a host, and waits until the host is back if it reboots or the connection is lost.
+    /// Runs the command on a host and waits out a reboot; fails if it fails, times out, or is cut off without a reboot.
     async fn run_maintenance_command(
         &self,
         host: &HostName,
@@ -232,8 +232,7 @@ impl Session {
         }
     }
 
-    /// Waits until a host answers again, with `must` after a reboot; returns whether it rebooted, or fails when time is up.
-    /// The time is `task.back_within`.
+    /// Waits until a host is back, and returns whether it rebooted; with `must`, only a reboot counts as back.
     /// Fails if that takes longer than `task.back_within`.
     async fn wait_for_return(
         &self,
@@ -282,7 +281,7 @@ impl Session {
     }
 }
 
-/// Joins a program and its arguments into one line for the shell; a single argument is a line already.
+/// Quotes and joins a program and its arguments into one line for the shell; a single argument is returned as it is.
 #[must_use]
 pub fn shell_line(arguments: &[String]) -> String {
     match arguments {

@@ -70,7 +70,7 @@ use crate::verify::Prober;
 
 pub use sdtd_facts::Facts;
 
-/// A cluster with the connections to its hosts, its catalog, its packages and the event sink.
+/// Holds what a run needs: the cluster, host connections and errors, catalog, drivers, packages, secrets and options.
 #[derive(Clone)]
 pub struct Session {
     /// The cluster as the inventory describes it, and the leaving hosts that records list.
@@ -273,7 +273,8 @@ impl Session {
         .with_patience(self.patience)
     }
 
-    /// Executes a plan on the hosts, and returns the report. `files` are the packages to upload, by SHA-256.
+    /// Executes a plan with its time limits multiplied by `patience`, and returns the report, which has any failures.
+    /// `files` are the packages to upload, by SHA-256.
     pub async fn execute_plan(
         &self,
         mut plan: Plan,
@@ -324,7 +325,7 @@ impl Session {
     }
 }
 
-/// Converts a planning error into a command's failure.
+/// Converts a planning error into a failure: `Usage` for a template, `Refused` for a refusal, `Failed` for a check.
 #[must_use]
 pub fn plan_failure(error: PlanError) -> CommandFailure {
     match error {

@@ -17,7 +17,7 @@ const NAMED: usize = 40;
 /// The option by which the user accepts the outage.
 const ACCEPT: &str = "--accept-unavailable";
 
-/// What happens if restarts would make data unavailable for a moment.
+/// Whether a plan is refused, or only warns, if its restarts would make data unavailable for a moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OutagePolicy {
     /// The plan is refused.
@@ -72,7 +72,7 @@ impl Session {
         }
     }
 
-    /// Asks a service's driver what becomes unavailable while these instances are stopped.
+    /// Asks a service's driver what becomes unavailable while these instances are stopped; empty without such a driver.
     async fn assess_service_outage(
         &self,
         plan: &Plan,

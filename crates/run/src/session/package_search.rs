@@ -111,7 +111,9 @@ pub async fn fetch_packages(
     }
 }
 
-/// Opens the bundle or folder that `--packages` names, so that a damaged bundle is reported only once.
+/// Opens the bundle or folder that `--packages` names, if any, and emits the progress; fails if it is damaged.
+///
+/// So a damaged bundle is reported only once.
 async fn open_user_packages(
     package_cache: &PackageCache,
     events: &EventSink,

@@ -19,8 +19,8 @@ const LIST_TWICE: &str = "grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6; sleep 0.2
 const WITHIN: Duration = Duration::from_secs(10);
 
 impl Session {
-    /// Describes who is connected in plaintext now; `None` if nobody is.
-    /// It only looks in the phase `moved`: before, the instances themselves use plaintext.
+    /// Describes who is connected in plaintext now; `None` if nobody is, or the security phase is not `moved`.
+    /// Before that phase, the instances themselves use plaintext.
     pub(super) async fn find_plaintext_clients(&self, view: &ClusterView) -> Option<Problem> {
         if view.security.phase != SecurityPhase::Moved {
             return None;

@@ -16,7 +16,7 @@ const FRESH_FOR: Duration = Duration::from_secs(5);
 /// How many changes of a host are named.
 const NAMED: usize = 3;
 
-/// What happens to a plan if its hosts have changed since it was made.
+/// Whether a plan is made again or refused if its hosts have changed since it was made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DriftPolicy {
     /// A new plan is made.

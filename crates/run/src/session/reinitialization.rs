@@ -14,7 +14,7 @@ use super::request::RequestedAction;
 use super::request_planner::RequestPlanner;
 
 impl RequestPlanner<'_> {
-    /// Adds to the planner's options the instances that must start empty because their data are lost.
+    /// Adds the instances that must start empty to the planner's options; fails if a host to restore is unreachable.
     ///
     /// These are the ones that an interrupted run had begun, those that take over from a dead host, and those that lost
     /// their data on the restored host.

@@ -9,7 +9,7 @@ use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::roll_options::RollOptions;
 use sdtd_plan::start_stop::InstanceSelection;
 
-/// What a command wants to do with a cluster, and how members are restarted for it.
+/// A command's action on a cluster, its options for rolling restarts, and whether the user accepts an outage.
 #[derive(Debug, Clone, Default)]
 pub struct Request {
     /// What to do.
@@ -20,7 +20,7 @@ pub struct Request {
     pub accepts_outage: bool,
 }
 
-/// What a command wants to do with a cluster, such as deploy, scale or stop.
+/// What a command does: deploy, scale, move data, repair, finalize, secure, roll back, start, stop, destroy, or a job.
 #[derive(Debug, Clone)]
 pub enum RequestedAction {
     /// Change the cluster to what the inventory says.
@@ -94,7 +94,7 @@ pub struct DataMoveOptions {
     pub min_replication: Option<u16>,
 }
 
-/// What happens to the data of a destroyed cluster.
+/// Whether the data of a destroyed cluster are deleted or kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DataRemoval {
     /// They are deleted.
@@ -142,7 +142,7 @@ impl RequestedAction {
 }
 
 impl Request {
-    /// Returns the planner's options for this request.
+    /// Returns the planner's options for this request: restarts, rollback, reinitialization, finalization and security.
     pub(super) fn plan_options(&self) -> PlanOptions {
         let mut options = PlanOptions {
             roll_options: self.roll_options.clone(),

@@ -31,7 +31,7 @@ use super::recheck::DriftPolicy;
 use super::request::{DataRemoval, Request, RequestedAction};
 use super::{Facts, Session, plan_failure};
 
-/// A plan with the packages that it uploads and the facts that it was made from.
+/// A plan with its request, the packages to upload, the facts it was made from, unreachable hosts and a drift policy.
 pub struct PreparedPlan {
     /// The request that the plan was made for.
     pub request: Request,
@@ -164,7 +164,7 @@ impl Session {
         Ok(PreparedPlan::without_packages(request.clone(), plan, facts))
     }
 
-    /// Makes the plan that starts, stops or restarts the selected instances.
+    /// Plans to start, stop or restart the selected instances; fails on unknown names or an unsafe `--max-unavailable`.
     async fn prepare_start_stop(
         &mut self,
         request: &Request,

@@ -32,7 +32,7 @@ use super::{Facts, Session, plan_failure};
 const NOTES_WITHIN: Duration = Duration::from_secs(10);
 
 impl Session {
-    /// Gives the cluster the security state in which sdtd reaches all its instances, and the secret variables.
+    /// Copies into the cluster the secret variables' values, and the recorded security state that all instances accept.
     pub(super) fn adopt_recorded_security(&mut self, facts: &Facts) {
         self.cluster.security.secret_values = self.secrets.variables.values().cloned().collect();
         if let Some(record) = recorded_security(&self.cluster, facts) {
@@ -61,7 +61,9 @@ impl Session {
         Err(plan_failure(PlanError::Refused(refused)))
     }
 
-    /// Returns the action if it is possible; a new authority for a stopped cluster whose key is lost becomes a reset.
+    /// Returns the action, or fails if the state or a lost key forbids it; a new authority may become a reset.
+    ///
+    /// That happens if the cluster is stopped and the key of its authority is lost.
     fn choose_security_action(
         &self,
         action: SecurityAction,
@@ -101,7 +103,7 @@ impl Session {
         }
     }
 
-    /// Generates the passwords and the authority that a plan needs, in memory.
+    /// Generates in memory the passwords and the authority that a plan needs, and masks them; nothing without security.
     fn generate_secrets(
         &mut self,
         action: SecurityAction,
@@ -260,7 +262,7 @@ impl Session {
         }
     }
 
-    /// Returns the service that has the inventory's users, with the driver action for them.
+    /// Returns the first service that can manage users, with the driver action for them; `None` if there is none.
     fn user_service(&self) -> Option<(&ServiceName, &DriverAction)> {
         self.cluster.services.keys().find_map(|name| {
             Some((

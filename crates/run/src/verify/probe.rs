@@ -448,7 +448,7 @@ struct ClusterDialer {
 
 #[async_trait]
 impl Dialer for ClusterDialer {
-    /// Connects through the host of the member with this address; through any host if there is no such connected one.
+    /// Connects through the host of the member with this address, else through any host; starts TLS on a TLS port.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
         let mut all = self.view.members.iter().chain(&self.view.leaving);
         let member = all.find(|m| m.address == host);

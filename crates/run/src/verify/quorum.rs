@@ -104,7 +104,7 @@ impl Prober {
         )))
     }
 
-    /// Checks whether an instance leads its quorum.
+    /// Probes whether an instance leads its quorum: `NotYet` if it reports another mode, `Broken` without a quorum.
     pub(super) async fn probe_quorum_leader(&self, member: &InstanceView) -> ProbeAnswer {
         let Some(quorum) = self.quorum_state(member) else {
             return ProbeAnswer::Broken(format!("{} has no quorum", member.id));

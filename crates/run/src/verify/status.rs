@@ -50,7 +50,7 @@ impl Prober {
         status.unwrap_or_else(|_| InstanceStatus::unavailable("no answer in time"))
     }
 
-    /// Runs the status probes on an instance one after another, until a health probe fails.
+    /// Probes an instance's role, version and health; the first health probe that fails makes it unhealthy.
     async fn run_status_probes(
         &self,
         probes: &StatusProbes,

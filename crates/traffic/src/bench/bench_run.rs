@@ -75,7 +75,8 @@ pub struct BenchRun<'a> {
 }
 
 impl BenchRun<'_> {
-    /// Runs the benchmark on a new topic, and deletes that topic also after a failure or an interruption.
+    /// Starts workers, deletes expired benchmark topics, and measures on a new topic, which it deletes afterwards.
+    /// It deletes that topic also after a failure or an interruption.
     ///
     /// # Errors
     /// When no worker can be started, one fails, a disk fills up, or the run is interrupted.
@@ -176,7 +177,7 @@ impl BenchRun<'_> {
         }
     }
 
-    /// Warms up, then measures the wanted rate, or else the peak and then lower rates until one is sustained.
+    /// Warms up, then measures the wanted rate, or else the peak and up to three lower rates until one is sustained.
     async fn run_steps(
         &self,
         workers: &mut [WorkerProcess],

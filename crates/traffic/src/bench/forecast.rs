@@ -49,7 +49,7 @@ pub struct LoadForecast {
 }
 
 impl LoadForecast {
-    /// Computes the forecast of a workload from a snapshot of the hosts.
+    /// Computes each broker host's share of a workload and the most it may write; fails if a broker or host is down.
     ///
     /// # Errors
     /// When a broker or its host does not answer.

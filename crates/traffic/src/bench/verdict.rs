@@ -17,7 +17,7 @@ const SATURATED_WORKER: f64 = 0.9;
 /// The temperature from which a Raspberry Pi lowers its clock.
 const THROTTLING_CELSIUS: f64 = 80.0;
 
-/// A kind of resource that can limit a benchmark.
+/// A kind of resource that can limit a benchmark: the load generator, a disk, a network link or the CPU.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Bottleneck {
@@ -83,7 +83,8 @@ pub struct BenchVerdict {
 }
 
 impl BenchVerdict {
-    /// Judges the step with the highest load: the busiest resource is the limit, if it was saturated.
+    /// Judges a step: the busiest resource is the limit if it was saturated and no wanted rate was sustained.
+    /// `step` is the one with the highest load.
     pub(super) fn new(
         step: &StepMeasurement,
         workload: &Workload,

@@ -25,7 +25,7 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 /// When a host ends a worker at the latest. A worker ends by itself when its connection does.
 const WORKER_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Where the load of a benchmark is generated.
+/// Where the load of a benchmark is generated: on hosts that sdtd chooses, on this machine, or on given hosts.
 #[derive(Debug, Clone)]
 pub enum LoadPlacement {
     /// On up to three hosts that can run this program, preferably without a broker; else on this machine.

@@ -10,7 +10,7 @@ use sdtd_security::ClientIdentity;
 
 use super::workload::Workload;
 
-/// The first line to a worker: the brokers, the topic and the workload.
+/// The first line to a worker: the driver, the brokers, the TLS identity, the topic and the workload.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct WorkerSetup {
     /// The name of the service's driver.
@@ -32,7 +32,7 @@ pub(super) struct WorkerStep {
     pub max_bytes: u64,
 }
 
-/// The messages that a worker had acknowledged, or read back, since its last report.
+/// The bytes and latencies of the messages that a worker had acknowledged, or read back, since its last report.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct TrafficReport {
     /// The bytes of their values.
@@ -43,7 +43,7 @@ pub(super) struct TrafficReport {
     pub last_at_s: f64,
 }
 
-/// A line from a worker to `sdtd bench`.
+/// A line from a worker to `sdtd bench`: it is ready, has made progress, has finished a step, or has failed.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum WorkerReport {
     /// It runs and reaches all brokers.

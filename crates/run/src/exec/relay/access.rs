@@ -196,7 +196,7 @@ impl PackageRelay {
         authorized_key_line((address, incoming), &children, public, run)
     }
 
-    /// Returns the SHA-256 sums of the packages of which a host has a damaged part, by host.
+    /// Compares the hosts' partial packages with the local files; returns the SHA-256 of those that differ, by host.
     async fn find_damaged_parts(
         &self,
         executor: &Executor,

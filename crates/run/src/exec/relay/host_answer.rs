@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sdtd_model::id::HostName;
 use sdtd_plan::relay_chains::RelayChain;
 
-/// What a host reports about itself before packages are passed on: addresses, keys, abilities.
+/// What a host reports before packages are passed on: SSH user and port, addresses, keys, abilities, partial packages.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RelayHostAnswer {
     /// The user that sdtd logs in as.

@@ -30,7 +30,7 @@ use sdtd_plan::relay_chains::{RelayChain, plan_relay_chains};
 /// The address at which other hosts reach a host, and its SSH port if the inventory sets one.
 type PeerAddress = (String, Option<u16>);
 
-/// When hosts pass packages on to each other, instead of getting each from this machine.
+/// When hosts pass packages on to each other instead of getting each from this machine: when faster, always or never.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RelayPolicy {
     /// If this machine alone would upload for a long time.

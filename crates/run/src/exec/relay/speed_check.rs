@@ -36,7 +36,7 @@ pub fn is_large_upload(chains: &[RelayChain], uplink: u64) -> bool {
     uplink == 0 || all.sum::<u64>() / uplink >= ALONE
 }
 
-/// Why a host stops downloading from its peer and gets the rest from this machine.
+/// Why a host stops downloading from its peer: it is silent, it is slow, or too many other hosts have switched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerSwitchReason {
     /// Nothing arrives.
@@ -96,7 +96,7 @@ fn bytes_per_second(bytes: u64, took: Duration) -> u64 {
     bytes.saturating_mul(1000) / millis
 }
 
-/// How many bytes of a package have arrived on a host, and when.
+/// A host's download of a package: recent byte counts, when it connected and fell behind, and whether the host failed.
 #[derive(Debug, Default)]
 struct RelayHostProgress {
     /// When it connected to its peer.
@@ -148,7 +148,7 @@ impl RelaySpeedCheck {
         }
     }
 
-    /// Records that `arrived` bytes of the package are on a host.
+    /// Records a sample of how many bytes a host has, never fewer than before, and drops samples that are too old.
     pub fn note_arrived(&mut self, host: &HostName, now: Duration, arrived: u64) {
         let progress = self.hosts.entry(host.clone()).or_default();
         let arrived = arrived.min(self.size).max(progress.arrived_bytes());
@@ -176,7 +176,7 @@ impl RelaySpeedCheck {
         self.switches += 1;
     }
 
-    /// Returns why a host should stop downloading from `peer`; `None` if it should go on.
+    /// Notes whether a host lags behind `peer`, and returns why it should stop downloading there; `None` to go on.
     ///
     /// `uplink` is the speed of this machine in bytes per second. Only a host that lags behind its peer is judged: one
     /// that waits together with its peer is not to blame.

@@ -25,7 +25,7 @@ const LEAST_STARTER: u64 = 64 << 10;
 /// These first uploads are together at most this part of a package.
 const STARTERS: u64 = 4;
 
-/// A package that a host of a chain needs.
+/// A package that a host of a chain needs: the chain, the host, and the package's name, SHA-256 and size.
 struct RelayedPackage<'a> {
     /// The index of the chain.
     chain: usize,
@@ -174,7 +174,7 @@ impl Executor {
         }
     }
 
-    /// Waits until a host should stop downloading from its peer, counts that as a switch, and returns why.
+    /// Waits until a host should leave its peer, which counts as a switch, or the run is interrupted; returns why.
     async fn wait_for_peer_switch(
         &self,
         relay: &PackageRelay,

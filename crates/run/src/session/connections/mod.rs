@@ -122,7 +122,7 @@ fn has_other_listener(connection: &RequiredConnection, view: &ClusterView, facts
     is_taken && !view.members.iter().any(is_own)
 }
 
-/// Tests connections between hosts all at once: the targets listen on their ports, the sources connect.
+/// Tests connections at once: targets listen on their ports, sources connect; inconclusive results are left out.
 pub async fn test_connections(
     connected_hosts: &ConnectedHosts,
     connections: Vec<RequiredConnection>,
