@@ -233,7 +233,11 @@ pub async fn confirm_and_apply(
     };
     if follow_up.requires_verification() {
         match verify_despite_skipped_hosts(&run, (&view, follow_up), &skipped).await {
-            Ok(instances) => summary.instances = instances,
+            Ok(Some(instances)) => summary.instances = instances,
+            Ok(None) => {
+                "changed, but not verified".clone_into(&mut summary.headline);
+                return skipped.finish_run(run, summary).await;
+            }
             Err((failure, headline)) => {
                 return Err(run.end_with_failure(Some(failure), headline).await);
             }
@@ -361,14 +365,15 @@ async fn finish_unchanged(
         run.events
             .emit_warning(Problem::new(ErrorCode::VerificationPending, why));
         match verify_despite_skipped_hosts(&run, (&plan.view, follow_up), &skipped).await {
-            Ok(instances) => summary.instances = instances,
+            Ok(Some(instances)) => {
+                summary.instances = instances;
+                summary.headline = format!("no changes, verified: {things}");
+            }
+            Ok(None) => {}
             Err((failure, _)) => {
                 let headline = "no changes, but the verification failed";
                 return Err(run.end_with_failure(Some(failure), headline).await);
             }
-        }
-        if !run.verification_state().is_pending() {
-            summary.headline = format!("no changes, verified: {things}");
         }
     }
     skipped.finish_run(run, summary).await
@@ -468,20 +473,20 @@ impl SkippedHosts {
     }
 }
 
-/// Verifies the cluster and returns the instances' states; if checks fail while hosts are skipped, `Ok` with none.
+/// Verifies the cluster and returns the instances' states; if checks fail while hosts are skipped, `Ok(None)`.
 /// Only a success clears the pending verification. An error comes with the headline for the run's summary.
 async fn verify_despite_skipped_hosts(
     run: &CommandRun,
     what: (&ClusterView, FollowUpAction),
     skipped: &SkippedHosts,
-) -> Result<Vec<InstanceSummary>, (CommandFailure, &'static str)> {
+) -> Result<Option<Vec<InstanceSummary>>, (CommandFailure, &'static str)> {
     match verify_result(run, what).await {
         Ok(instances) => {
             run.verification_state().clear_pending();
-            Ok(instances)
+            Ok(Some(instances))
         }
         Err((failure, _)) if failure.kind == FailureKind::Unverified && !skipped.is_empty() => {
-            Ok(Vec::new())
+            Ok(None)
         }
         Err(failed) => Err(failed),
     }
@@ -522,7 +527,10 @@ async fn verify_result(
             );
             Err((CommandFailure::new(FailureKind::Failed, problem), unstable))
         }
-        Err(failure) => Err((failure, unstable)),
+        Err(failure) => Err((
+            failure,
+            "deployed and verified, but a second plan could not be made",
+        )),
     }
 }
 

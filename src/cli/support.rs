@@ -57,7 +57,7 @@ pub async fn run(global: &GlobalArgs, args: &SupportArgs) -> Result<(), CommandF
     let mut bundle = gathered.bundle;
     bundle.add_json(
         "status.json",
-        &super::status::instance_summaries(&prober).await,
+        &super::status::instance_summaries(&prober).await.0,
     );
     drop(prober);
     run.close().await;

@@ -273,7 +273,8 @@ fn check_replication(
         );
         let finding = Finding::error(ErrorCode::SettingsConflict, given.span_to_show(), cause)
             .with_help(format!(
-                "write a number below {replicas}, or raise `replication`"
+                "write {} or less, or raise `replication`",
+                (replicas - 1).max(1)
             ));
         reader.add_finding(finding);
     } else if wanted == replicas && replicas > 1 {

@@ -21,7 +21,7 @@ pub struct ChartPoint {
     pub time: u64,
     /// The new messages per second in the users' partitions whose leaders answer.
     pub messages: Option<u64>,
-    /// The sum of the known lags of all groups.
+    /// The sum of the lags of all groups; `None` if one of them is unknown.
     pub lag: Option<i64>,
     /// The bytes per second that all hosts receive.
     pub network: Option<u64>,

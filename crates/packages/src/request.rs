@@ -27,7 +27,7 @@ pub struct PackageRequest {
 
 /// Returns the architecture that a file's name contains, such as `arm64`; `None` if there is none.
 pub(crate) fn arch_in_file_name(name: &str) -> Option<CpuArchitecture> {
-    const WORDS: [(&str, CpuArchitecture); 8] = [
+    const WORDS: [(&str, CpuArchitecture); 9] = [
         ("x86_64", CpuArchitecture::X86_64),
         ("amd64", CpuArchitecture::X86_64),
         ("x64", CpuArchitecture::X86_64),
@@ -35,6 +35,7 @@ pub(crate) fn arch_in_file_name(name: &str) -> Option<CpuArchitecture> {
         ("arm64", CpuArchitecture::Aarch64),
         ("armhf", CpuArchitecture::Armhf),
         ("armv7", CpuArchitecture::Armhf),
+        ("armv7l", CpuArchitecture::Armhf),
         ("arm", CpuArchitecture::Armhf),
     ];
     let name = name.to_lowercase();
@@ -174,6 +175,7 @@ mod tests {
             of("OpenJDK17U-jre_arm_linux.tar.gz"),
             Some(CpuArchitecture::Armhf)
         );
+        assert_eq!(of("mill-1-armv7l.tar.gz"), Some(CpuArchitecture::Armhf));
         assert_eq!(of("charm-1.0.tar.gz"), None);
         assert_eq!(of("mill_2.13-3.9.1.tgz"), None);
     }

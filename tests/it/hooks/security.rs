@@ -42,6 +42,7 @@ fn recent_refusals_of_clients_are_named() {
             "INFO Principal = User:shop is Denied operation = WRITE from host = 10.0.0.7 on resource = Topic:LITERAL:pay for request".to_owned(),
             "shop at 10.0.0.7 may not WRITE Topic pay",
         ),
+        (2999, "INFO Principal = User:CN=dashboard is Denied operation = DESCRIBE from host = 10.0.0.7 on resource = Group:LITERAL:g for request".to_owned(), ""),
     ];
     for shell in installed_shells() {
         for (year, line, expected) in &cases {

@@ -299,7 +299,7 @@ impl Sim {
             "mntr" => format!("zk_version\t3.8.4\nzk_synced_followers\t{others}\n"),
             "mode" => format!("mode {mode}\n"),
             "mate" => format!("mates {others}\n"),
-            get if get.starts_with("GET / ") => {
+            get if get.starts_with("GET / ") || get.starts_with("GET /ready ") => {
                 "HTTP/1.0 200 OK\r\n\r\n<p>glow: amber</p>\n".to_owned()
             }
             get if get.starts_with("GET ") => "HTTP/1.0 404 Not Found\r\n\r\n\n".to_owned(),
