@@ -84,7 +84,7 @@ impl<'a> DescriptorShape<'a> {
     }
 }
 
-/// Goes through a YAML tree and its schema together, and fills a [`DescriptorShape`].
+/// A check of a `service.yaml` against its schema, which collects values, unknown or missing keys, and wrong types.
 struct SchemaWalker<'a, 's> {
     /// The schemas of all types, by name.
     types: &'s Json,

@@ -40,14 +40,13 @@ fn find_hosts(known: &[&HostName], on: &[String]) -> Result<Vec<HostName>, Comma
     Ok(hosts)
 }
 
-/// Reads the hosts' state, and returns a role's present hosts followed by `on`; fails unless these are `n` hosts.
-/// `role` is the service, and the inventory key for the number of members.
+/// Returns the hosts of the role that `count_key` counts, then the new hosts `on`; fails unless it grows to `n`.
 ///
 /// # Errors
 /// When the records can't be read, or the hosts are not what the number asks for.
 pub async fn hosts_after_scaling(
     session: &mut Session,
-    role: (&str, &str),
+    (service, count_key): (&str, &str),
     n: u16,
     on: &[HostName],
 ) -> Result<Vec<HostName>, CommandFailure> {
@@ -55,8 +54,8 @@ pub async fn hosts_after_scaling(
     let placement = session.planned_placement(&facts);
     let is_member = |id: &InstanceId| {
         let role_spec = session.catalog.role_spec(&id.service, &id.role);
-        id.service.as_str() == role.0
-            && role_spec.is_some_and(|w| w.count.inventory_key() == Some(role.1))
+        id.service.as_str() == service
+            && role_spec.is_some_and(|w| w.count.inventory_key() == Some(count_key))
     };
     list_role_hosts((&placement, is_member), n, on)
 }

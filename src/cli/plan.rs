@@ -61,7 +61,7 @@ struct SavedPlanFormat {
     plan: PlanFormat,
 }
 
-/// The format version of a plan.
+/// Only the `format` number of a saved plan, which can be parsed whatever the other fields are.
 #[derive(Deserialize)]
 struct PlanFormat {
     format: u32,

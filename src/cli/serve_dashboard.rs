@@ -27,8 +27,8 @@ use sdtd_run::verify::Prober;
 use sdtd_security::{ClientIdentity, Credentials, IssuedCertificate};
 
 use crate::dashboard::{
-    AccessGuard, AccessOptions, ClusterConnection, Dashboard, DashboardPlace, PeerDashboards,
-    send_alerts_forever, serve_requests,
+    AccessGuard, AccessOptions, AlertSettings, ClusterConnection, Dashboard, DashboardPlace,
+    PeerDashboards, send_alerts_forever, serve_requests,
 };
 use crate::report::notification::AlertChannels;
 use crate::report::{hide_secrets, print_note};
@@ -59,6 +59,8 @@ struct HostedSettings {
     webhook: String,
     /// The seconds that replace the delays of all alerts; 0 leaves them.
     alert_after_s: u64,
+    /// The file in which it remembers the alerts that were sent.
+    messages_file: PathBuf,
     /// The file with the [`ClusterDescription`].
     description_file: PathBuf,
     /// The file with the instance's key and certificate, which exists only with security.
@@ -91,17 +93,16 @@ pub async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
     show_connection(&dashboard, connection);
     tokio::spawn(Arc::clone(&dashboard).refresh_forever());
     if webhook.is_some() {
-        let alert_after =
-            (settings.alert_after_s > 0).then(|| Duration::from_secs(settings.alert_after_s));
-        let channels = AlertChannels {
-            webhook,
-            command: None,
+        let alert_settings = AlertSettings {
+            channels: AlertChannels {
+                webhook,
+                command: None,
+            },
+            alert_after: (settings.alert_after_s > 0)
+                .then(|| Duration::from_secs(settings.alert_after_s)),
+            messages_file: settings.messages_file.clone(),
         };
-        tokio::spawn(send_alerts_forever(
-            Arc::clone(&dashboard),
-            channels,
-            alert_after,
-        ));
+        tokio::spawn(send_alerts_forever(Arc::clone(&dashboard), alert_settings));
     }
     print_note(&format!("listening on {}", settings.listen));
     let reload_forever = async {

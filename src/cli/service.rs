@@ -181,7 +181,7 @@ fn parse_package_name(text: &str) -> Result<String, CommandFailure> {
     let has_valid_characters = text
         .chars()
         .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || "+-.".contains(c));
-    if !has_valid_characters || !text.starts_with(char::is_alphanumeric) {
+    if !has_valid_characters || text.len() < 2 || !text.starts_with(char::is_alphanumeric) {
         return Err(usage_error(
             format!("`{text}` is not the name of a Debian package"),
             "`apt-cache search WORD` finds one",

@@ -176,7 +176,7 @@ impl ActionRunner {
         Ok(())
     }
 
-    /// Closes the input of the action with this process ID and sends it Ctrl-C; ignores other IDs and repeated calls.
+    /// Closes the action's input and sends Ctrl-C once, if it has this process ID; fails if there is no action.
     /// The action then ends after the steps under way.
     /// A second Ctrl-C would end the action in the middle of a step.
     pub fn interrupt_action(&self, pid: u32) -> io::Result<()> {

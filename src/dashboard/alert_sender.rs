@@ -1,10 +1,11 @@
 //! Sends alerts from the dashboards on the hosts, as `sdtd watch` does from the operator's machine.
 //!
 //! 1. Every dashboard tracks all alerts. The first one that answers and is willing sends them, one each second.
-//! 2. Reports carry what was sent, so one that takes over neither repeats an alert nor forgets its end.
+//! 2. Each saves and reports what was sent, so one that takes over neither repeats an alert nor forgets its end.
 //! 3. A dashboard is not willing while it starts, nor for a while after a failure, so the next one tries.
 //! 4. One that reaches neither a peer nor the webhook is cut off itself, and is not willing until a peer answers.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,7 @@ use crate::report::notification::{AlertChannels, AlertNotification};
 use crate::report::print_note;
 
 use super::peers::PeerDashboards;
+use super::sender_state::SenderState;
 use super::shared_state::Dashboard;
 
 /// How long a dashboard is not willing after its start or a failure. Before, its samples may be missing or stale.
@@ -26,12 +28,27 @@ const HANDOVER: Duration = Duration::from_secs(3);
 /// The seconds that a dashboard must have watched before it can tell that a disk or a group has stopped its trend.
 const TREND_WINDOW_S: u64 = 1800;
 
-/// Sends the alerts that begin or end for ever, whenever it is this dashboard's turn; `alert_after` replaces all delays.
-pub async fn send_alerts_forever(
-    dashboard: Arc<Dashboard>,
-    channels: AlertChannels,
-    alert_after: Option<Duration>,
-) {
+/// Where a dashboard sends alerts, when, and where it remembers them.
+pub struct AlertSettings {
+    /// Where they are sent.
+    pub channels: AlertChannels,
+    /// The time that replaces the delays of all alerts.
+    pub alert_after: Option<Duration>,
+    /// The file with the messages that were sent.
+    pub messages_file: PathBuf,
+}
+
+/// Sends the alerts that begin or end for ever, whenever it is this dashboard's turn, and saves what any has sent.
+pub async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: AlertSettings) {
+    let AlertSettings {
+        channels,
+        alert_after,
+        messages_file,
+    } = settings;
+    dashboard
+        .sender_state
+        .send_replace(SenderState::load_from(&messages_file));
+    let mut saved_count = dashboard.sender_state.borrow().count_messages();
     let mut sender = AlertSender {
         tracker: AlertTracker::default(),
         alert_after,
@@ -50,6 +67,13 @@ pub async fn send_alerts_forever(
                     .send_modify(|state| state.failure = None),
                 Some(change) if has_turn => sender.send_change(&dashboard, &channels, change).await,
                 Some(_) => {}
+            }
+        }
+        let sender_state = dashboard.sender_state.borrow().clone();
+        if sender_state.count_messages() != saved_count {
+            saved_count = sender_state.count_messages();
+            if let Err(error) = sender_state.save_to(&messages_file) {
+                print_note(&format!("can't write {}: {error}", messages_file.display()));
             }
         }
         tokio::time::sleep(Duration::from_secs(1)).await;

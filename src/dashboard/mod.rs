@@ -25,7 +25,7 @@ mod shared_state;
 mod translation;
 
 pub use access::{AccessGuard, AccessOptions, DashboardPlace};
-pub use alert_sender::send_alerts_forever;
+pub use alert_sender::{AlertSettings, send_alerts_forever};
 pub use cluster_state::ClusterConnection;
 pub use peers::PeerDashboards;
 pub use routes::{list_routes, serve_requests};

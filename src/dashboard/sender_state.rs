@@ -1,6 +1,7 @@
 //! What a dashboard on a host tells its peers about sending alerts.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +28,28 @@ struct LastMessage {
 }
 
 impl SenderState {
+    /// Creates a state with the messages saved in a file; without any if it is missing or damaged.
+    pub fn load_from(path: &Path) -> Self {
+        let bytes = std::fs::read(path).unwrap_or_default();
+        Self {
+            messages: serde_json::from_slice(&bytes).unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    /// Replaces a file with the messages, in one step.
+    pub fn save_to(&self, path: &Path) -> std::io::Result<()> {
+        let file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+        serde_json::to_writer(&file, &self.messages)?;
+        file.persist(path)?;
+        Ok(())
+    }
+
+    /// Returns how many messages all dashboards have sent, as far as this one knows.
+    pub fn count_messages(&self) -> u64 {
+        self.messages.values().map(|message| message.count).sum()
+    }
+
     /// Returns the alerts that were sent and are not over.
     pub fn list_open_alerts(&self) -> OpenAlerts {
         OpenAlerts(

@@ -308,7 +308,7 @@ fn parse_link_target(path: &str, shown: &str) -> Option<String> {
     Some(plain.to_owned())
 }
 
-/// Parses the total and the free space from the fields of a line of `df -Pk`; `None` if they are not valid.
+/// Parses the total and free space, in MiB, from the fields of a `df -Pk` line; `None` if they are not valid.
 fn parse_df_line(fields: &[&str]) -> Option<DiskSpace> {
     // The device's name may have blanks. After the sizes comes a percentage, or `-` if there is none.
     let is_percentage = |field: &str| field.ends_with('%') || field == "-";

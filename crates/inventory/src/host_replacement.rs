@@ -5,22 +5,23 @@ use std::ops::Range;
 use super::edit::EditError;
 use super::yaml_tree::{self, MapEntry, YamlNode, YamlValue};
 
-/// Returns the inventory's text without `host` and its overrides, and with `by` in its place in services' host lists.
-/// `lists` takes a service and one of its keys, and says whether the key can list hosts.
+/// Returns the text without `host` and its overrides, and with `by` under each service key that lists hosts.
+/// `is_host_list_key` takes a service and one of its keys, and says whether the key can list hosts.
 ///
 /// # Errors
 /// When an entry comes from an alias or a merged map, or can't be removed without changing others.
 pub fn replace_host(
     text: &str,
     (host, by): (&str, &str),
-    lists: &dyn Fn(&str, &str) -> bool,
+    is_host_list_key: &dyn Fn(&str, &str) -> bool,
 ) -> Result<String, EditError> {
     let mut text = text.to_owned();
     // One place after another, each found again in the text as it is by then.
     for _ in 0..=text.len() {
         let (root, _) =
             yaml_tree::parse_yaml(&text).map_err(|finding| EditError::NotYaml(finding.cause))?;
-        let Some((path, change)) = next_replacement(&text, &root, (host, by), lists)? else {
+        let Some((path, change)) = next_replacement(&text, &root, (host, by), is_host_list_key)?
+        else {
             return Ok(text);
         };
         let (range, new) = change;
@@ -45,7 +46,7 @@ fn next_replacement(
     text: &str,
     root: &YamlNode,
     (host, by): (&str, &str),
-    lists: &dyn Fn(&str, &str) -> bool,
+    is_host_list_key: &dyn Fn(&str, &str) -> bool,
 ) -> Result<Option<TextReplacement>, EditError> {
     if let Some(hosts) = root.entry("hosts")
         && hosts.node.entry(host).is_some()
@@ -64,7 +65,7 @@ fn next_replacement(
                 };
                 return taken.map(Some);
             }
-            if lists(&service.key, &entry.key)
+            if is_host_list_key(&service.key, &entry.key)
                 && let Some(change) = replace_in_list(text, entry, (host, by), &path)?
             {
                 return Ok(Some((path, change)));

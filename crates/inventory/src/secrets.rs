@@ -40,7 +40,7 @@ pub fn redact_inventory(text: &str, variables: &InventoryVariables) -> RedactedI
     RedactedInventory { secrets, text }
 }
 
-/// A search for the secrets of an inventory, with those found so far.
+/// A search for the values in an inventory's text that look like secrets and must be masked, with their positions.
 struct SecretSearch<'a> {
     variables: &'a InventoryVariables,
     secrets: Vec<String>,

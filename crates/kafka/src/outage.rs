@@ -41,7 +41,7 @@ impl RestartImpact for KafkaDriver {
     }
 }
 
-/// Finds partitions that the restarts make unavailable, and replica moves by other tools, which forbid the restarts.
+/// Finds partitions whose only replica is on a restarting broker, and other tools' moves; nothing if Kafka is down.
 /// If the only broker restarts, returns a warning in place of the partitions. Finds nothing if no broker accepts
 /// connections.
 ///

@@ -69,7 +69,7 @@ pub(crate) async fn build_package(
     .await
 }
 
-/// Unpacks the files below `folder` of the archive in `work/download`, and lists them without the top folder.
+/// Unpacks the files below `folder` from each archive in the folder `work/download`, and lists them.
 fn unpack_folder(work: &Path, folder: &str) -> io::Result<archive_writer::ArchiveTree> {
     let mut tree = archive_writer::ArchiveTree::new();
     for download in fs::read_dir(work.join("download"))? {

@@ -171,10 +171,11 @@ fn dashboards_watch_each_other_and_one_of_them_sends_each_alert() {
     );
     webhook.is_broken.store(false, Ordering::Relaxed);
     webhook.expect_messages("dashboard.server@n3", &["firing InstanceDown"]);
-    // The last one that knows of the alert is gone soon after the first one is back.
-    run_on("restart", "n1");
-    run_on("restart", "n2");
-    run_on("stop", "n1");
+    // Both remember that alert through a restart, and the second one takes over.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    run_on("stop", "dashboard");
+    run_on("start", "n2");
+
     webhook.expect_messages("dashboard.server@n1", &["firing InstanceDown"]);
     run_on("start", "dashboard");
     for instance in ["dashboard.server@n1", "dashboard.server@n3"] {

@@ -28,7 +28,7 @@ impl BrokerSetting {
     }
 }
 
-/// A change of one setting of a running broker: the value to set or remove, and whether a restart would do the same.
+/// A change of one setting of a running broker: the value to set or remove, and whether a restart can't replace it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingAlteration {
     /// The key of the setting.

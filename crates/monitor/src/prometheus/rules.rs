@@ -19,17 +19,17 @@ const BEGINNING: &str = "groups:
           description: Run `sdtd dashboard`.
 ";
 
-/// Formats a Prometheus rule file with a rule for each kind of alert that metrics show, and one for absent metrics.
+/// Formats Prometheus' alerting rules, most of them silent during runs; `topic_service` adds those for its topics.
 /// Most rules are silent during a run of sdtd.
 ///
-/// `service` is the one with topics, if there is one. `delay_s` replaces the delays of all rules.
+/// `delay_s` replaces the delays of all rules.
 #[must_use]
-pub fn format_alerting_rules(service: Option<&str>, delay_s: Option<u64>) -> String {
+pub fn format_alerting_rules(topic_service: Option<&str>, delay_s: Option<u64>) -> String {
     let mut text = BEGINNING.to_owned();
     for kind in AlertKind::ALL {
         let definition = kind.definition();
         let delay_s = delay_s.unwrap_or(definition.delay_s);
-        let Some((condition, label)) = format_promql_condition(kind, service, delay_s) else {
+        let Some((condition, label)) = format_promql_condition(kind, topic_service, delay_s) else {
             continue;
         };
         let subject = format!("{{{{ $labels.{label} }}}}");

@@ -83,6 +83,10 @@ pub fn hosted(lab: &mut Lab) -> Done {
     );
     webhook.expect_messages("pi1", &["firing HostDown", "resolved HostDown"]);
     wait_until_page_is_well(|| browser.text_of("#sentence"));
+    lab.on(
+        "pi2",
+        "grep -q pi1 /var/lib/sdtd-dashboard/sent-alerts.json",
+    );
     // To pi1, all other hosts seemed to be down.
     webhook.expect_messages("pi2", &[]);
 
