@@ -8,7 +8,7 @@ use sdtd_driver::TopicInfo;
 use sdtd_inventory::DesiredTopic;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
+use sdtd_model::event::{Problem, RunSummary};
 use sdtd_model::id::ServiceName;
 use sdtd_plan::{ClusterView, ResourceChange};
 
@@ -157,7 +157,14 @@ pub async fn run(global: &GlobalArgs, args: &TopicsArgs) -> Result<(), CommandFa
     )
     .await?;
     let result = run_topics_command(global, &what, &mut run).await;
-    run.close().await;
+    let exit = result
+        .as_ref()
+        .map_or_else(|failure| failure.kind.exit_code(), |()| 0);
+    run.finish_with_summary(RunSummary {
+        exit,
+        ..RunSummary::default()
+    })
+    .await;
     result
 }
 

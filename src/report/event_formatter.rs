@@ -149,6 +149,7 @@ impl EventFormatter {
             EventKind::Note { text } => {
                 lines.extend(self.line_at(Verbosity::Verbose, lines::note_line(text)))
             }
+            EventKind::RunFinished(sum) if sum.headline.is_empty() => {}
             EventKind::RunFinished(sum) => lines.extend(summary_lines(sum)),
         }
         lines

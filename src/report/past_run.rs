@@ -45,7 +45,7 @@ pub fn summarize_run(log: PathBuf) -> Option<PastRun> {
         return None;
     };
     // These print their own results, and log no summary.
-    if ["plan", "drill load", "drill check"].contains(&command.as_str()) {
+    if ["plan", "drill load", "drill check", "secret", "support"].contains(&command.as_str()) {
         return None;
     }
     let last = events.last()?;
@@ -53,6 +53,12 @@ pub fn summarize_run(log: PathBuf) -> Option<PastRun> {
         EventKind::RunFinished(sum) => Some(sum),
         _ => None,
     });
+    let result = match end {
+        None => "killed, or still running",
+        Some(sum) if !sum.headline.is_empty() => &sum.headline,
+        Some(sum) if sum.exit == 0 => "done",
+        Some(_) => "failed",
+    };
     Some(PastRun {
         run: run.clone(),
         cluster: cluster.clone(),
@@ -60,9 +66,7 @@ pub fn summarize_run(log: PathBuf) -> Option<PastRun> {
         time: *time,
         took_ms: end.map_or(last.at_ms, |sum| sum.took_ms),
         exit: end.map(|sum| sum.exit),
-        result: end
-            .map_or("killed, or still running", |sum| &sum.headline)
-            .to_owned(),
+        result: result.to_owned(),
         log,
     })
 }

@@ -291,7 +291,7 @@ impl Problem {
 pub struct RunSummary {
     /// The exit code that follows.
     pub exit: u8,
-    /// The result in one line.
+    /// The result in one line; empty if the command has printed its result itself.
     pub headline: String,
     /// For each host, how many steps changed something, and what failed.
     pub hosts: Vec<HostSummary>,

@@ -97,6 +97,35 @@ impl WatchedCluster {
         wait_until_page_is_well(|| self.browser.text_of("#sentence"));
     }
 
+    /// Fills in the form of an action, confirms each of its questions, and checks that it succeeds.
+    fn carry_out_action(&mut self, kind: &str, fields: &[(&str, &str)]) {
+        let (browser, button) = (&mut self.browser, format!("[value={kind}]"));
+        let previous = browser.text_of("#action h2");
+        for (name, value) in fields {
+            browser.evaluate(&format!(
+                "document.querySelector('{button}').form.elements.{name}.value = '{value}'"
+            ));
+        }
+        browser.click(&button);
+        wait_for(kind, 600, || {
+            let shown = browser.text_of("#action");
+            if browser.text_of("#action h2") == previous {
+                return Err(browser.text_of("main"));
+            }
+            browser.evaluate("document.querySelector('[value=yes]')?.click()");
+            (!browser.text_of("#verdict").is_empty())
+                .then_some(())
+                .ok_or(shown)
+        });
+        let (verdict, output) = (browser.text_of("#verdict"), browser.text_of("#action"));
+        say(&format!("dashboard: {kind}: {verdict}"));
+        assert_eq!(
+            browser.evaluate("document.querySelectorAll('#verdict .bad').length"),
+            0,
+            "{output}"
+        );
+    }
+
     /// Checks that the open page names a culprit within 3 s, that pages answer within 1 s, and that charts move on.
     fn expect_culprit(&mut self, name: &str, sentence: &str) {
         let began = Instant::now();
@@ -156,7 +185,7 @@ pub fn pages(lab: &mut Lab) -> Done {
             ("group", "group?name=%3Cb%3Eshop", "page-views"),
             ("instances", "instances", "leader"),
             ("logs", "logs?contains=leader+epoch", "Leader page-views-"),
-            ("runs", "runs", "topics"),
+            ("runs", "runs", "done"),
             ("overview", "overview", "messages/s"),
         ] {
             browser.visit(address);
@@ -168,6 +197,17 @@ pub fn pages(lab: &mut Lab) -> Done {
         browser.check_appearance("french");
         browser.click("#language");
         cluster.wait_until_well();
+        cluster
+            .browser
+            .visit("messages?topic=page-views&follow=true&contains=late-arrival");
+        wait_for("the page follows the topic", 60, || {
+            cluster
+                .laptop
+                .run(&["produce", "page-views", "late-arrival"])
+                .expect(0);
+            let hits = cluster.browser.text_of("#hits");
+            hits.contains("late-arrival").then_some(()).ok_or(hits)
+        });
         show_hostile_messages(cluster);
         search_many_messages(cluster);
         cluster.browser.visit("overview");
@@ -369,5 +409,30 @@ pub fn actions(lab: &mut Lab) -> Done {
         browser.evaluate("[...document.querySelectorAll('tbody tr')].find(row => row.innerText.includes('restart')).querySelector('a').click()");
         browser.wait_for_text("#live", "Plan: ", 10);
         browser.check_appearance("run");
+    })
+}
+
+/// The page removes a broker and adds it again, changes a topic's replicas, rebalances, and restores an emptied host.
+pub fn moves(lab: &mut Lab) -> Done {
+    with_watched_cluster(lab, |lab, cluster| {
+        lab.spoiled();
+        cluster.browser.visit("actions");
+        for count in ["4", "5"] {
+            cluster.carry_out_action("scale", &[("target", "kafka.broker"), ("count", count)]);
+            cluster
+                .dashboard
+                .wait_for_text("/metrics", &format!("kafka_brokers {count}"));
+            cluster.wait_until_well();
+        }
+        cluster.carry_out_action("replicate", &[("target", "page-views"), ("count", "4")]);
+        cluster.dashboard.wait_for_text(
+            "/metrics",
+            "kafka_topic_partition_replicas{partition=\"0\",topic=\"page-views\"} 4",
+        );
+        cluster.carry_out_action("rebalance", &[]);
+        lab.run(&["kill", "pi4"]);
+        super::replace::new_card(lab, "pi4");
+        cluster.carry_out_action("replace", &[("target", "pi4")]);
+        lab.on("pi4", "systemctl is-active kafka-broker");
     })
 }

@@ -102,6 +102,7 @@ pub const LONG: &[(&str, u32)] = &[
 pub const FULL: &[&str] = &[
     "boards",
     "alerts",
+    "dashboard-moves",
     "way",
     "flink-changes",
     "spark-changes",
@@ -149,6 +150,7 @@ pub const ALL: &[Case] = &[
     ("dashboard-pages", dashboard::pages),
     ("dashboard-outages", dashboard::outages),
     ("dashboard-actions", dashboard::actions),
+    ("dashboard-moves", dashboard::moves),
     ("roll", roll::roll),
     ("dies", faults::dies),
     ("lost", lost::lost),

@@ -38,7 +38,7 @@ pub fn dashboard(lab: &mut Lab) -> Done {
     );
     dashboard.wait_for_text("/metrics", "sdtd_topic_disk_bytes{topic=\"salaries\"}");
     wait_until_page_is_well(|| dashboard.fetch("/").text());
-    dashboard.wait_for_text("/instances", "controller 1");
+    dashboard.wait_for_text("/instances", "controller 3001");
     assert_eq!(dashboard.fetch("/messages").status, 403);
     let (read, write) = (
         "kcat -C -t salaries -e",
