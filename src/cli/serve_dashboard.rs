@@ -90,7 +90,7 @@ pub async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
     })?;
     let cluster = connection.prober.view.cluster.to_string();
     let dashboard = Arc::new(Dashboard::new(cluster, guard, None));
-    show_connection(&dashboard, connection);
+    replace_connection_and_names(&dashboard, connection);
     tokio::spawn(Arc::clone(&dashboard).refresh_forever());
     if webhook.is_some() {
         let alert_settings = AlertSettings {
@@ -111,7 +111,7 @@ pub async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
             let connection = open_connection(&settings).await?;
             // The previous connection serves until the new one knows its rates, so that the charts have no gap.
             connection.collector.snapshot_with_rates().await;
-            show_connection(&dashboard, connection);
+            replace_connection_and_names(&dashboard, connection);
         }
         Ok(())
     };
@@ -122,7 +122,7 @@ pub async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
 }
 
 /// Makes a dashboard show this connection, and accept requests for the names of its cluster and its hosts.
-fn show_connection(dashboard: &Dashboard, connection: ClusterConnection) {
+fn replace_connection_and_names(dashboard: &Dashboard, connection: ClusterConnection) {
     // The load balancer's checks name the cluster.
     let mut names = vec![connection.diagram.title.clone()];
     for host in &connection.diagram.hosts {

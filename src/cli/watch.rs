@@ -170,7 +170,7 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
         let results = args.alert_channels().send_notification(&notification).await;
         // Once one channel has it, sending it again would flood that one.
         if results.is_empty() || results.iter().any(Result::is_ok) {
-            memory.open.record_change(change);
+            memory.open.record_sent_change(change);
         }
         let sent = results
             .into_iter()

@@ -61,11 +61,15 @@ pub async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: AlertSetti
         if let Some(connection) = &state.connection {
             let has_turn = sender.update_turn(&dashboard, &connection.peers);
             let open = dashboard.sender_state.borrow().list_open_alerts();
-            match sender.find_next_change(&state.snapshot, &open) {
+            match sender.find_next_alert_change(&state.snapshot, &open) {
                 None => dashboard
                     .sender_state
                     .send_modify(|state| state.failure = None),
-                Some(change) if has_turn => sender.send_change(&dashboard, &channels, change).await,
+                Some(change) if has_turn => {
+                    sender
+                        .send_alert_change(&dashboard, &channels, change)
+                        .await
+                }
                 Some(_) => {}
             }
         }
@@ -112,7 +116,7 @@ impl AlertSender {
 
     /// Tracks a snapshot's alerts, and returns the first begin or end to send; holds back those that a run causes.
     /// The end of a trend is held back too, until this dashboard has watched long enough to tell.
-    fn find_next_change(
+    fn find_next_alert_change(
         &mut self,
         snapshot: &ClusterSnapshot,
         open: &OpenAlerts,
@@ -138,7 +142,7 @@ impl AlertSender {
     }
 
     /// Sends an alert's begin or end, prints a note and records it; a failure is recorded, and pauses sending for 10 s.
-    async fn send_change(
+    async fn send_alert_change(
         &mut self,
         dashboard: &Dashboard,
         channels: &AlertChannels,
@@ -155,7 +159,7 @@ impl AlertSender {
                 print_note(&format!("sent: {}", notification.text));
                 dashboard
                     .sender_state
-                    .send_modify(|state| state.record_change(change));
+                    .send_modify(|state| state.record_sent_change(change));
             }
             Some(cause) => {
                 print_note(&format!("not sent, since {cause}: {}", notification.text));

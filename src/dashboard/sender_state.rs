@@ -61,7 +61,7 @@ impl SenderState {
     }
 
     /// Counts a sent message about an alert, and records the alert as open or as over.
-    pub fn record_change(&mut self, change: AlertChange) {
+    pub fn record_sent_change(&mut self, change: AlertChange) {
         let message = self.messages.entry(change.alert.key()).or_default();
         message.count += 1;
         message.open = (!change.is_over).then_some(change.alert);
@@ -91,12 +91,12 @@ mod tests {
             is_over,
         };
         let mut left = SenderState::default();
-        left.record_change(change("old", false));
+        left.record_sent_change(change("old", false));
         let mut right = left.clone();
-        left.record_change(change("right-1", false));
-        left.record_change(change("right-2", false));
-        right.record_change(change("old", true));
-        right.record_change(change("left", false));
+        left.record_sent_change(change("right-1", false));
+        left.record_sent_change(change("right-2", false));
+        right.record_sent_change(change("old", true));
+        right.record_sent_change(change("left", false));
         let earlier_left = left.clone();
         left.merge_messages(right.clone());
         right.merge_messages(earlier_left);

@@ -45,7 +45,7 @@ pub struct Dashboard {
 }
 
 impl Dashboard {
-    /// Creates a dashboard without a connection. One on a host has no `operator`.
+    /// Creates a dashboard that is not connected yet; without `operator`, as on a host, it has no actions and no runs.
     #[must_use]
     pub fn new(cluster: String, guard: AccessGuard, operator: Option<OperatorFiles>) -> Self {
         Self {

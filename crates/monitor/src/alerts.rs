@@ -170,7 +170,7 @@ impl OpenAlerts {
     }
 
     /// Records that a change was sent: adds or replaces an alert that has begun, and removes one that is over.
-    pub fn record_change(&mut self, change: AlertChange) {
+    pub fn record_sent_change(&mut self, change: AlertChange) {
         self.0.retain(|open| open.key() != change.alert.key());
         self.0.extend((!change.is_over).then_some(change.alert));
     }

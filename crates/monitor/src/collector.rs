@@ -14,7 +14,7 @@ use sdtd_run::session::Session;
 use sdtd_run::verify::{InstanceStatus, Prober};
 
 use crate::broker_sampler::BrokerSampler;
-use crate::host_sampler::{HostSampler, wait_for_connection};
+use crate::host_sampler::{HostSampler, connect_prober_to_host};
 use crate::host_usage::{HostUsage, ProcessState, ProcessUsage};
 use crate::sample_history::MissingSource;
 use crate::service_metrics::MetricsSampler;
@@ -165,8 +165,11 @@ impl Collector {
                 sampler.history.record_result(Err(error.to_string()));
             }
             self.hosts.push(Arc::clone(&sampler));
-            let connection =
-                wait_for_connection(prober.clone(), host.clone(), session.host_connector.clone());
+            let connection = connect_prober_to_host(
+                prober.clone(),
+                host.clone(),
+                session.host_connector.clone(),
+            );
             self.tasks
                 .spawn(async move { sampler.sample_forever(connection.await).await });
         }

@@ -57,17 +57,9 @@ impl HostSampler {
             let specs = role_metrics.specs_of_instance(&instance.id);
             metrics.extend(specs.map(|spec| MetricsSampler::new(instance, spec)));
         }
-        let settings = format!(
-            "state={} has_pid_files={}",
-            quote(state_folder),
-            if view.roots.contains_key(host) {
-                "yes"
-            } else {
-                ""
-            }
-        );
+        let has_pid_files = view.roots.contains_key(host);
         Self {
-            script: format!("{settings}\n{}", sampling_script(&instances, state_folder)),
+            script: build_sampling_script(&instances, state_folder, has_pid_files),
             host: host.clone(),
             instances,
             history: SampleHistory::new(HISTORY_LENGTH),
@@ -143,7 +135,7 @@ impl HostSampler {
 }
 
 /// Returns this prober if it is connected to the host; else retries every 5 seconds and returns one for that host only.
-pub(crate) async fn wait_for_connection(
+pub(crate) async fn connect_prober_to_host(
     mut prober: Prober,
     host: Host,
     connector: HostConnector,
@@ -175,7 +167,11 @@ fn script_ended() -> HostError {
 }
 
 /// Returns `sample.sh` with the units and data folders of these instances; without data, sdtd's own folder counts.
-fn sampling_script(instances: &[InstanceView], state_folder: &str) -> String {
+fn build_sampling_script(
+    instances: &[InstanceView],
+    state_folder: &str,
+    has_pid_files: bool,
+) -> String {
     let units: Vec<&str> = instances
         .iter()
         .map(|instance| instance.unit.as_str())
@@ -191,8 +187,10 @@ fn sampling_script(instances: &[InstanceView], state_folder: &str) -> String {
         folders.push(quote(state_folder).to_string());
     }
     format!(
-        "units={}\nset -- {}\n{}",
+        "units={} state={} has_pid_files={}\nset -- {}\n{}",
         quote(&units.join(" ")),
+        quote(state_folder),
+        if has_pid_files { "yes" } else { "" },
         folders.join(" "),
         include_str!("sample.sh")
     )

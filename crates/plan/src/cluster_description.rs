@@ -94,7 +94,7 @@ pub(super) fn describe_cluster(
             .members
             .iter()
             .find(|member| RoleRef::of_instance(&member.id) == role.role);
-        remove_hooks(&mut role.status, member);
+        remove_hook_probes(&mut role.status, member);
     }
     let mut metrics = RoleMetrics::collect_from_catalog(catalog, &view);
     metrics.0.retain(|(_, spec)| !spec.probe.runs_hook());
@@ -130,8 +130,8 @@ pub fn find_topic_service(
     })
 }
 
-/// Removes the status probes that run hooks. If only hooks told the health, it is then whether the first port is open.
-fn remove_hooks(status: &mut StatusProbes, member: Option<&InstanceView>) {
+/// Removes the status probes that run hooks. If that leaves no health probe, adds one for the first port.
+fn remove_hook_probes(status: &mut StatusProbes, member: Option<&InstanceView>) {
     status.role.take_if(|probe| probe.runs_hook());
     status.version.take_if(|probe| probe.runs_hook());
     if !status.health.iter().any(Probe::runs_hook) {

@@ -73,7 +73,7 @@ impl Diagram {
     /// Creates the diagram of a cluster from its inventory and the view of its instances.
     #[must_use]
     pub fn new(cluster: &Cluster, catalog: &Catalog, view: &ClusterView) -> Self {
-        let services = diagram_services(cluster, catalog, view);
+        let services = list_diagram_services(cluster, catalog, view);
         let hosts = cluster.listed_hosts().map(|(name, host)| {
             let here = view.members.iter().filter(|m| &m.id.host == name);
             let instances = here.map(|member| DiagramInstance {
@@ -98,7 +98,7 @@ impl Diagram {
 }
 
 /// Returns the services that have instances, in dependency order, with their connections.
-fn diagram_services(
+fn list_diagram_services(
     cluster: &Cluster,
     catalog: &Catalog,
     view: &ClusterView,
@@ -108,10 +108,10 @@ fn diagram_services(
     let names: Vec<&ServiceName> = names.filter(|name| seen.insert(*name)).collect();
     let service = |name: &&ServiceName| {
         let service = cluster.services.get(*name);
-        let mut talks_to = dependency_links(cluster, view, &names, name);
+        let mut talks_to = list_dependency_links(cluster, view, &names, name);
         let folder = catalog.service_folder(name);
         if folder.is_some_and(|folder| folder.descriptor.is_load_balancer()) {
-            talks_to.extend(load_balancer_links(cluster, catalog, &names));
+            talks_to.extend(list_load_balancer_links(cluster, catalog, &names));
         }
         DiagramService {
             name: name.to_string(),
@@ -123,7 +123,7 @@ fn diagram_services(
 }
 
 /// Returns the connections from service `name` to the services in `names` that it needs, with their client ports.
-fn dependency_links(
+fn list_dependency_links(
     cluster: &Cluster,
     view: &ClusterView,
     names: &[&ServiceName],
@@ -148,7 +148,7 @@ fn dependency_links(
 }
 
 /// Returns the connections from the load balancer to the services behind it, with the ports on both sides.
-fn load_balancer_links(
+fn list_load_balancer_links(
     cluster: &Cluster,
     catalog: &Catalog,
     names: &[&ServiceName],
