@@ -4,12 +4,27 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use crate::golden::{below, files};
+
 fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(repository().join(path)).unwrap_or_else(|e| panic!("{path}: {e}"))
+}
+
+/// Returns the paths of all Markdown documents, relative to the repository.
+fn list_documents() -> Vec<String> {
+    let mut paths = files(repository(), "md");
+    for folder in ["bench", "docs", "examples", "lab"] {
+        paths.extend(below(&repository().join(folder)));
+    }
+    paths.retain(|path| path.extension().is_some_and(|ending| ending == "md"));
+    let relative = paths.iter().map(|path| path.strip_prefix(repository()));
+    relative
+        .map(|path| path.unwrap().display().to_string())
+        .collect()
 }
 
 /// Runs the program in the repository, with an empty home of its own.
@@ -96,30 +111,8 @@ fn command_words(line: &str) -> Vec<&str> {
 
 #[test]
 fn commands_of_the_documents_exist() {
-    let documents = [
-        "README.md",
-        "CONTRIBUTING.md",
-        "quickstart",
-        "docs/extend/add-a-service.md",
-        "docs/extend/test-your-service.md",
-        "docs/postgresql.md",
-        "examples/minimal/README.md",
-        "examples/sdtd/README.md",
-        "examples/steady/README.md",
-        "examples/tp3/README.md",
-        "examples/streams/README.md",
-        "docs/jobs.md",
-        "docs/dashboard.md",
-        "docs/apps.md",
-        "docs/airflow.md",
-        "docs/time-series.md",
-        "docs/backup.md",
-        "examples/weather/README.md",
-        "examples/velib/README.md",
-        "docs/security.md",
-    ];
-    for document in documents {
-        let text = read(document);
+    for document in list_documents().into_iter().chain(["quickstart".into()]) {
+        let text = read(&document);
         let lines = if document.contains('.') {
             shell_lines(&text)
         } else {
@@ -191,26 +184,7 @@ fn ci_runs_the_test_command_of_the_readme() {
 #[test]
 fn links_of_the_documents_lead_somewhere() {
     let folder = |path: &str| repository().join(path).parent().unwrap().to_owned();
-    let documents = [
-        "README.md",
-        "ARCHITECTURE.md",
-        "CONTRIBUTING.md",
-        "CHANGELOG.md",
-        "lab/README.md",
-        "docs/dashboard.md",
-        "docs/apps.md",
-        "docs/airflow.md",
-        "docs/time-series.md",
-        "docs/backup.md",
-        "examples/weather/README.md",
-        "examples/velib/README.md",
-        "docs/security.md",
-        "docs/extend/add-a-service.md",
-        "docs/extend/core-keys.md",
-        "docs/extend/patterns.md",
-        "docs/extend/test-your-service.md",
-    ];
-    for document in documents {
+    for document in &list_documents() {
         for target in read(document).split("](").skip(1) {
             let target = target.split(')').next().unwrap();
             let target = target.split('#').next().unwrap();
