@@ -49,7 +49,7 @@ pub(super) fn locate_load_error(
         .with_help("docs/catalog.md describes all keys")
 }
 
-/// Reports the names in `service.yaml` that do not exist, and the values that contradict others.
+/// Reports references in `service.yaml` to unknown ports, roles, files and such, and malformed or contradictory values.
 pub(super) fn check_descriptor(check: &mut FolderCheck<'_>, built_in: &BuiltInNames) {
     for entry in check.entries {
         let mut findings = find_mistakes_in_map(check, entry);
@@ -67,7 +67,7 @@ pub(super) fn check_descriptor(check: &mut FolderCheck<'_>, built_in: &BuiltInNa
     }
 }
 
-/// Returns what a value names, such as `port`, and the names that exist; `None` if the value is not a name.
+/// Returns the kind of thing that a value refers to, such as `port`, and the valid names; `None` if it refers to none.
 fn allowed_names<'a>(
     check: &FolderCheck<'a>,
     entry: &DescriptorEntry<'_>,
@@ -184,7 +184,7 @@ fn roles_of_entry<'a>(check: &FolderCheck<'a>, entry: &DescriptorEntry<'_>) -> V
     }
 }
 
-/// Returns the cause and the help if a single value is malformed, or needs another key that is missing.
+/// Returns cause and help if a value of `service.yaml` is malformed, reserved, or needs or conflicts with another key.
 fn find_mistake_in_value(
     check: &FolderCheck<'_>,
     entry: &DescriptorEntry<'_>,
@@ -298,7 +298,7 @@ fn find_mistake_in_value(
     Some((format!("`{text}` {cause}"), help))
 }
 
-/// Whether another service of the catalog has this option for `sdtd scale`.
+/// Whether a role of another service in the catalog already uses this name for its option of `sdtd scale`.
 fn is_option_of_other_service(check: &FolderCheck<'_>, option: &str) -> bool {
     let others = check.catalog.iter().filter(|(name, _)| *name != check.name);
     let mut roles = others.flat_map(|(_, folder)| folder.descriptor.roles.values());
@@ -406,7 +406,7 @@ fn find_mistake_in_setting(
     ))
 }
 
-/// Returns the cause and the help if the part of a role at these keys contradicts itself or the rest of the role.
+/// Returns cause and help if a role's part at `keys` is wrong: default count, command path, duplicate port or file.
 fn find_mistake_in_role(role: &RoleSpec, keys: &[&str]) -> Option<(&'static str, &'static str)> {
     match (keys, &role.count) {
         (
@@ -479,7 +479,8 @@ fn value_error(span: SourceSpan, cause: impl Into<String>, help: &str) -> Findin
     Finding::error(ErrorCode::DescriptorKeyInvalid, span, cause).with_help(help)
 }
 
-/// Warns of files that nothing names, except cases, packages, Markdown and hidden files.
+/// Warns of a service's files that neither its descriptor nor another file mentions, except cases, packages and docs.
+/// Hidden files are left out too.
 pub(super) fn report_unused_files(check: &mut FolderCheck<'_>) {
     let folder = check.folder;
     let mut exempt = vec![DESCRIPTOR_FILE, TOPIC_KEYS_FILE, "cases/", "packages/", "."];

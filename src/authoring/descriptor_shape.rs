@@ -12,7 +12,7 @@ use sdtd_model::error_code::ErrorCode;
 /// Texts that tools for YAML 1.1 read as `true` or `false`, unless they are in quotes.
 const YAML_1_1_BOOLEANS: [&str; 6] = ["yes", "no", "on", "off", "y", "n"];
 
-/// A value in a `service.yaml`, with the key of the reference to which it belongs and its position.
+/// A value in a `service.yaml`, with its key path, its position, and its field's name and description in the schema.
 #[derive(Debug, Clone)]
 pub struct DescriptorEntry<'a> {
     /// The type and key in the reference, such as `Probe.http.port`. Items of a list or map have that of the whole.
@@ -39,7 +39,7 @@ impl<'a> DescriptorEntry<'a> {
         }
     }
 
-    /// Returns the entry for a value inside this one, with the same field.
+    /// Returns the entry for a child of this list or map: `key` is appended to the path, and the schema field is kept.
     fn inner_entry(&self, key: &str, key_span: SourceSpan, node: &'a YamlNode) -> Self {
         let path = format!("{}.{key}", self.path)
             .trim_start_matches('.')
@@ -98,7 +98,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         self.check_value(entry, schema, &entry.field);
     }
 
-    /// Reports where a value differs from a schema or is an unquoted word like `yes`, and visits the values inside it.
+    /// Checks a value and all inside it against a schema; reports wrong types and keys, and unquoted words like `yes`.
     /// `owner` begins the fields of its keys, such as `Probe.http`.
     fn check_value(&mut self, entry: &DescriptorEntry<'a>, schema: &'s Json, owner: &str) {
         if let Some(name) = referenced_type(schema) {
@@ -202,7 +202,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         }
     }
 
-    /// Checks a value against the variant that its word or single key names; reports it if it names none.
+    /// Checks a value against the enum variant that its word or single key names; reports an error if it names none.
     fn check_variant(&mut self, entry: &DescriptorEntry<'a>, variants: &'s [Json], owner: &str) {
         let names: Vec<&str> = variants.iter().map(variant_name).collect();
         let written = match (entry.text(), entry.node.entries()) {
@@ -236,7 +236,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         }
     }
 
-    /// Adds the error that an entry can't have its present value.
+    /// Adds the error `VALUE is not allowed here` at an entry's position, with this help.
     fn report_wrong_value(&mut self, entry: &DescriptorEntry<'_>, help: String) {
         let (span, value) = match entry.text() {
             Some(text) => (entry.node.span, quote_for_message(text)),

@@ -31,7 +31,7 @@ use folder_check::{FolderCheck, span_in_line};
 pub use service_case::ServiceCase;
 pub use skeleton::ServiceSkeleton;
 
-/// Returns `dir` if it is the folder of a service, or else its subfolders that are, sorted by name.
+/// Returns `dir` if it has a `service.yaml`, or else its subfolders that have one, sorted by name.
 #[must_use]
 pub fn find_service_folders(dir: &Path) -> Vec<PathBuf> {
     if dir.join(DESCRIPTOR_FILE).is_file() {
@@ -44,7 +44,7 @@ pub fn find_service_folders(dir: &Path) -> Vec<PathBuf> {
     folders
 }
 
-/// Checks a service's descriptor, templates, hooks and cases, and returns the findings by file; errors are `Ok` too.
+/// Checks a service's descriptor, templates, hooks and test cases; returns the errors and warnings by file, as `Ok`.
 /// Later rounds are skipped after an error.
 /// `catalog` has the services that it may need.
 ///

@@ -11,7 +11,7 @@ use sdtd_plan::host_paths::is_hook_path;
 use super::descriptor_shape::suggest_name;
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};
 
-/// Reports hooks that a host could not run, that have shell errors, or that read variables which hooks don't get.
+/// Reports hook scripts that lack a `#!` line, have shell errors, or use `SDTD_*` variables that hooks don't get.
 pub(super) fn check_hooks(check: &mut FolderCheck<'_>) {
     let mut variables: Vec<String> = HOOK_VARIABLES
         .iter()
@@ -52,7 +52,8 @@ pub(super) fn check_hooks(check: &mut FolderCheck<'_>) {
     }
 }
 
-/// Returns the syntax error of a script for `sh` or `bash`, or else ShellCheck's warnings; nothing for other texts.
+/// Runs `sh -n` or `bash -n` on a script and returns its error, else ShellCheck's warnings; none for other texts.
+/// Windows line endings are an error too.
 pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
     let interpreter = script
         .lines()

@@ -40,10 +40,10 @@ pub struct ServiceCase {
     pub expect: BTreeMap<String, Vec<String>>,
 }
 
-/// The files that each instance gets.
+/// The rendered configuration files of each instance.
 type FilesByInstance = Vec<(InstanceId, Vec<DesiredFile>)>;
 
-/// Plans each case of the service in `dir` and reports its mistakes; without errors, warns of roles that no case has.
+/// Plans each test case in `cases/` and reports its mistakes; without errors, warns of roles that no case covers.
 pub(super) fn check_cases(check: &mut FolderCheck<'_>, dir: &Path) {
     let mut tested_roles = BTreeSet::new();
     for (path, text) in check.folder.text_files() {
@@ -77,7 +77,7 @@ pub(super) fn check_cases(check: &mut FolderCheck<'_>, dir: &Path) {
     }
 }
 
-/// The check of one case: its file, and the check of the folder that gets its findings.
+/// The check of one test case of a service: the case's path and text, and the folder check that gets its findings.
 struct CaseCheck<'a, 'f> {
     check: &'a mut FolderCheck<'f>,
     path: &'a str,
@@ -168,7 +168,7 @@ impl CaseCheck<'_, '_> {
         None
     }
 
-    /// Plans a first deploy and returns the files of all instances; reports a package folder that has no files.
+    /// Plans a first deploy and returns the rendered files of all instances; reports a package folder without files.
     fn plan_files(&mut self, input: PlanInput<'_>) -> Result<FilesByInstance, PlanError> {
         let service = input.cluster.services.get(self.check.name);
         if let Some(service) = service.filter(|_| self.check.folder.descriptor.package.is_some()) {
@@ -200,7 +200,7 @@ impl CaseCheck<'_, '_> {
         }
     }
 
-    /// Reports the files and lines that the case expects on its host, and that are not there.
+    /// Reports each file or line that the test case expects on its host, but that the rendered files lack.
     fn check_expected_lines(&mut self, case: &ServiceCase, instances: &FilesByInstance) {
         let on_host = instances.iter().filter(|(id, _)| id.host == case.host);
         let files: Vec<&DesiredFile> = on_host.flat_map(|(_, files)| files).collect();
@@ -288,7 +288,7 @@ impl CaseCheck<'_, '_> {
         }
     }
 
-    /// Adds an error at the first place where the case's file has this text.
+    /// Adds an error with cause and help at the first place where the test case's file has this text, else at line 1.
     fn report_at(&mut self, text: &str, cause: String, help: String) {
         let finding = Finding::error(
             ErrorCode::ServiceCaseFailed,

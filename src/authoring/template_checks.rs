@@ -10,7 +10,7 @@ use sdtd_model::error_code::ErrorCode;
 use super::descriptor_shape::{property_names, referenced_type, suggest_name};
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};
 
-/// Reports wrong syntax and unknown values in template files and in roles, and `{{` in role keys that are no templates.
+/// Reports syntax errors and unknown values in a service's templates, and `{{` in role keys that take plain text.
 pub(super) fn check_templates(check: &mut FolderCheck<'_>) {
     let schema = template_value_schema();
     let role_files = check
@@ -85,7 +85,7 @@ fn find_template_mistakes(check: &FolderCheck<'_>, text: &str, schema: &Json) ->
     findings
 }
 
-/// Returns the keys that a template value such as `host` can have; `None` if they depend on the inventory.
+/// Returns the keys that a template value such as `host` can have; `None` if they are not known in advance.
 fn keys_of_value<'a>(
     check: &FolderCheck<'a>,
     value: &str,

@@ -70,7 +70,8 @@ pub async fn run(global: &GlobalArgs, args: &BackupArgs) -> Result<(), CommandFa
     Ok(())
 }
 
-/// Writes a backup with the reachable hosts. It does not begin during another run, but holds no lock itself.
+/// Saves the stores' data as a new backup in `location`, using the reachable hosts; fails while another run is active.
+/// It holds no lock itself.
 ///
 /// # Errors
 /// When another run holds the cluster's lock, or a store or the folder fails.

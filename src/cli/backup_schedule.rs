@@ -42,7 +42,7 @@ pub struct BackupSchedule {
 }
 
 impl BackupSchedule {
-    /// Makes a backup if one is due, and records whether that failed. Does nothing without a folder for backups.
+    /// Makes a backup if one is due, and saves or clears the failure alert; does nothing without `--backup-to`.
     ///
     /// # Errors
     /// When the inventory is wrong, or the record can't be written. A failed backup is no error here.
@@ -89,7 +89,7 @@ impl BackupSchedule {
         Ok(())
     }
 
-    /// Returns the alert about the last backup if that has failed; `None` without a folder for backups.
+    /// Reads the saved alert about a failed scheduled backup; `None` if there is none, or without `--backup-to`.
     pub fn read_alert(&self, state_folder: &Path) -> Option<Alert> {
         self.backup_to.as_ref()?;
         serde_json::from_slice(&std::fs::read(alert_file(state_folder)).ok()?).ok()
@@ -113,7 +113,7 @@ impl BackupSchedule {
         }))
     }
 
-    /// Makes a backup of all stores, and prints a line about it unless the output is quiet or JSON.
+    /// Backs up all stores, deletes backups beyond `--backup-keep`, and prints a line unless output is quiet or JSON.
     async fn back_up(
         &self,
         global: &GlobalArgs,

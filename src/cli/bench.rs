@@ -135,7 +135,7 @@ pub async fn run(global: &GlobalArgs, args: &BenchArgs) -> Result<(), CommandFai
     print_text(&bench_text::format_history(&results))
 }
 
-/// Shows what the load means for each host, refuses it if a disk could fill, and runs it after confirmation.
+/// Prints the expected load per host, refuses it if a disk could fill, asks the user, and runs the benchmark.
 async fn confirm_and_measure(
     global: &GlobalArgs,
     args: &BenchArgs,
@@ -212,7 +212,8 @@ fn print_and_keep_result(
         .with_context(|| format!("can't keep the result in {}", file.display()))?)
 }
 
-/// Runs the hidden `sdtd bench-worker` on a single-threaded runtime, which has the least overhead per message.
+/// Runs the hidden `sdtd bench-worker`, which generates a benchmark's load and reports on standard output.
+/// It uses a single-threaded runtime, which has the least overhead per message.
 ///
 /// # Errors
 /// When the runtime can't be started. The worker reports its own failures on standard output.

@@ -91,7 +91,7 @@ async fn check_hosts(
     })
 }
 
-/// Returns an error if a host was unreachable or a check failed.
+/// Fails if a host was unreachable or a check failed; as a refusal if something on a host conflicts with the cluster.
 fn fail_by_verdict(
     global: &GlobalArgs,
     document: &CheckDocument<'_>,
@@ -111,7 +111,7 @@ fn fail_by_verdict(
     }
 }
 
-/// Plans the fixes that sdtd can make, asks the user, and applies them.
+/// Connects to the hosts, plans fixes for the failed host checks, asks the user, and applies them.
 async fn apply_fixes(global: &GlobalArgs, args: &CheckArgs) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(
@@ -134,7 +134,7 @@ async fn apply_fixes(global: &GlobalArgs, args: &CheckArgs) -> Result<(), Comman
     }
 }
 
-/// Prints the results by check with remedies, or as JSON. With `--apply` it marks those that sdtd can't fix.
+/// Prints the host checks grouped by kind, with remedies, or as JSON; `--apply` marks those that sdtd can't fix.
 fn print_checks(
     global: &GlobalArgs,
     args: &CheckArgs,

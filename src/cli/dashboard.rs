@@ -139,7 +139,8 @@ fn format_monitoring_file(
     }
 }
 
-/// Returns and masks the password from the secrets or the environment; fails if short, or missing beyond loopback.
+/// Returns the dashboard's password from the secrets or environment; fails if too short, or missing beyond loopback.
+/// The password is masked in all later output.
 fn find_password(
     opened: &OpenedInventory,
     listen_address: std::net::IpAddr,
@@ -220,7 +221,7 @@ async fn stay_connected(
     }
 }
 
-/// Gives a run's session the hosts, services and secrets of an inventory that was read again, and new connections.
+/// Connects to the hosts of a reread inventory, and replaces the session's connections, cluster, catalog and secrets.
 async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
     let session = &mut run.session;
     let hosts = opened.loaded.cluster.hosts.values().cloned().collect();
@@ -231,7 +232,7 @@ async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
     session.secrets = opened.secret_store.secrets().clone();
 }
 
-/// Reads the facts of the reachable hosts, starts to sample the cluster, and collects what pages need to know of it.
+/// Queries the reachable hosts, starts background sampling, and returns the dashboard's live view of the cluster.
 async fn open_connection(run: &mut CommandRun) -> ClusterConnection {
     let (facts, failed) = run.session.fetch_reachable_facts().await;
     let session = &run.session;

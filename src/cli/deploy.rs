@@ -77,11 +77,27 @@ pub async fn run(global: &GlobalArgs, args: &DeployArgs) -> Result<(), CommandFa
         verifies_packages: args.deep,
     }));
     let Some(saved) = saved else {
-        return apply_request(global, run, (request, None), &args.timings).await;
+        return apply_request(global, run, request.into(), &args.timings).await;
     };
     let log = run.log_file();
     let done = apply_saved_plan(global, run, &request, saved).await;
     args.timings.show_after_run(global, &log, done)
+}
+
+/// A change that a command asks for: the request to plan for the cluster, and an optional edit of the inventory file.
+pub struct RequestedChange {
+    /// The action to plan, with its options.
+    pub request: Request,
+    /// The edit that is written once the user agrees; `None` leaves the file as it is.
+    pub edit: Option<InventoryEdit>,
+}
+
+impl From<Request> for RequestedChange {
+    /// Wraps a request as a change that does not edit the inventory file.
+    fn from(request: Request) -> Self {
+        let edit = None;
+        Self { request, edit }
+    }
 }
 
 /// Plans a request, asks the user, writes the edited inventory, applies and verifies the plan, and ends the run.
@@ -91,9 +107,10 @@ pub async fn run(global: &GlobalArgs, args: &DeployArgs) -> Result<(), CommandFa
 pub async fn apply_request(
     global: &GlobalArgs,
     mut run: CommandRun,
-    (request, edit): (Request, Option<InventoryEdit>),
+    change: RequestedChange,
     timings: &TimingsArg,
 ) -> Result<(), CommandFailure> {
+    let RequestedChange { request, edit } = change;
     let log = run.log_file();
     let done = match run
         .session
@@ -162,7 +179,7 @@ enum FollowUpAction {
 }
 
 impl FollowUpAction {
-    /// Returns what a run does after the plan of this request.
+    /// Returns what follows once this request is applied: verify the cluster, show its instances, or nothing.
     fn of_request(request: &Request) -> Self {
         match request.action {
             RequestedAction::Rollback => Self::Verify,
@@ -215,7 +232,7 @@ pub async fn confirm_and_apply(
         lost,
     };
     let Some(lock) = lock else {
-        return finish_unchanged(run, plan, (follow_up, skipped)).await;
+        return finish_unchanged(run, plan, follow_up, skipped).await;
     };
     let (view, left) = (plan.view.clone(), plan.left.clone());
     if follow_up.requires_verification() {
@@ -239,7 +256,7 @@ pub async fn confirm_and_apply(
         ..RunSummary::default()
     };
     if follow_up.requires_verification() {
-        match verify_despite_skipped_hosts(&run, (&view, follow_up), &skipped).await {
+        match verify_despite_skipped_hosts(&run, &view, follow_up, &skipped).await {
             Ok(Some(instances)) => summary.instances = instances,
             Ok(None) => {
                 "changed, but not verified".clone_into(&mut summary.headline);
@@ -318,7 +335,7 @@ async fn confirm_plan_and_lock(
     }
 }
 
-/// Reports a plan and the inventory's lines that will change, for the user to read.
+/// Emits the event that shows the user a plan's changes, preceded by the diff of the inventory edit, if any.
 fn emit_plan(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -345,22 +362,23 @@ async fn ask_and_lock(
     request: &Request,
 ) -> Result<ClusterLock, CommandFailure> {
     if matches!(request.action, RequestedAction::Destroy(_)) {
-        let asked = (
-            "deleting the cluster needs your confirmation, and there is no terminal to ask on",
-            "All of the above will be deleted.",
-        );
-        confirm_by_name(global, run, asked).await?;
+        let no_terminal_error =
+            "deleting the cluster needs your confirmation, and there is no terminal to ask on";
+        let consequence = "All of the above will be deleted.";
+        confirm_by_name(global, run, no_terminal_error, consequence).await?;
     } else {
         ask_to_continue(global, run).await?;
     }
     run.acquire_lock(global).await
 }
 
-/// Ends a run whose plan is empty; fails if hosts were skipped. `VerifyAndPlan` first runs a pending verification.
+/// Ends a run whose plan is empty, first verifying an unverified earlier deploy; fails if hosts were skipped.
+/// Only `VerifyAndPlan` verifies.
 async fn finish_unchanged(
     run: CommandRun,
     plan: Plan,
-    (follow_up, skipped): (FollowUpAction, SkippedHosts),
+    follow_up: FollowUpAction,
+    skipped: SkippedHosts,
 ) -> Result<(), CommandFailure> {
     let things = format!("{} items are up to date", plan.unchanged);
     let mut summary = RunSummary {
@@ -371,7 +389,7 @@ async fn finish_unchanged(
         let why = "the last change was not verified; verifying it now";
         run.events
             .emit_warning(Problem::new(ErrorCode::VerificationPending, why));
-        match verify_despite_skipped_hosts(&run, (&plan.view, follow_up), &skipped).await {
+        match verify_despite_skipped_hosts(&run, &plan.view, follow_up, &skipped).await {
             Ok(Some(instances)) => {
                 summary.instances = instances;
                 summary.headline = format!("no changes, verified: {things}");
@@ -386,7 +404,8 @@ async fn finish_unchanged(
     skipped.finish_run(run, summary).await
 }
 
-/// Returns warnings about outages that a plan causes; fails if one is forbidden, or neither accepted nor asked about.
+/// Checks the live cluster for outages a plan would cause; returns warnings, or fails if the user can't accept them.
+/// An outage is accepted with `--accept-unavailable` or by confirming the plan; some are always refused.
 async fn warn_or_refuse_outage(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -451,7 +470,7 @@ impl SkippedHosts {
         self.hosts.into_iter().chain(self.lost).collect()
     }
 
-    /// Ends a successful run. If hosts were skipped, it reports them and returns an error.
+    /// Reports the summary and closes the run; if hosts were skipped, it adds them to the summary and fails.
     async fn finish_run(
         self,
         run: CommandRun,
@@ -484,10 +503,11 @@ impl SkippedHosts {
 /// Only a success clears the pending verification. An error comes with the headline for the run's summary.
 async fn verify_despite_skipped_hosts(
     run: &CommandRun,
-    what: (&ClusterView, FollowUpAction),
+    view: &ClusterView,
+    follow_up: FollowUpAction,
     skipped: &SkippedHosts,
 ) -> Result<Option<Vec<InstanceSummary>>, (CommandFailure, &'static str)> {
-    match verify_result(run, what).await {
+    match verify_result(run, view, follow_up).await {
         Ok(instances) => {
             run.verification_state().clear_pending();
             Ok(Some(instances))
@@ -503,7 +523,8 @@ async fn verify_despite_skipped_hosts(
 /// An error comes with the headline for the run's summary.
 async fn verify_result(
     run: &CommandRun,
-    (view, follow_up): (&ClusterView, FollowUpAction),
+    view: &ClusterView,
+    follow_up: FollowUpAction,
 ) -> Result<Vec<InstanceSummary>, (CommandFailure, &'static str)> {
     run.events.emit_phase("verify");
     let prober = run.session.create_prober(view.clone());
@@ -541,7 +562,8 @@ async fn verify_result(
     }
 }
 
-/// Plans again, warns of missing data markers, and returns the plan unless it is empty; `None` after a rollback.
+/// Plans again after a deploy and returns the changes still left; `None` if there are none, or after a rollback.
+/// It also warns of missing data markers.
 async fn find_remaining_changes(
     run: &CommandRun,
     follow_up: FollowUpAction,
@@ -601,7 +623,8 @@ pub async fn ask_to_continue(global: &GlobalArgs, run: &CommandRun) -> Result<()
 pub(super) async fn confirm_by_name(
     global: &GlobalArgs,
     run: &CommandRun,
-    (no_terminal_error, consequence): (&str, &str),
+    no_terminal_error: &str,
+    consequence: &str,
 ) -> Result<(), CommandFailure> {
     if global.yes {
         return Ok(());
@@ -627,7 +650,7 @@ pub(super) async fn confirm_by_name(
     }
 }
 
-/// Rolls back the failed services that ask for it; returns the outcome for people, or `None` if there are none.
+/// Rolls back failed services that have automatic rollback; returns a headline on the outcome, `None` if not tried.
 /// What fails in the rollback is added to `applied`. Nothing is rolled back after an interruption.
 async fn roll_back_failed_services(
     run: &CommandRun,

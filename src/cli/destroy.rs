@@ -50,7 +50,7 @@ pub async fn run(global: &GlobalArgs, args: &DestroyArgs) -> Result<(), CommandF
     confirm_and_apply(global, run, planned, None).await
 }
 
-/// Warns about hosts that the inventory no longer lists: which are cleaned too, and which keep their files.
+/// Warns about hosts that the inventory no longer lists: which `destroy` cleans too, and which keep their files.
 fn report_removed_hosts(run: &CommandRun, facts: &Facts) {
     let session = &run.session;
     for (host, host_spec) in session.cluster.leaving_hosts() {

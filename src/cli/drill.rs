@@ -122,7 +122,7 @@ fn drill_failure(problem: Problem) -> CommandFailure {
     CommandFailure::new(FailureKind::Failed, problem)
 }
 
-/// Runs `sdtd drill load`: writes and reads messages until stopped, and records every acknowledgement.
+/// Runs `sdtd drill load`: writes and reads test messages until stopped, recording each acknowledgement in a file.
 async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> Result<(), CommandFailure> {
     let stop = StopSignal::default();
     let opened = open_for_drills(global, &args.inventory)?;
@@ -144,7 +144,7 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> Result<(), CommandFai
     print_end(global, &sum)
 }
 
-/// Prepares a load without starting it: creates the topic if it is missing, and checks its settings.
+/// Prepares a drill's test traffic without starting it: creates the topic if it is missing, and checks its settings.
 async fn prepare_load(
     run: &mut CommandRun,
     args: &LoadArgs,

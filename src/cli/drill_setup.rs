@@ -28,7 +28,7 @@ pub(super) fn open_for_drills(
     ))
 }
 
-/// Reads the state of all hosts, and finds the first service that supports drills, with its driver.
+/// Queries all hosts, and returns the first service that supports fault drills, with its driver; fails if none does.
 pub(super) async fn find_drill_service(
     run: &mut CommandRun,
 ) -> Result<ServiceHandle, CommandFailure> {

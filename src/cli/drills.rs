@@ -77,7 +77,7 @@ struct DrillResultsDocument<'a> {
     drills: &'a [DrillReport],
 }
 
-/// Runs `sdtd drill list`: prints all drills of the catalog.
+/// Runs `sdtd drill list`: prints the catalog's fault drills with their target roles, as a table or as JSON.
 ///
 /// # Errors
 /// When a drill is wrong.
@@ -194,7 +194,8 @@ fn check_drill_name(drill: &DrillSpec) -> Result<(), Problem> {
         .with_help("rename its file: use up to 60 letters, digits and `-`"))
 }
 
-/// Asks, runs drills until one leaves the cluster unhealthy, prints the results; fails if one failed or none ran.
+/// Runs fault drills in turn until one leaves the cluster unhealthy, prints results; fails if one failed or none ran.
+/// It asks first only if a program started the run.
 /// `slack` multiplies the time for which writes may pause.
 async fn run_drills(
     global: &GlobalArgs,
@@ -270,7 +271,7 @@ async fn run_drills(
     kind.map_or(Ok(()), |kind| Err(silent_failure(kind)))
 }
 
-/// Describes drills and asks whether to start them, if a program such as the dashboard started this run.
+/// Describes drills and asks for confirmation if a program such as the dashboard started the run; else does nothing.
 /// On the command line, naming a drill is the confirmation.
 async fn confirm_drills(
     global: &GlobalArgs,
@@ -294,7 +295,7 @@ async fn confirm_drills(
     super::deploy::ask_to_continue(global, run).await
 }
 
-/// Returns the kind of error for the results of drills; `None` if at least one ran and none failed.
+/// Returns `Unverified` if a drill failed, `Usage` if none was applicable, and `None` for success.
 fn failure_kind(reports: &[DrillReport]) -> Option<FailureKind> {
     let bad = reports.iter().any(|r| r.ended == DrillOutcome::Bad);
     let any_made = reports.iter().any(|r| r.ended != DrillOutcome::NotHere);
@@ -424,7 +425,7 @@ fn print_reports(reports: &[DrillReport]) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Returns the table row for the result of a drill.
+/// Returns a drill's table row: name, target, acknowledged messages, fault and pause times, recovery time, verdict.
 fn report_row(report: &DrillReport) -> Vec<String> {
     let placeholder = || "-".to_owned();
     let phases = report.verdict.iter().flat_map(|v| &v.phases);

@@ -126,14 +126,14 @@ pub async fn run(global: &GlobalArgs, args: &ExecArgs) -> Result<(), CommandFail
     let wanted = known
         .into_iter()
         .filter(|h| args.only.is_empty() || args.only.contains(h));
-    let Some(ended) = run_jobs(global, &run, wanted.map(job_for_host).collect()).await? else {
+    let Some(ended) = run_scripts(global, &run, wanted.map(job_for_host).collect()).await? else {
         return Err(end_interrupted_run(run).await);
     };
     let missing = run.session.missing.clone();
     finish_run(run, missing, ended).await
 }
 
-/// Separates the inventory, which may stand before the `--`, from the command.
+/// Returns the inventory and the command of `sdtd exec`; an existing YAML file before `--` counts as the inventory.
 fn split_inventory_and_command(args: &ExecArgs) -> (InventoryArg, Vec<String>) {
     match &args.command[..] {
         [file, dashes, command @ ..] if dashes == "--" && !command.is_empty() => {
@@ -167,7 +167,7 @@ pub async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> Result<(), Comman
             "`--only` matches no instance of this cluster",
         ));
     }
-    let ended = match run_jobs(global, &run, jobs).await? {
+    let ended = match run_scripts(global, &run, jobs).await? {
         Some(ended) => ended,
         // Ctrl-C is the usual end of following.
         None if args.follow => Vec::new(),
@@ -212,7 +212,7 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
 
 /// Runs scripts at once on the connected hosts and prints their output; returns their results, `None` if interrupted.
 /// The results are in the order in which the scripts ended.
-async fn run_jobs(
+async fn run_scripts(
     global: &GlobalArgs,
     run: &CommandRun,
     jobs: Vec<ScriptJob>,

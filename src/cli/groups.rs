@@ -77,7 +77,8 @@ pub struct ResetArgs {
     dry_run: bool,
 }
 
-/// Runs `sdtd groups`: lists or describes groups, resets their offsets, or deletes them; notes silent brokers.
+/// Runs `sdtd groups`: lists, describes or deletes consumer groups, or resets their offsets; changes ask first.
+/// It names the brokers that do not answer.
 ///
 /// # Errors
 /// When the group does not exist, has members and is to be changed, or a broker that is needed does not answer.
@@ -123,7 +124,7 @@ struct GroupsContext<'a> {
 }
 
 impl GroupsContext<'_> {
-    /// Prints the groups that are known, and then fails if a missing broker may have more.
+    /// Prints the consumer groups as a table or JSON; then fails if the list may be incomplete since a broker is down.
     fn list_groups(&self) -> Result<(), CommandFailure> {
         let ClusterSnapshot {
             groups, missing, ..
@@ -141,7 +142,7 @@ impl GroupsContext<'_> {
         }
     }
 
-    /// Prints a group, after measuring its rates for 5 seconds if it has members; then fails if a leader is missing.
+    /// Prints a group's members, lag and rates (measured for 5 s if it has members); then fails if some lag is unknown.
     async fn describe_group(
         mut self,
         name: &str,
@@ -214,7 +215,7 @@ impl GroupsContext<'_> {
         ))
     }
 
-    /// Returns the partitions that `--topic` and `--partition` select, by default all of the group's topics.
+    /// Returns the partitions of `--topic` and `--partition`, by default all of the group's topics; fails if unknown.
     async fn select_partitions(
         &self,
         group: &GroupSnapshot,
@@ -327,7 +328,7 @@ fn refuse_members(group: &GroupSnapshot) -> Result<(), CommandFailure> {
     Err(CommandFailure::new(FailureKind::Refused, problem))
 }
 
-/// Returns the problem that brokers do not answer, with its consequence for the user.
+/// Creates the error "`consequence`, because not all brokers answer", with advice.
 fn incomplete_problem(consequence: &str) -> Problem {
     Problem::new(ErrorCode::ServiceUnreachable, format!("{consequence}, because not all brokers answer"))
         .with_help("other brokers take over within about 20 seconds if they can; `sdtd status` shows what is down")

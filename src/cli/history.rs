@@ -132,7 +132,7 @@ fn read_events(log: &Path) -> anyhow::Result<Vec<Event>> {
     report::read_log(log).with_context(|| format!("can't read {}", log.display()))
 }
 
-/// Prints the output of an earlier run again, from its log.
+/// Prints the output of an earlier run again from its log, as text or JSON; it executes nothing.
 fn replay_run(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {
     let events = read_events(log)?;
     let out = standard_output();

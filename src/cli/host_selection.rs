@@ -40,7 +40,8 @@ fn find_hosts(known: &[&HostName], on: &[String]) -> Result<Vec<HostName>, Comma
     Ok(hosts)
 }
 
-/// Fetches facts; returns the hosts of the role of `count_key`, then `new_hosts`; fails unless it grows to `count`.
+/// Queries the hosts, and returns a role's present hosts plus `new_hosts`; fails unless that grows it to `count`.
+/// `count_key` is the inventory key that names the role in `service`.
 ///
 /// # Errors
 /// When the records can't be read, or the hosts are not what the number asks for.
@@ -69,7 +70,7 @@ fn host_name_error(code: ErrorCode, cause: String, help: &str) -> CommandFailure
     )
 }
 
-/// Creates the error for a placement that is not allowed.
+/// Creates the refusal for `--on` hosts that do not fit a role's members or their wanted number.
 fn placement_error(cause: impl Into<String>, help: impl Into<String>) -> CommandFailure {
     CommandFailure::new(
         FailureKind::Refused,

@@ -132,7 +132,7 @@ fn ask_for_draft(
     })
 }
 
-/// Returns the question for the cluster's name. The default is the name of the present folder, if valid.
+/// Returns the question for the cluster's name; the default is the current folder's name if valid, else `my-cluster`.
 fn cluster_question() -> OptionQuestion<'static> {
     let here = std::env::current_dir().unwrap_or_default();
     let here = here
@@ -187,7 +187,7 @@ fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, Co
     Ok(DraftHosts::Ssh { user, hosts })
 }
 
-/// Parses the number of hosts on this machine, from 1 to 200.
+/// Parses how many hosts to simulate on this machine; fails unless it is from 1 to 200.
 fn parse_local_count(text: &str) -> Result<DraftHosts, CommandFailure> {
     let n = text.parse().ok().filter(|n| (1..=200).contains(n));
     n.map(DraftHosts::Local).ok_or_else(|| {
@@ -356,13 +356,13 @@ fn parse_count(
             "write a number",
         ));
     };
-    match placement_problem(&RolePlacement::Count(n), rule, (host_count, 1)) {
+    match placement_problem(&RolePlacement::Count(n), rule, host_count, 1) {
         Some((cause, help)) => Err(usage_error(cause, &help)),
         None => Ok(n),
     }
 }
 
-/// Checks the text of the new inventory as other commands do. Returns its warnings, or fails with its errors.
+/// Validates the text of a new inventory without writing it; returns its warnings, or fails with its errors.
 fn check_draft(
     global: &GlobalArgs,
     path: &Path,

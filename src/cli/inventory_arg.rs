@@ -43,7 +43,8 @@ impl InventoryArg {
         self.option.file.as_deref().or(self.positional.as_deref())
     }
 
-    /// Swaps inventory and `subject` (a `noun` such as "topic") if reversed; fails if only an inventory is given.
+    /// Swaps the arguments `subject` and inventory if reversed; fails if only an inventory file was given.
+    /// `noun` names the subject in the error, such as "topic".
     ///
     /// # Errors
     /// When only an inventory was named.
@@ -64,7 +65,7 @@ impl InventoryArg {
         Ok(())
     }
 
-    /// Swaps inventory and subject if they were given in reverse order: only the subject is an existing file.
+    /// Swaps the positional inventory with `subject` if only `subject` is an existing file: the user reversed them.
     pub fn swap_with_subject(&mut self, subject: &mut String) {
         let Some(inventory) = &mut self.positional else {
             return;
@@ -98,7 +99,7 @@ impl InventoryOption {
         InventoryArg { positional, option }
     }
 
-    /// Returns the inventory. Without `-i`, it is taken out of `arguments` if there are more than `subjects`.
+    /// Returns the inventory of `-i`, or else removes it from `arguments` if there are more than `subjects` of them.
     /// It is the last existing file there, or else the last argument.
     pub fn take_beyond(&self, subjects: usize, arguments: &mut Vec<String>) -> InventoryArg {
         let mut positional = None;

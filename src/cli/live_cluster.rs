@@ -48,7 +48,7 @@ pub async fn begin_silent_run(
     setup::begin_run(&global.without_screen(), opened, command, policy).await
 }
 
-/// Creates a prober without the instances that the inventory adds to a role, and that no deploy has created yet.
+/// Creates a prober (health checker) for the cluster, leaving out new members that are not deployed yet.
 pub fn create_deployed_prober(run: &CommandRun, facts: &Facts) -> Prober {
     let (mut view, joining) = (
         run.session.cluster_view(facts),
@@ -58,7 +58,7 @@ pub fn create_deployed_prober(run: &CommandRun, facts: &Facts) -> Prober {
     run.session.create_prober(view)
 }
 
-/// Starts to sample all hosts, instances and brokers, also those that do not answer now, with roles and health.
+/// Starts background sampling of the metrics and health of all hosts, instances and brokers, even unreachable ones.
 pub fn start_health_collector(run: &CommandRun, facts: &Facts) -> Collector {
     let (mut collector, prober) = (Collector::default(), create_deployed_prober(run, facts));
     if let Ok(mut service) = MessageService::find(run, facts) {
@@ -99,7 +99,7 @@ impl MessageService {
         })
     }
 
-    /// Replaces the client by one that logs in as a program would; fails if the login may not use this topic at all.
+    /// Switches the client to a user's login and permissions; fails if that login may neither read nor write `topic`.
     pub async fn use_login(
         &mut self,
         login: &LoginName,
@@ -118,7 +118,7 @@ impl MessageService {
             .into())
     }
 
-    /// Starts a collector that samples the brokers.
+    /// Starts to sample this service's brokers in the background, and returns the collector that holds the samples.
     pub fn start_collector(&self) -> Collector {
         let mut collector = Collector::default();
         collector.watch_brokers(&self.client, &self.brokers);

@@ -32,7 +32,8 @@ pub struct LockRequirementsArgs {
     python: Vec<String>,
 }
 
-/// Runs `sdtd lock-requirements`: writes the lock file beside the requirements, or replaces it. Contacts no host.
+/// Runs `sdtd lock-requirements`: resolves Python requirements for the hosts' platforms into a `.lock` file.
+/// The file is written beside the requirements, or replaced. Contacts no host.
 ///
 /// # Errors
 /// When a file can't be read or written, or a requirement has no wheel for one of the platforms.

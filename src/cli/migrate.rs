@@ -11,7 +11,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
 use sdtd_run::session::RequestedAction;
 
-use super::deploy::{apply_request, confirm_by_name};
+use super::deploy::{RequestedChange, apply_request, confirm_by_name};
 use super::history::TimingsArg;
 use super::inventory_edit::{self, InventoryEdit};
 use super::roll_args::RollArgs;
@@ -66,11 +66,9 @@ pub async fn run(global: &GlobalArgs, args: &MigrateArgs) -> Result<(), CommandF
             "After this the cluster can't return from `{}` to `{}`.",
             way.to, way.from
         );
-        let asked = (
-            "finalizing needs your confirmation, and there is no terminal to ask on",
-            what.as_str(),
-        );
-        if let Err(failure) = confirm_by_name(global, &run, asked).await {
+        let no_terminal_error =
+            "finalizing needs your confirmation, and there is no terminal to ask on";
+        if let Err(failure) = confirm_by_name(global, &run, no_terminal_error, &what).await {
             return Err(run
                 .end_with_failure(Some(failure), "nothing was changed")
                 .await);
@@ -81,10 +79,12 @@ pub async fn run(global: &GlobalArgs, args: &MigrateArgs) -> Result<(), CommandF
         false => RequestedAction::default(),
     };
     let request = args.roll.request(action);
-    apply_request(global, run, (request, edit), &args.timings).await
+    let change = RequestedChange { request, edit };
+    apply_request(global, run, change, &args.timings).await
 }
 
-/// Opens the inventory with the setting's new value (old for `--undo`); also returns the unwritten edit and migration.
+/// Finds the named migration, and opens the inventory with its target value (source for `--undo`) set in memory.
+/// Returns the inventory, the unwritten edit (`None` if nothing changes), and the migration.
 fn open_with_migration(
     global: &GlobalArgs,
     args: &MigrateArgs,

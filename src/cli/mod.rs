@@ -128,7 +128,7 @@ pub struct GlobalArgs {
 }
 
 impl GlobalArgs {
-    /// Returns these arguments with `--quiet` and without `--json`, for commands that print results themselves.
+    /// Returns a copy with `--quiet` on and `--json` off, which hides progress for commands that print their own.
     fn without_screen(&self) -> Self {
         Self {
             quiet: true,
@@ -137,7 +137,7 @@ impl GlobalArgs {
         }
     }
 
-    /// Returns these arguments with `--yes`, for commands that run unattended and change nothing.
+    /// Returns a copy with `--yes` set, so that a command that runs unattended never asks the user.
     fn without_questions(&self) -> Self {
         Self {
             yes: true,
@@ -154,7 +154,7 @@ impl GlobalArgs {
         }
     }
 
-    /// Returns the format of messages: the given one, else JSON with `--json`, else text.
+    /// Returns the format in which topic messages are read or printed: `given`, else JSON with `--json`, else text.
     fn message_format(&self, given: Option<MessageFormat>) -> MessageFormat {
         given.unwrap_or(if self.json {
             MessageFormat::Json

@@ -90,7 +90,8 @@ impl SavedPlan {
         }
     }
 
-    /// Whether a plan that was made now has the same basis and, if this one is masked, shows the same changes.
+    /// Whether this saved plan may still be applied: the fresh plan `present` was made from the same inputs and state.
+    /// If this plan is masked, both must also show the same changes.
     pub fn is_still_valid(&self, present: &Plan) -> bool {
         let shown = Plan {
             waves: mask_all_secrets(present).waves,
@@ -102,7 +103,7 @@ impl SavedPlan {
     }
 }
 
-/// Returns a plan without known secrets, and without the values of keys such as `password`.
+/// Returns a copy of a plan with known secrets masked, and in its files also the values of keys such as `password`.
 fn mask_all_secrets(plan: &Plan) -> Plan {
     let mut plan = mask_plan(plan);
     let mask = SecretMask::default();

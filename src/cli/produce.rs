@@ -78,7 +78,8 @@ pub struct ProduceArgs {
 }
 
 impl ProduceArgs {
-    /// Opens all files at once, so that a missing one stops everything; else returns the arguments or standard input.
+    /// Returns the sources of lines to send: the opened `--file` files and message arguments, or else standard input.
+    /// All files are opened at once, so that a missing one fails before anything is sent.
     fn open_sources(&self) -> anyhow::Result<Vec<LineSource>> {
         let mut sources = Vec::new();
         for path in &self.file {
@@ -104,7 +105,7 @@ impl ProduceArgs {
         Ok(sources)
     }
 
-    /// Creates the input that sends messages for a topic to `sender`, at the rate and in the number asked for.
+    /// Creates the feeder that will turn lines or samples into messages for `sender`, with rate, count and partition.
     fn create_input(
         &self,
         global: &GlobalArgs,
@@ -138,7 +139,7 @@ impl ProduceArgs {
     }
 }
 
-/// Runs `sdtd produce`: sends lines or samples, waits until they are replicated, and says how many were.
+/// Runs `sdtd produce`: writes lines or generated samples to a topic, awaits acknowledgements, and prints the count.
 /// It refuses internal topics, and a message argument that names a file.
 ///
 /// # Errors
@@ -185,7 +186,7 @@ pub async fn run(global: &GlobalArgs, args: &ProduceArgs) -> Result<(), CommandF
         };
         let status = (!is_typed && !global.quiet).then(StatusLine::start);
         let (mut count, mut bytes) = (0, 0);
-        let written = service.client.produce(&options, close_on_stop(from_thread, run.session.stop.clone()), &mut |messages| {
+        let written = service.client.produce(&options, forward_until_stop(from_thread, run.session.stop.clone()), &mut |messages| {
             count += messages.len();
             bytes += messages.iter().map(|message| message.content.value_len()).sum::<usize>();
             if let Some(status) = &status {
@@ -210,7 +211,7 @@ pub async fn run(global: &GlobalArgs, args: &ProduceArgs) -> Result<(), CommandF
 }
 
 /// Starts a task that forwards messages to the returned channel, and closes it with a note on a stop request.
-fn close_on_stop(
+fn forward_until_stop(
     mut source: mpsc::Receiver<Vec<QueuedMessage>>,
     stop: StopSignal,
 ) -> mpsc::Receiver<Vec<QueuedMessage>> {

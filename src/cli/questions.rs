@@ -33,7 +33,7 @@ impl<'a> OptionQuestion<'a> {
 }
 
 impl QuestionMode {
-    /// Returns the mode of a command: it asks if there is a terminal, unless `--yes` is given.
+    /// Returns the mode that asks the user if there is a terminal and `--yes` is not given.
     pub fn new(global: &GlobalArgs) -> Self {
         Self(!global.yes && report::can_ask())
     }
@@ -64,7 +64,7 @@ impl QuestionMode {
     }
 }
 
-/// Creates a usage error with a remedy, which may be empty.
+/// Creates an invalid-argument failure (a usage error) from a cause and a help text, which is left out if empty.
 pub fn usage_error(cause: impl Into<String>, help: &str) -> CommandFailure {
     let problem = Problem::new(ErrorCode::InvalidArgument, cause);
     let problem = if help.is_empty() {

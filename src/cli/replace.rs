@@ -10,11 +10,11 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_run::session::RequestedAction;
 
-use super::deploy::apply_request;
+use super::deploy::{RequestedChange, apply_request};
 use super::history::TimingsArg;
 use super::inventory_edit::{self, InventoryEdit};
 use super::roll_args::AcceptOutageArg;
-use super::scale::MovingArgs;
+use super::scale::ThrottleArg;
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
@@ -29,14 +29,15 @@ pub struct ReplaceArgs {
     #[command(flatten)]
     inventory: InventoryArg,
     #[command(flatten)]
-    moving: MovingArgs,
+    moving: ThrottleArg,
     #[command(flatten)]
     accept: AcceptOutageArg,
     #[command(flatten)]
     timings: TimingsArg,
 }
 
-/// Runs `sdtd replace`: restores the instances of a dead host, on the same host or on another one.
+/// Runs `sdtd replace`: asks, then rebuilds a dead host's instances from replicas, there or on the host of `--with`.
+/// With `--with` it also edits the inventory.
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
@@ -63,16 +64,12 @@ pub async fn run(global: &GlobalArgs, args: &ReplaceArgs) -> Result<(), CommandF
         None => RequestedAction::RestoreHost { host, throttle },
         Some(by) => RequestedAction::ReplaceHost { host, by, throttle },
     };
-    apply_request(
-        global,
-        run,
-        (args.accept.request(action), edit),
-        &args.timings,
-    )
-    .await
+    let request = args.accept.request(action);
+    let change = RequestedChange { request, edit };
+    apply_request(global, run, change, &args.timings).await
 }
 
-/// Opens the inventory with `host` replaced in memory, and returns that edit; `replacement` must be another listed host.
+/// Opens the inventory with `host` replaced by another listed host in memory; also returns the unwritten edit.
 fn open_with_replacement(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -97,9 +94,8 @@ fn open_with_replacement(
     )?;
     let edit_inventory = |catalog: &Catalog, text: &str| {
         let is_host_list =
-            |service: &str, key: &str| key == "on" || lists_role_hosts(catalog, service, key);
-        let names = (host.as_str(), replacement.as_str());
-        replace_host(text, names, &is_host_list).map_err(|error| {
+            |service: &str, key: &str| key == "on" || is_role_hosts_key(catalog, service, key);
+        replace_host(text, host.as_str(), replacement.as_str(), &is_host_list).map_err(|error| {
             let help = format!(
                 "remove {host} from the inventory yourself, and run the same command again"
             );
@@ -113,7 +109,7 @@ fn open_with_replacement(
 }
 
 /// Whether `key` is the inventory key for the number or the hosts of one of a service's roles; false if it is unknown.
-fn lists_role_hosts(catalog: &Catalog, service: &str, key: &str) -> bool {
+fn is_role_hosts_key(catalog: &Catalog, service: &str, key: &str) -> bool {
     let folder = catalog.iter().find(|(name, _)| name.as_str() == service);
     let mut roles = folder
         .into_iter()
@@ -121,7 +117,7 @@ fn lists_role_hosts(catalog: &Catalog, service: &str, key: &str) -> bool {
     roles.any(|role| role.count.inventory_key() == Some(key))
 }
 
-/// Fails if the inventory has no such host. `more` is added to the remedy.
+/// Fails if the inventory has no such host; the error's help lists the hosts, followed by the text `more`.
 fn check_host_exists(
     opened: &OpenedInventory,
     host: &HostName,

@@ -62,7 +62,8 @@ pub async fn run(global: &GlobalArgs, args: &RestoreArgs) -> Result<(), CommandF
     result
 }
 
-/// Checks the backup and the stores, shows what will happen, asks the user, and acquires the cluster's lock.
+/// Prepares a restore, shows it, asks the user, and locks the cluster; also returns the stores' clients to stop.
+/// Fails if a store has data and `--replace` is not given.
 async fn confirm_and_lock(
     global: &GlobalArgs,
     args: &RestoreArgs,
@@ -84,11 +85,10 @@ async fn confirm_and_lock(
     if present.is_empty() {
         ask_to_continue(global, run).await?;
     } else {
-        let texts = (
-            "replacing data needs your confirmation, and there is no terminal to ask on",
-            "The backup will replace data that the cluster has now.",
-        );
-        confirm_by_name(global, run, texts).await?;
+        let no_terminal_error =
+            "replacing data needs your confirmation, and there is no terminal to ask on";
+        let consequence = "The backup will replace data that the cluster has now.";
+        confirm_by_name(global, run, no_terminal_error, consequence).await?;
     }
     if !global.yes && !args.replace {
         // Clients may have written while the question was open.
@@ -97,7 +97,7 @@ async fn confirm_and_lock(
     Ok((restore, clients, run.acquire_lock(global).await?))
 }
 
-/// Returns a line for each store that has data; fails if there are any, unless the user lets them be replaced.
+/// Queries the stores, and returns a line for each that has data; fails if any has, unless `--replace` is given.
 async fn describe_present_data(
     args: &RestoreArgs,
     restore: &PreparedRestore,
@@ -152,7 +152,7 @@ fn describe_restore(
     lines.join("\n") + "\n"
 }
 
-/// Stops the clients, restores and compares the stores, and starts the clients only if all counts agree.
+/// Stops the clients, restores the stores, compares counts, and restarts the clients on success unless `--no-start`.
 /// Returns the result, and a summary with the headline and the next steps.
 async fn apply_restore(
     args: &RestoreArgs,
@@ -200,7 +200,7 @@ async fn apply_restore(
     (result, summary)
 }
 
-/// Returns the commands that start the stopped clients.
+/// Returns the `sdtd` command lines with which the user can start the jobs and services that a restore stopped.
 fn start_commands(clients: &StoreClients) -> Vec<String> {
     let option = match clients.job_start {
         JobStart::Fresh => " --fresh",

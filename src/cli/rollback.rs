@@ -22,7 +22,7 @@ pub struct RollbackArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd rollback`: restores what each host had before its last change.
+/// Runs `sdtd rollback`: asks, restores what each host had before its last change, and verifies the cluster.
 ///
 /// # Errors
 /// As the exit codes tell; when nothing is known of an earlier state.
@@ -30,5 +30,5 @@ pub async fn run(global: &GlobalArgs, args: &RollbackArgs) -> Result<(), Command
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "rollback", UnreachablePolicy::Fatal).await?;
     let request = args.roll.request(RequestedAction::Rollback);
-    apply_request(global, run, (request, None), &args.timings).await
+    apply_request(global, run, request.into(), &args.timings).await
 }

@@ -14,7 +14,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_run::session::{DataMoveOptions, Request, RequestedAction};
 
-use super::deploy::apply_request;
+use super::deploy::{RequestedChange, apply_request};
 use super::history::TimingsArg;
 use super::inventory_edit;
 use super::roll_args::{AcceptOutageArg, RollArgs};
@@ -41,7 +41,7 @@ pub struct ScaleArgs {
     #[arg(long, value_name = "HOST", value_delimiter = ',')]
     on: Vec<String>,
     #[command(flatten)]
-    moving: MovingArgs,
+    moving: ThrottleArg,
     #[command(flatten)]
     replicas: ReplicasArg,
     #[command(flatten)]
@@ -56,7 +56,7 @@ pub struct RebalanceArgs {
     #[command(flatten)]
     inventory: InventoryArg,
     #[command(flatten)]
-    moving: MovingArgs,
+    moving: ThrottleArg,
     #[command(flatten)]
     replicas: ReplicasArg,
     /// Cancel unfinished moves of an earlier run: partitions return to their earlier brokers, throttles are removed.
@@ -78,14 +78,14 @@ struct ReplicasArg {
 
 /// The option `--throttle`, which limits how fast data move between members.
 #[derive(Debug, Args)]
-pub(super) struct MovingArgs {
+pub(super) struct ThrottleArg {
     /// Limit how many bytes per second a member sends and receives while data move, such as `20M`; `none` for no
     /// limit.
     #[arg(long, value_name = "BYTES", default_value = THROTTLE, value_parser = parse_rate)]
     throttle: ByteRate,
 }
 
-impl MovingArgs {
+impl ThrottleArg {
     /// Returns the limit in bytes per second; `None` without a limit.
     pub(super) fn bytes_per_second(&self) -> Option<u64> {
         self.throttle.0
@@ -130,7 +130,7 @@ fn parse_rate(text: &str) -> Result<ByteRate, String> {
 struct RoleCounts(Vec<(String, u16)>);
 
 impl Args for RoleCounts {
-    /// Adds a flag for each role that can be scaled, also of the user's own services, unless `scale` has such a flag.
+    /// Adds a flag such as `--brokers N` for each scalable role in the catalog, unless `scale` has a flag of that name.
     fn augment_args(cmd: clap::Command) -> clap::Command {
         // Only `scale` itself needs the descriptors read.
         cmd.defer(|cmd| {
@@ -151,14 +151,14 @@ impl Args for RoleCounts {
         })
     }
 
-    /// Adds the same flags as [`Self::augment_args`].
+    /// Adds a member-count flag for each role that can be scaled, exactly as [`Self::augment_args`] does.
     fn augment_args_for_update(cmd: clap::Command) -> clap::Command {
         Self::augment_args(cmd)
     }
 }
 
 impl FromArgMatches for RoleCounts {
-    /// Collects the flags that were given, with their numbers.
+    /// Collects the member-count flags that were given, such as `--brokers 5`, with their numbers.
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let read_count = |id: &clap::Id| {
             let flag = id.as_str().strip_prefix(COUNT_FLAG_PREFIX)?;
@@ -167,7 +167,7 @@ impl FromArgMatches for RoleCounts {
         Ok(Self(matches.ids().filter_map(read_count).collect()))
     }
 
-    /// Replaces all numbers by those that were given.
+    /// Replaces all stored member counts by those in `matches`; it does not merge them.
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         *self = Self::from_arg_matches(matches)?;
         Ok(())
@@ -214,7 +214,7 @@ fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
     flags
 }
 
-/// Runs `sdtd scale`: changes the number of a role's members in the inventory, and deploys that.
+/// Runs `sdtd scale`: asks, writes new numbers of members to the inventory, and deploys that, moving data as needed.
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
@@ -231,7 +231,9 @@ pub async fn run(global: &GlobalArgs, args: &ScaleArgs) -> Result<(), CommandFai
     let edit_inventory = |catalog: &Catalog, text: &str| set_counts(catalog, text, &counts);
     let (opened, edit) = inventory_edit::open_with_edit(global, &args.inventory, edit_inventory)?;
     let run = setup::begin_run(global, opened, "scale", UnreachablePolicy::Fatal).await?;
-    apply_request(global, run, (scale_request(args), edit), &args.timings).await
+    let request = scale_request(args);
+    let change = RequestedChange { request, edit };
+    apply_request(global, run, change, &args.timings).await
 }
 
 /// Runs `sdtd scale --on`: asks, writes a role's hosts to the inventory, and grows it to `count` members on them.
@@ -266,7 +268,9 @@ async fn scale_onto_hosts(
         }
     };
     run.session.cluster = opened.loaded.cluster;
-    apply_request(global, run, (scale_request(args), edit), &args.timings).await
+    let request = scale_request(args);
+    let change = RequestedChange { request, edit };
+    apply_request(global, run, change, &args.timings).await
 }
 
 /// Creates the request to scale, with the options for moving data and for restarts.
@@ -276,14 +280,14 @@ fn scale_request(args: &ScaleArgs) -> Request {
 }
 
 /// Returns the options for moving data: the limit in bytes per second, and the least number of replicas.
-fn data_move_options(moving: &MovingArgs, replicas: &ReplicasArg) -> DataMoveOptions {
+fn data_move_options(moving: &ThrottleArg, replicas: &ReplicasArg) -> DataMoveOptions {
     DataMoveOptions {
         throttle: moving.bytes_per_second(),
         min_replication: replicas.replicas,
     }
 }
 
-/// Runs `sdtd rebalance`: distributes data evenly among the members, or cancels unfinished moves.
+/// Runs `sdtd rebalance`: asks, then spreads data evenly among the members, or with `--cancel` undoes unfinished moves.
 ///
 /// # Errors
 /// As the exit codes tell.
@@ -297,13 +301,8 @@ pub async fn run_rebalance(
         true => RequestedAction::CancelMoves,
         false => RequestedAction::Rebalance(data_move_options(&args.moving, &args.replicas)),
     };
-    apply_request(
-        global,
-        run,
-        (args.accept.request(action), None),
-        &args.timings,
-    )
-    .await
+    let request = args.accept.request(action);
+    apply_request(global, run, request.into(), &args.timings).await
 }
 
 /// Returns the number of members for each flag or `SERVICE.ROLE` that was given; fails if there is none.
@@ -327,7 +326,7 @@ fn requested_counts(args: &ScaleArgs) -> Result<Vec<(String, u16)>, CommandFailu
     Ok(counts)
 }
 
-/// Creates a usage error.
+/// Creates an invalid-argument failure (a usage error) with this cause.
 fn usage_error(cause: String) -> CommandFailure {
     CommandFailure::from_cause(FailureKind::Usage, ErrorCode::InvalidArgument, cause)
 }

@@ -17,7 +17,7 @@ use sdtd_run::session::{Facts, RequestedAction, plan_failure};
 
 use crate::report::standard_output;
 
-use super::deploy::apply_request;
+use super::deploy::{RequestedChange, apply_request};
 use super::history::TimingsArg;
 use super::inventory_edit::open_with_edit;
 use super::live_cluster::with_reachable_hosts;
@@ -54,7 +54,7 @@ pub struct SecurityStepArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd security`: shows what is closed, switches TLS and logins on or off, or replaces or exports the authority.
+/// Runs `sdtd security`: shows the status, switches TLS and logins on or off, or replaces or exports the CA.
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless the user agrees.
@@ -84,7 +84,7 @@ pub async fn run(global: &GlobalArgs, command: &SecurityCommand) -> Result<(), C
     }
 }
 
-/// Sets `security:` to `switch` and deploys, or replaces the authority if `None`; `--finalize` takes the last step.
+/// Asks, sets `security:` to `switch` and deploys, or replaces the CA if `None`; `--finalize` takes the last step.
 async fn change_security(
     global: &GlobalArgs,
     args: &SecurityStepArgs,
@@ -109,19 +109,12 @@ async fn change_security(
         (None, true) => SecurityAction::FinalizeAuthority,
     };
     let run = setup::begin_run(global, opened, "security", UnreachablePolicy::Fatal).await?;
-    apply_request(
-        global,
-        run,
-        (
-            args.roll.request(RequestedAction::ChangeSecurity(action)),
-            edit,
-        ),
-        &args.timings,
-    )
-    .await
+    let request = args.roll.request(RequestedAction::ChangeSecurity(action));
+    let change = RequestedChange { request, edit };
+    apply_request(global, run, change, &args.timings).await
 }
 
-/// Probes the cluster, and prints its security phase, authorities, ports in the phase `closed`, and notes; or as JSON.
+/// Probes the cluster; prints as text or JSON its security phase, CAs, port exposure once fully secured, and notes.
 async fn print_security(
     global: &GlobalArgs,
     run: &CommandRun,

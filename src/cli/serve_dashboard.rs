@@ -76,7 +76,7 @@ pub async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
     let mut reloads = signal(SignalKind::hangup()).map_err(output_error)?;
     let settings: HostedSettings = read_json_file(&args.settings)?;
     hide_secrets(vec![settings.password.clone(), settings.peer_token.clone()]);
-    let guard = AccessGuard::new(check_access_options(&settings)?);
+    let guard = AccessGuard::new(build_access_options(&settings)?);
     let webhook = Some(&settings.webhook)
         .filter(|url| !url.is_empty())
         .map(|url| url.parse());
@@ -144,7 +144,7 @@ fn read_json_file<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
 }
 
 /// Returns the access options of a dashboard on a host, which allow no actions; fails if the password is too short.
-fn check_access_options(settings: &HostedSettings) -> Result<AccessOptions, Problem> {
+fn build_access_options(settings: &HostedSettings) -> Result<AccessOptions, Problem> {
     if settings.password.chars().count() < SHORTEST_PASSWORD {
         let cause =
             format!("the dashboard's password has fewer than {SHORTEST_PASSWORD} characters");
@@ -163,7 +163,8 @@ fn check_access_options(settings: &HostedSettings) -> Result<AccessOptions, Prob
     })
 }
 
-/// Reads the cluster's description, starts to sample this host, the brokers and the other dashboards, and waits briefly.
+/// Returns a hosted dashboard's live view: reads the cluster's files, and starts sampling this host, brokers and peers.
+/// It waits up to 2 seconds for the first samples.
 async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection, CommandFailure> {
     let description: ClusterDescription = read_json_file(&settings.description_file)?;
     let own_host = description
@@ -215,7 +216,7 @@ fn read_credentials(
     })))
 }
 
-/// Creates a prober that runs commands on its own host only, and opens the ports of the others over the network.
+/// Creates a prober that runs commands only on `own_host`, and reaches the other hosts only by direct TCP connections.
 fn create_prober(
     description: &ClusterDescription,
     own_host: &HostName,

@@ -307,7 +307,7 @@ fn print_findings(global: &GlobalArgs, results: &[(&Path, Vec<Findings>)]) -> st
     Ok(())
 }
 
-/// Prints the files that the inventory's instances of a folder's services get on empty hosts; fails without instances.
+/// Runs `sdtd service render`: prints the files that a folder's services would get, offline; fails without instances.
 fn print_service_files(
     global: &GlobalArgs,
     args: &RenderServiceArgs,

@@ -27,7 +27,7 @@ pub struct ServiceHandle {
 }
 
 impl ServiceHandle {
-    /// Reads the state of all hosts, and finds the first service whose descriptor has the wanted driver action.
+    /// Queries all hosts, and returns the first service for which `select_action` finds a driver action; fails if none.
     ///
     /// # Errors
     /// When a host can't be asked, or there is no such service; `does` is for that message, as in "supports topics".
@@ -89,7 +89,7 @@ impl ServiceHandle {
         self.driver.require_users()
     }
 
-    /// Creates a request to the service's driver.
+    /// Returns the context (action, service, cluster and connections) that calls to this service's driver take.
     pub fn driver_request(&self) -> DriverRequest<'_> {
         self.prober
             .driver_request(&self.action.action, &self.service, None)

@@ -17,8 +17,8 @@ use sdtd_driver::DriverRegistry;
 use sdtd_host::HostError;
 use sdtd_host::host_problems;
 use sdtd_inventory::{
-    Cluster, FindingSeverity, FindingStyle, Host, InventoryError, InventoryVariables,
-    LoadedInventory, ReadContext, find_secrets_source,
+    FindingSeverity, FindingStyle, Host, InventoryError, InventoryVariables, LoadedInventory,
+    ReadContext, find_secrets_source,
 };
 use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -33,7 +33,7 @@ use sdtd_run::session::{
     ConnectOptions, ConnectResult, HostConnector, Session, accept_host_keys, assign_local_roots,
     connect_hosts,
 };
-use sdtd_security::{ClusterSecrets, SecretStore};
+use sdtd_security::SecretStore;
 
 use crate::report;
 use crate::report::{Output, OutputFormat, OutputOptions, Reporters, SecretMask};
@@ -141,7 +141,7 @@ pub fn open_edited_inventory(
     })
 }
 
-/// Reads the secrets that an inventory's text names, and masks them in all output; `None` if the text has errors there.
+/// Opens the secret store that an inventory's text names, and masks its values in all output; `None` if unparsable.
 fn open_secret_store(
     path: &Path,
     text: &str,
@@ -234,7 +234,7 @@ impl UnreachablePolicy {
     }
 }
 
-/// The reporters of a run that has not connected to hosts yet, or never will.
+/// The output side of a run without host connections: its event sink, printing task, screen, ID and start time.
 pub struct RunReporters {
     /// The sink for the run's events.
     pub events: EventSink,
@@ -254,7 +254,7 @@ impl RunReporters {
     }
 }
 
-/// Starts the reporters of a run, which mask `password`, and reports its start and the inventory's warnings.
+/// Starts a run's output and log, with `password` masked, and emits the start event and the inventory's warnings.
 /// With [`UnreachablePolicy::Ignore`] the run writes no log.
 pub fn start_reporting(
     global: &GlobalArgs,
@@ -332,11 +332,24 @@ pub async fn begin_run(
         connect_with_questions(hosts, access.clone(), asks.clone())
     });
     let hosts = loaded.cluster.hosts.values().cloned().collect();
-    let connected = joiner.connect(hosts).await;
-    let knows = (loaded.cluster, catalog, package_cache(global, &dirs));
+    let (connected, missing) = joiner.connect(hosts).await;
     let session = Session {
+        cluster: loaded.cluster,
+        catalog,
+        connected_hosts: Arc::new(connected),
+        missing,
+        host_connector: joiner,
+        lost: Vec::new(),
+        drivers: create_drivers(),
+        events: events.clone(),
+        package_cache: Arc::new(package_cache(global, &dirs)),
+        forks: global.forks,
+        patience: global.patience,
+        relay_policy: global.relay_policy(),
+        stop: StopSignal::default(),
         secrets: secret_store.secrets().clone(),
-        ..create_session(global, knows, (joiner, connected), events.clone())
+        hide_secrets: report::hide_secrets,
+        seed: uuid::Uuid::new_v4().to_string(),
     };
     let questions = (unreachable_policy != UnreachablePolicy::Ignore).then(|| events.clone());
     let interrupts = handle_interrupts(&session.stop, questions);
@@ -368,33 +381,6 @@ pub async fn begin_run(
     Ok(run)
 }
 
-/// Creates the session of a command from its inventory, catalog, package cache and connections.
-fn create_session(
-    global: &GlobalArgs,
-    (cluster, catalog, cache): (Cluster, Catalog, PackageCache),
-    (joiner, (connected, missing)): (HostConnector, ConnectResult),
-    events: EventSink,
-) -> Session {
-    Session {
-        cluster,
-        catalog,
-        connected_hosts: Arc::new(connected),
-        missing,
-        host_connector: joiner,
-        lost: Vec::new(),
-        drivers: create_drivers(),
-        events,
-        package_cache: Arc::new(cache),
-        forks: global.forks,
-        patience: global.patience,
-        relay_policy: global.relay_policy(),
-        stop: StopSignal::default(),
-        secrets: ClusterSecrets::default(),
-        hide_secrets: report::hide_secrets,
-        seed: uuid::Uuid::new_v4().to_string(),
-    }
-}
-
 /// Connects to hosts. If `asks` is set, asks the user about unknown host keys, and connects to those hosts too.
 async fn connect_with_questions(
     hosts: Vec<Host>,
@@ -404,7 +390,7 @@ async fn connect_with_questions(
     let (mut connected, mut failed) = connect_hosts(&hosts, &access).await;
     if let Some(events) = asks {
         events.flush().await;
-        accept_host_keys(&hosts, &access, (&mut connected, &mut failed)).await;
+        accept_host_keys(&hosts, &access, &mut connected, &mut failed).await;
     }
     (connected, failed)
 }
@@ -483,7 +469,7 @@ pub fn self_invocation(global: &GlobalArgs, inventory: &Path) -> Result<SelfInvo
     })
 }
 
-/// Creates the registry of drivers for services' own protocols; it has the one driver that is built in.
+/// Creates the registry of protocol clients (drivers), with the only built-in one: that for the message brokers.
 #[must_use]
 pub fn create_drivers() -> DriverRegistry {
     DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::driver::KafkaDriver))
@@ -514,7 +500,7 @@ fn start_reporters(
     (events, reporters, screen)
 }
 
-/// Asks for the sudo password if `--ask-become-pass` was given.
+/// Prompts for the sudo password and returns it if `--ask-become-pass` was given; else returns `None`.
 fn ask_password(global: &GlobalArgs) -> Result<Option<String>, CommandFailure> {
     if !global.ask_become_pass {
         return Ok(None);
@@ -548,7 +534,7 @@ fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandl
 }
 
 impl CommandRun {
-    /// Saves the session's secrets if they have changed, and asks for a backup if they have a new authority.
+    /// Saves the session's secrets if they changed; warns the user to back them up if they hold a new CA key.
     ///
     /// # Errors
     /// When they can't be saved.
@@ -569,7 +555,7 @@ impl CommandRun {
         Ok(())
     }
 
-    /// Ends a failed run: reports the error, closes all connections, and returns the error without its problems.
+    /// Reports a failed run's summary and closes it; returns the failure without its problems, which are printed now.
     pub async fn end_with_failure(
         self,
         failure: Option<CommandFailure>,
@@ -604,7 +590,7 @@ impl CommandRun {
         VerificationState::of_cluster(&self.state_folder())
     }
 
-    /// Returns the folder for the logs of the cluster's runs.
+    /// Returns the folder on this machine for the cluster's run logs and other state.
     pub fn state_folder(&self) -> PathBuf {
         self.dirs
             .cluster_state_folder(self.session.cluster.name.as_str())
@@ -619,7 +605,10 @@ impl CommandRun {
         global: &GlobalArgs,
     ) -> Result<sdtd_host::lock::ClusterLock, CommandFailure> {
         let wait = std::time::Duration::from_secs(global.lock_wait);
-        let how = (wait, &self.session.stop);
+        let how = sdtd_host::lock::LockWait {
+            timeout: wait,
+            stop: &self.session.stop,
+        };
         sdtd_host::lock::acquire_lock(
             &self.session.connected_hosts,
             &self.session.host_state_paths(),

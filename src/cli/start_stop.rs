@@ -33,7 +33,7 @@ pub struct RestartArgs {
     roll: RollArgs,
 }
 
-/// Runs `sdtd start`: starts the selected instances that do not run.
+/// Runs `sdtd start`: asks, starts the selected instances that do not run, and shows the state of all.
 ///
 /// # Errors
 /// As the exit codes tell.
@@ -42,7 +42,7 @@ pub async fn run_start(global: &GlobalArgs, args: &StartStopArgs) -> Result<(), 
     connect_and_apply(global, "start", args, request).await
 }
 
-/// Runs `sdtd stop`: stops the selected instances.
+/// Runs `sdtd stop`: shows the plan, asks, and stops the selected instances (all by default).
 ///
 /// # Errors
 /// As the exit codes tell.
@@ -51,7 +51,7 @@ pub async fn run_stop(global: &GlobalArgs, args: &StartStopArgs) -> Result<(), C
     connect_and_apply(global, "stop", args, request).await
 }
 
-/// Runs `sdtd restart`: restarts the selected instances one after another.
+/// Runs `sdtd restart`: asks, then does a rolling restart of the selected instances (all by default).
 ///
 /// # Errors
 /// As the exit codes tell.
@@ -82,5 +82,5 @@ async fn connect_and_apply(
 ) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, command, UnreachablePolicy::Fatal).await?;
-    apply_request(global, run, (request, None), &args.timings).await
+    apply_request(global, run, request.into(), &args.timings).await
 }

@@ -152,7 +152,7 @@ async fn print_status(
     if healthy { Ok(()) } else { Err(unwell) }
 }
 
-/// Returns the cells of an instance's table row.
+/// Returns an instance's table cells: name, state, role, version, uptime, memory, address and health.
 fn table_cells(row: &InstanceRow) -> Vec<String> {
     vec![
         row.instance.clone(),

@@ -20,7 +20,7 @@ pub struct TopArgs {
     once: bool,
 }
 
-/// Runs `sdtd top` until the user quits, or prints one snapshot with `--once`, with `--json`, or without a terminal.
+/// Runs `sdtd top`: shows live cluster metrics until quit, or one snapshot with `--once`, `--json` or no terminal.
 ///
 /// # Errors
 /// When no host can be reached.

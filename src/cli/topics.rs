@@ -239,7 +239,7 @@ async fn run_topics_command(
     }
 }
 
-/// Returns the default replication factor: the number of instances that serve clients, three at most.
+/// Returns the default replication factor: the number of the service's instances that serve clients, three at most.
 fn default_replication(view: &ClusterView, service: &ServiceName) -> i16 {
     i16::try_from(view.client_facing_instances(service).take(3).count()).unwrap_or(3)
 }
@@ -317,7 +317,8 @@ fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFail
         .map_err(output_error)
 }
 
-/// Shows the changes that `wanted` needs, asks, and applies them under the lock; refuses if they differ by then.
+/// Creates or alters topics to match `wanted`: shows the changes, asks, and applies them under the cluster's lock.
+/// It refuses if the needed changes differ once the user has answered.
 async fn confirm_and_change_topics(
     global: &GlobalArgs,
     run: &CommandRun,

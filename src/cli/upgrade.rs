@@ -10,7 +10,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
 use sdtd_run::session::RequestedAction;
 
-use super::deploy::apply_request;
+use super::deploy::{RequestedChange, apply_request};
 use super::history::TimingsArg;
 use super::inventory_arg::InventoryOption;
 use super::inventory_edit;
@@ -44,7 +44,7 @@ pub struct UpgradeArgs {
     timings: TimingsArg,
 }
 
-/// The service to upgrade, and what to do.
+/// The parsed request of `sdtd upgrade`: the service, and whether to change its version or to finalize it.
 struct UpgradeRequest {
     service: ServiceName,
     upgrade: UpgradeAction,
@@ -58,7 +58,7 @@ enum UpgradeAction {
     Finalized,
 }
 
-/// Runs `sdtd upgrade`: changes a service's version in the inventory and deploys it, or finalizes the upgrade.
+/// Runs `sdtd upgrade`: asks, then sets a service's version in the inventory and deploys it, or finalizes the upgrade.
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
@@ -83,7 +83,8 @@ pub async fn run(global: &GlobalArgs, args: &UpgradeArgs) -> Result<(), CommandF
         UpgradeAction::Finalized => RequestedAction::FinalizeUpgrade(service),
     };
     let request = args.roll_args.request(action);
-    apply_request(global, run, (request, edit), &args.timings).await
+    let change = RequestedChange { request, edit };
+    apply_request(global, run, change, &args.timings).await
 }
 
 /// Separates service, version and inventory in the positional arguments. Fails if a version is given to `--finalize`.

@@ -24,7 +24,7 @@ impl UserFolders {
         self.state.join(cluster)
     }
 
-    /// Returns the folders: below `$SDTD_HOME` if that is set, else according to the XDG specification.
+    /// Returns sdtd's cache, state and data folders: below `$SDTD_HOME` if that is set, else the XDG ones.
     ///
     /// # Errors
     /// When there is no home directory.

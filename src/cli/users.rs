@@ -71,7 +71,7 @@ pub async fn run(global: &GlobalArgs, command: &UsersCommand) -> Result<(), Comm
             |descriptor| descriptor.security.users.as_ref(),
             "has users",
         )?;
-        let users = UserCommands {
+        let users = UsersContext {
             global,
             run,
             service,
@@ -86,14 +86,14 @@ pub async fn run(global: &GlobalArgs, command: &UsersCommand) -> Result<(), Comm
 }
 
 /// The global options, the run and the service with which the subcommands of `sdtd users` work.
-struct UserCommands<'a> {
+struct UsersContext<'a> {
     global: &'a GlobalArgs,
     run: &'a CommandRun,
     service: ServiceHandle,
 }
 
-impl UserCommands<'_> {
-    /// Prints the inventory's logins with what a deploy would change, and those that only the cluster has.
+impl UsersContext<'_> {
+    /// Prints, as a table or JSON, the inventory's logins with permissions and pending changes, and unlisted logins.
     async fn list_logins(&self) -> Result<(), CommandFailure> {
         let wanted = &self.run.session.cluster.security.logins;
         let found = self
@@ -145,7 +145,7 @@ impl UserCommands<'_> {
         .map_err(output_error)
     }
 
-    /// Writes the file of the authorities, and prints a client's settings with the password unmasked.
+    /// Writes the CA certificate file, and prints a login's client settings, password unmasked, as text or JSON.
     fn show_settings(&self, args: &ShowUserArgs, facts: &Facts) -> Result<(), CommandFailure> {
         let (session, users) = (&self.run.session, self.service.require_users()?);
         let logins = &session.cluster.security.logins;

@@ -175,7 +175,7 @@ where
     }
 }
 
-/// Reports the result of a check, and returns whether it passed.
+/// Emits the result of a check as an event, and returns whether it passed; "not yet" counts as failed.
 fn report_check(events: &EventSink, check: &VerifyCheck, answer: ProbeAnswer) -> bool {
     let has_passed = answer.is_yes();
     let outcome = match answer {

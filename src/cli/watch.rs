@@ -60,7 +60,7 @@ pub struct WatchArgs {
 }
 
 impl WatchArgs {
-    /// Returns where alerts are sent.
+    /// Returns where alerts are sent: the webhook and the shell command, each if given.
     fn alert_channels(&self) -> AlertChannels {
         AlertChannels {
             webhook: self.webhook.clone(),
@@ -95,7 +95,8 @@ impl WatchMemory {
     }
 }
 
-/// Runs `sdtd watch`: checks the cluster once or until Ctrl-C and sends alerts; `--test` only sends a made-up one.
+/// Runs `sdtd watch`: checks the cluster once or until Ctrl-C, sends alerts, and makes the backups that are due.
+/// `--test` only sends a made-up alert.
 ///
 /// # Errors
 /// When the inventory is wrong at the start; with `--once` also when an alert is open or can't be sent.
@@ -216,8 +217,8 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     }
 }
 
-/// Feeds the tracker for up to 2 minutes, until no short alert delay is pending or a run is active.
-/// Returns the last snapshot.
+/// Samples into `tracker` for up to 2 minutes, until new alerts have lasted or ended; returns the last snapshot.
+/// It waits only for alerts with a short delay, and not while a run is active.
 async fn wait_for_pending_alerts(
     collector: &Collector,
     args: &WatchArgs,
@@ -283,7 +284,7 @@ fn print_notification(
     printed.map_err(output_error)
 }
 
-/// Prints the time and the result of a check, unless the output is quiet or JSON.
+/// Prints a line with the time and the open alerts, or that a run is active; nothing if the output is quiet or JSON.
 fn print_check(
     global: &GlobalArgs,
     has_active_run: bool,

@@ -62,10 +62,10 @@ pub(super) enum Permission {
     Actions,
 }
 
-/// The status and the sentence with which a request is refused.
+/// The HTTP status and the message with which a request is refused.
 pub(super) type HttpRefusal = (StatusCode, &'static str);
 
-/// Checks requests against the options, the session cookie and the one-time token.
+/// Decides whether a dashboard request is allowed, by its host name, origin, login and permission; holds the secrets.
 pub struct AccessGuard {
     /// What the command line allows.
     pub(super) options: AccessOptions,
@@ -90,21 +90,22 @@ impl AccessGuard {
         }
     }
 
-    /// Returns the link that logs one browser in. The token follows `#`, so it reaches no log and no link preview.
+    /// Returns the dashboard's URL with the current one-time token, which logs one browser in.
+    /// The token follows `#`, so it reaches no log and no link preview.
     #[must_use]
     pub fn login_link(&self) -> String {
         let token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
         format!("http://{}/#token={token}", self.options.address)
     }
 
-    /// Whether browsers log in by a link: only this machine can connect, and its user sees the terminal.
+    /// Whether browsers log in by a one-time link: only if the dashboard runs on the operator's machine, on loopback.
     #[must_use]
     pub fn uses_login_link(&self) -> bool {
         self.options.address.ip().is_loopback()
             && matches!(self.options.place, DashboardPlace::Operator)
     }
 
-    /// Accepts requests for these names of the cluster and its hosts, instead of the previous ones.
+    /// Replaces the names of the cluster and its hosts that a request's `Host` header may have.
     pub fn replace_cluster_names(&self, names: Vec<String>) {
         *self
             .cluster_names
@@ -125,7 +126,7 @@ impl AccessGuard {
         })
     }
 
-    /// Whether the options allow routes with this permission at all.
+    /// Whether this dashboard offers routes with this permission at all, given its options and where it runs.
     pub(super) fn allows_permission(&self, permission: Permission) -> bool {
         match permission {
             Permission::Anonymous | Permission::Read => true,

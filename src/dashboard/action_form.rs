@@ -86,7 +86,7 @@ impl ActionChoices {
 }
 
 impl ActionForm {
-    /// Returns the arguments of the equivalent command; `None` if a name is not a choice, or looks like an option.
+    /// Returns the sdtd arguments that run this action; `None` if a name is not in `choices`, or looks like an option.
     pub fn to_arguments(&self, choices: &ActionChoices) -> Option<Vec<String>> {
         let Self {
             target,

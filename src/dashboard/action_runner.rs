@@ -57,7 +57,7 @@ struct ActionProcess {
 }
 
 impl ActionProcess {
-    /// Returns the progress of the process. A last line that ends as a prompt does is a question.
+    /// Returns the child's command, output and exit code so far; a prompt on its last line is split off as a question.
     fn read_progress(&mut self) -> ActionProgress {
         let exit = self
             .child
@@ -86,14 +86,14 @@ impl ActionProcess {
     }
 }
 
-/// Starts actions, and keeps the last one.
+/// Runs one sdtd command at a time as a child process for the dashboard, and keeps the last one with its output.
 #[derive(Default)]
 pub(super) struct ActionRunner {
     current: Mutex<Option<Arc<Mutex<ActionProcess>>>>,
 }
 
 impl ActionRunner {
-    /// Returns the progress of the last action; `None` if there was none.
+    /// Returns the output, open question and exit code of the running or last action; `None` if there was none.
     pub fn current_progress(&self) -> Option<ActionProgress> {
         lock_mutex(&self.current)
             .as_ref()
@@ -176,7 +176,7 @@ impl ActionRunner {
         Ok(())
     }
 
-    /// Closes the action's input and sends Ctrl-C once, if it has this process ID; fails if there is no action.
+    /// Closes the action's input and sends SIGINT once, if it has this process ID; fails if there is no action.
     /// The action then ends after the steps under way.
     /// A second Ctrl-C would end the action in the middle of a step.
     pub fn interrupt_action(&self, pid: u32) -> io::Result<()> {

@@ -38,7 +38,7 @@ pub struct AlertSettings {
     pub messages_file: PathBuf,
 }
 
-/// Sends the alerts that begin or end for ever, whenever it is this dashboard's turn, and saves what any has sent.
+/// Each second for ever, sends one alert's begin or end if it is this dashboard's turn, and saves what all have sent.
 pub async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: AlertSettings) {
     let AlertSettings {
         channels,
@@ -95,7 +95,7 @@ struct AlertSender {
 }
 
 impl AlertSender {
-    /// Learns what the peers have sent, publishes whether this dashboard is willing, and returns whether it may send.
+    /// Merges the peers' sent alerts, publishes whether this dashboard is ready, and returns whether it may send now.
     fn update_turn(&mut self, dashboard: &Dashboard, peers: &PeerDashboards) -> bool {
         let now = Instant::now();
         if peers.are_all_hosts_silent() && dashboard.sender_state.borrow().failure.is_some() {
@@ -114,7 +114,7 @@ impl AlertSender {
         now >= self.turn_began + HANDOVER
     }
 
-    /// Tracks a snapshot's alerts, and returns the first begin or end to send; holds back those that a run causes.
+    /// Tracks a snapshot's alerts, returns the next begin or end to send; during a run, skips those that runs cause.
     /// The end of a trend is held back too, until this dashboard has watched long enough to tell.
     fn find_next_alert_change(
         &mut self,

@@ -16,7 +16,7 @@ pub(super) const STYLES: &[&str] = &["vendor/uplot-1.6.32.min.css", "dashboard.c
 /// The folder `web/`. A debug build embeds it too, since it may run on a host.
 pub(super) static WEB_FILES: Dir = include_dir!("$CARGO_MANIFEST_DIR/src/dashboard/web");
 
-/// Returns the text of a file in `web/`; `None` if there is none.
+/// Returns the text of a file of `web/` that is embedded in the binary; `None` if there is none.
 pub(super) fn read_web_file(path: &str) -> Option<String> {
     Some(WEB_FILES.get_file(path)?.contents_utf8()?.to_owned())
 }
@@ -30,7 +30,7 @@ pub(super) fn join_web_files(paths: &[&str]) -> String {
     texts.join("\n")
 }
 
-/// Returns a text that changes with the scripts and styles, so that browsers may keep them for ever.
+/// Returns a short hash of the embedded scripts and styles, which versions their URLs so that browsers may cache them.
 pub(super) fn compute_assets_version() -> String {
     sha256_hex(&(join_web_files(SCRIPTS) + &join_web_files(STYLES)))[..12].to_owned()
 }

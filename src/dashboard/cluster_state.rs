@@ -25,7 +25,7 @@ const RUN_COUNT: usize = 50;
 /// The seconds after which a condition that also occurs in normal work is shown, such as a new topic without a leader.
 const SETTLING_S: u64 = 6;
 
-/// A dashboard's collector, peers, prober and message client, with the cluster's diagram, scalable roles and drills.
+/// A dashboard's connections to a cluster for samples, probes and messages, with diagram, scalable roles and drills.
 /// It has everything about the cluster that only a run of sdtd changes.
 pub struct ClusterConnection {
     /// The collector. It samples all brokers, and all hosts or only the one on which it runs.
@@ -79,8 +79,8 @@ pub(super) struct StateBuilder {
 }
 
 impl StateBuilder {
-    /// Takes a snapshot, adds it to the timeline, and returns the state with the alerts that have lasted long enough.
-    /// It starts to diagnose instances that went down, but waits for no host.
+    /// Takes a snapshot, adds it to the timeline, starts to diagnose down instances, and returns the state for pages.
+    /// The state has only the alerts that have lasted long enough. It waits for no host.
     pub fn build_state(
         &mut self,
         connection: &Arc<ClusterConnection>,

@@ -35,7 +35,8 @@ pub(super) struct LogQuery {
     contains: String,
 }
 
-/// Answers with the last lines of the selected logs as HTML. It takes 3 seconds at most, whichever host is dead.
+/// Fetches the selected instances' logs, and answers with their last lines that contain the query's text, as HTML.
+/// It takes 3 seconds at most, whichever host is dead.
 pub(super) async fn send_log_lines(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<LogQuery>,
@@ -65,7 +66,7 @@ pub(super) async fn send_log_lines(
     ))
 }
 
-/// Returns template values with a log's last `count` lines, masked, or the error; a search reads only the last 500.
+/// Fetches an instance's log; returns template values: its last `count` lines with `contains`, masked, or the error.
 /// A search ignores case, and reads only the last 500 lines.
 async fn read_log_values(
     prober: &Prober,

@@ -61,7 +61,7 @@ pub(super) struct SearchQuery {
 }
 
 impl SearchQuery {
-    /// Returns the conditions of the form; fails with a sentence if one is malformed.
+    /// Returns the message filter for the form's key, text and field; fails with a text if the field is malformed.
     fn to_filter(&self) -> Result<MessageFilter, String> {
         let [key, contains, field] = [&self.key, &self.contains, &self.field]
             .map(|text| (!text.is_empty()).then(|| text.clone()));
@@ -76,7 +76,7 @@ impl SearchQuery {
         })
     }
 
-    /// Returns where reading starts: as given, else the start for a search that does not follow, else the last 10.
+    /// Parses `from`; if it is empty, returns the topic's start for a filtered search without follow, else the last 10.
     fn start_position(&self) -> Result<LogPosition, String> {
         let is_search = [&self.key, &self.contains, &self.field]
             .iter()
@@ -108,7 +108,8 @@ struct SearchSink {
 }
 
 impl SearchSink {
-    /// Reads the topic until its end, the limit of hits, or an error, which it returns as a sentence.
+    /// Consumes the topic from the query's start or resume offsets, and sends matching messages to the browser.
+    /// It ends at the topic's end unless it follows, at the limit of hits, or with an error text.
     async fn search_topic(&mut self, client: &dyn MessageClient) -> Result<(), String> {
         self.filter = self.query.to_filter()?;
         let topics = client
@@ -146,7 +147,7 @@ impl SearchSink {
         !self.query.follow && self.found >= HIT_LIMIT
     }
 
-    /// Takes the unsent hits, and returns an event with them and the progress; `ending` says why the search is over.
+    /// Takes the unsent hits, and renders them with the progress as a server-sent event; the last one with `ending`.
     fn take_report(&mut self, ending: Option<&'static str>) -> Event {
         let offsets: Vec<String> = self
             .offsets
@@ -174,7 +175,8 @@ impl SearchSink {
 }
 
 impl MessageSink for SearchSink {
-    /// Notes a message's offset, and keeps up to 100 unsent hits; returns `Break` at 100 hits, unless following.
+    /// Counts a message, notes its offset, and queues it if it matches; returns `Break` at 100 hits, unless following.
+    /// At most 100 hits are queued.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.query.read += 1;
         self.offsets.insert(message.partition, message.offset + 1);
@@ -192,7 +194,7 @@ impl MessageSink for SearchSink {
         }
     }
 
-    /// Sends a report if one is due and the browser keeps up; returns `Break` if the browser is gone.
+    /// Sends new hits and progress to the browser, at most twice a second; returns `Break` if the browser is gone.
     fn flush(&mut self) -> ControlFlow<()> {
         if self.reported_at.elapsed() >= REPORT_INTERVAL && self.events.capacity() > 0 {
             let report = self.take_report(None);
@@ -211,7 +213,7 @@ impl MessageSink for SearchSink {
     }
 }
 
-/// Returns the row of a message, with the beginnings of its key, value and headers as printable text.
+/// Returns template values for a message: position, time, size, and its key, value and headers, cut and escaped.
 fn message_values(message: &StoredMessage) -> Value {
     let content = &message.content;
     let headers = content.headers.iter().take(10).map(|(name, value)| {
@@ -240,7 +242,7 @@ fn escape_beginning(bytes: &[u8], limit: usize) -> String {
     text + if bytes.len() > limit { "…" } else { "" }
 }
 
-/// Returns the client for messages, or a sentence that says why there is none.
+/// Returns the connected client for reading messages, or an error text if there is none.
 fn find_client(dashboard: &Dashboard) -> Result<Arc<dyn MessageClient>, String> {
     let connection = dashboard.current_state().connection.clone();
     let client = connection.and_then(|connection| connection.client.clone());
@@ -326,7 +328,7 @@ impl MessageSink for FirstMessageSink {
     fn show_note(&mut self, _: &str) {}
 }
 
-/// Answers with the exact bytes of a message's value, as a file that no browser displays.
+/// Reads the message at a topic's partition and offset, and answers with its raw value as a download, or with 404.
 pub(super) async fn download_message(
     State(dashboard): State<Arc<Dashboard>>,
     Query(MessageAddress {

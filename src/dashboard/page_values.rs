@@ -15,7 +15,7 @@ use crate::report::{Output, PlainReporter, SecretMask, Verbosity, read_log, repl
 use super::cluster_state::ClusterState;
 use super::translation::PageLanguage;
 
-/// A run or an instance's transition, with its time and text, as the charts mark it and the overview lists it.
+/// An event that the charts mark and the overview lists, with time and text: a run, or an instance's change of state.
 #[derive(Debug, serde::Serialize)]
 pub(super) struct ChartMark {
     /// In seconds since 1970.
@@ -27,7 +27,7 @@ pub(super) struct ChartMark {
     run: Option<String>,
 }
 
-/// Returns the values of the sentence on top of each page: the alerts with their causes, and what is counted if all is well.
+/// Returns template values for the status banner: connection, alerts, and counts of hosts, instances, partitions.
 pub(super) fn status_values(state: &ClusterState) -> Value {
     let snapshot = &state.snapshot;
     let alerts = state.alerts.iter().map(|alert| {
@@ -72,7 +72,7 @@ fn list_unsampled_hosts(state: &ClusterState) -> Vec<&str> {
     names
 }
 
-/// Lists the runs and the transitions of instances, the newest first.
+/// Lists the runs and the instances' changes of state as chart marks, the newest first; the changes are translated.
 pub(super) fn list_marks(
     state: &ClusterState,
     timeline: &ClusterTimeline,
@@ -103,7 +103,7 @@ pub(super) fn list_marks(
     marks
 }
 
-/// Returns the card of each host: its usage, the planned and the used memory of its instances, and these instances.
+/// Returns template values for each host: whether it is down, its usage, planned and used memory, and its instances.
 pub(super) fn host_values(state: &ClusterState, language: PageLanguage) -> Value {
     Value::from_iter(state.snapshot.hosts.iter().map(|host| {
         let instances = state.snapshot.instances.iter().filter(|instance| instance.id.host == host.name);
@@ -125,7 +125,7 @@ fn is_host_down(state: &ClusterState, host: &HostSnapshot) -> bool {
     alerts.any(|alert| alert.kind == AlertKind::HostDown && alert.subject == host.name.as_str())
 }
 
-/// Returns the row of an instance: its state, role, health, usage and metrics.
+/// Returns template values for an instance: name, badge, version, health, process usage and metrics.
 pub(super) fn instance_values(
     state: &ClusterState,
     instance: &InstanceSnapshot,
@@ -145,7 +145,7 @@ pub(super) fn instance_values(
     }
 }
 
-/// Returns an instance's badge: its outage, else `?` if it was not sampled, else its role, else `running`.
+/// Returns an instance's label: an outage such as `down`, else `?` if unsampled, else its role or `running`.
 fn instance_badge(
     state: &ClusterState,
     instance: &InstanceSnapshot,
@@ -206,7 +206,7 @@ pub(super) fn draw_live_diagram(state: &ClusterState, language: PageLanguage) ->
     Value::from_safe_string(svg.unwrap_or_default())
 }
 
-/// Returns the row of a topic: its size and rate, how many partitions are in sync, and its groups with their lags.
+/// Returns template values for a topic: size, rate, how many partitions are in sync, and its groups with their lags.
 pub(super) fn topic_values(state: &ClusterState, topic: &TopicSnapshot) -> Value {
     let mut groups = Vec::new();
     for group in &state.snapshot.groups {
@@ -231,7 +231,7 @@ pub(super) fn topic_values(state: &ClusterState, topic: &TopicSnapshot) -> Value
     }
 }
 
-/// Returns the row of a consumer group: its state, topics, lag and rates.
+/// Returns template values for a consumer group: state, member count, topics, lag, rates and time to catch up.
 pub(super) fn group_values(group: &GroupSnapshot) -> Value {
     context! {
         name => group.name.clone(),

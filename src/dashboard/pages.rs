@@ -54,12 +54,12 @@ pub(super) struct PageRequest {
 }
 
 impl PageRequest {
-    /// Renders the whole page.
+    /// Renders the requested page as a complete HTML document, from the current state and in the request's language.
     pub fn render_page(&self) -> Html<String> {
         Html(self.render_in_layout("layout.html"))
     }
 
-    /// Streams the live parts of the page whenever they change, and the newest points of the charts each second.
+    /// Streams server-sent events: the page's live HTML when it changes, and the newest chart points each second.
     pub fn stream_updates(self) -> Response {
         let mut states = self.dashboard.state.subscribe();
         states.mark_changed();
@@ -109,7 +109,7 @@ impl PageRequest {
         render_template(&format!("{}.html", self.page), language, values)
     }
 
-    /// Returns the values that only this page's template reads.
+    /// Returns the template values that only the requested page needs, such as its topics, groups or runs.
     fn page_specific_values(&self, state: &ClusterState, language: PageLanguage) -> Value {
         let snapshot = &state.snapshot;
         let name = self.query.get("name").map_or("", String::as_str);

@@ -58,7 +58,7 @@ enum PeerFailure {
     DashboardFaulty(String),
 }
 
-/// The dashboard on another host, with its last answer.
+/// The dashboard on another host, with that host's instances, and its last report or why there is none.
 struct PeerDashboard {
     instance: InstanceView,
     /// All instances on its host.
@@ -93,7 +93,7 @@ impl PeerDashboard {
         }
     }
 
-    /// Requests a report on a new connection, which tells a dead host from a dead or frozen dashboard.
+    /// Fetches the peer's report on a new connection; the error tells a dead host from a dead or faulty dashboard.
     async fn fetch_report(
         &self,
         prober: &Prober,
@@ -122,7 +122,7 @@ impl PeerDashboard {
         report.map_err(|error| PeerFailure::DashboardFaulty(error.to_string()))
     }
 
-    /// Returns the last samples of the host; without a report, only what is known to be wrong.
+    /// Returns the samples in the peer's last report; without one, empty samples that show a dead host or dashboard.
     fn current_samples(&self) -> HostReport {
         let failure = match &*self.answer.borrow() {
             Ok(report) => return report.samples.clone(),
@@ -241,7 +241,7 @@ impl PeerDashboards {
             })
     }
 
-    /// Whether there are other hosts, and none of them answers.
+    /// Whether there are peers, and none of their hosts answered the last connection attempt, not even with a refusal.
     pub(super) fn are_all_hosts_silent(&self) -> bool {
         let mut peers = self.peers.iter();
         !self.peers.is_empty()

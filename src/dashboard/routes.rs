@@ -45,10 +45,10 @@ const SECURITY_HEADERS: [(&str, &str); 4] = [
     ("cross-origin-resource-policy", "same-origin"),
 ];
 
-/// A path with what it gives access to, and its handler.
+/// A route: its path, the permission that it needs, and its handler.
 type RouteEntry = (String, Permission, MethodRouter<Arc<Dashboard>>);
 
-/// What each path gives access to.
+/// The permission that a request needs for each path.
 type RoutePermissions = Arc<BTreeMap<String, Permission>>;
 
 /// Returns the path, permission and handler of each route: the fixed ones, and each page with its stream of updates.
@@ -133,7 +133,7 @@ pub async fn serve_requests(listener: TcpListener, dashboard: Arc<Dashboard>) ->
     axum::serve(listener, router.layer(door).with_state(dashboard)).await
 }
 
-/// Checks a request, has it answered or refuses it, and adds the security headers and compression.
+/// Refuses a request that fails the access check, or else runs its handler; adds security headers and gzip compression.
 async fn guard_request(
     State((dashboard, permissions)): State<(Arc<Dashboard>, RoutePermissions)>,
     request: Request,
@@ -177,7 +177,7 @@ async fn guard_request(
     }
 }
 
-/// Answers a refused request. One without a login gets the page that redeems a token, or is asked for the password.
+/// Answers a refused request with its status and reason; a 401 gets the login page, or a prompt for the password.
 fn refuse_request(dashboard: &Dashboard, headers: &HeaderMap, refusal: HttpRefusal) -> Response {
     let (status, _) = refusal;
     if status != StatusCode::UNAUTHORIZED {
@@ -217,7 +217,7 @@ async fn compress_response(response: Response) -> io::Result<Response> {
     Ok(Response::from_parts(parts, Body::from(encoder.finish()?)))
 }
 
-/// Answers with files of `web/`, which the browser may keep: their address has their version.
+/// Answers with embedded files of `web/`, joined into one body that the browser may cache for a year.
 fn send_asset(content_type: &'static str, paths: &[&str]) -> Response {
     let headers = [
         (header::CONTENT_TYPE, content_type),
@@ -251,14 +251,14 @@ async fn send_readiness(State(dashboard): State<Arc<Dashboard>>) -> (StatusCode,
     }
 }
 
-/// The parameters with which another dashboard requests a report.
+/// The query with which another dashboard requests a report: whether to include the metrics for Prometheus.
 #[derive(Deserialize)]
 struct ReportQuery {
     /// Whether it wants the numbers for Prometheus too.
     exported: bool,
 }
 
-/// Answers with the report of this dashboard's host as JSON; with 503 while it starts.
+/// Answers a peer with this host's samples, diagnoses, planned memory and sent alerts as JSON; 503 while it starts.
 async fn send_peer_report(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<ReportQuery>,
@@ -309,7 +309,7 @@ async fn log_in(State(dashboard): State<Arc<Dashboard>>, Form(form): Form<LoginF
         .into_response()
 }
 
-/// Starts the command of an action's form; answers 403 on a host, 400 for an unknown name, 409 if another one runs.
+/// Starts the sdtd command that a form asks for; answers 403 on a host, 400 for an unknown name, 409 if another runs.
 /// The command changes nothing before its plan is confirmed.
 async fn start_action(
     State(dashboard): State<Arc<Dashboard>>,
@@ -359,7 +359,7 @@ struct InterruptForm {
     pid: u32,
 }
 
-/// Asks the action to end after the steps under way.
+/// Sends SIGINT to the action with the form's process ID, so that it stops after its current steps; answers 204 or 409.
 async fn interrupt_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<InterruptForm>,

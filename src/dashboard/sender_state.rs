@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_monitor::alerts::{Alert, AlertChange, OpenAlerts};
 
-/// Whether a dashboard would send alerts, why it has failed to, and what all dashboards have sent.
+/// A dashboard's state as a sender of alerts, shared with peers: whether it is ready, its failure, and all sent alerts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct SenderState {
     /// Whether it sends if no earlier dashboard does.
@@ -28,7 +28,7 @@ struct LastMessage {
 }
 
 impl SenderState {
-    /// Creates a state with the messages saved in a file; without any if it is missing or damaged.
+    /// Creates a state with the record of sent alerts from a JSON file; an empty one if the file is missing or damaged.
     pub fn load_from(path: &Path) -> Self {
         let bytes = std::fs::read(path).unwrap_or_default();
         Self {
@@ -37,7 +37,7 @@ impl SenderState {
         }
     }
 
-    /// Replaces a file with the messages, in one step.
+    /// Writes the record of sent alerts to a file as JSON, replacing it atomically.
     pub fn save_to(&self, path: &Path) -> std::io::Result<()> {
         let file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
         serde_json::to_writer(&file, &self.messages)?;
@@ -45,7 +45,7 @@ impl SenderState {
         Ok(())
     }
 
-    /// Returns how many messages all dashboards have sent, as far as this one knows.
+    /// Returns how many alert messages all dashboards have sent, as far as this one knows.
     pub fn count_messages(&self) -> u64 {
         self.messages.values().map(|message| message.count).sum()
     }

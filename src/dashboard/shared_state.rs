@@ -28,7 +28,7 @@ pub struct OperatorFiles {
     pub state_folder: PathBuf,
 }
 
-/// A dashboard of one cluster: who may use it, what it shows, and its current action.
+/// The state that a dashboard's requests share: access guard, connection, latest cluster state, charts and action.
 pub struct Dashboard {
     /// Checks requests.
     pub guard: AccessGuard,
@@ -134,12 +134,12 @@ impl Dashboard {
         own_failure.or_else(|| reports.find_map(|report| report.sender_state.failure))
     }
 
-    /// Returns the newest state.
+    /// Returns the cluster's state as of the last refresh, without asking any host.
     pub(super) fn current_state(&self) -> Arc<ClusterState> {
         Arc::clone(&self.state.borrow())
     }
 
-    /// Locks the points of the charts and the transitions of instances.
+    /// Locks and returns the cluster's timeline: the points of the charts, and the instances' changes of state.
     pub(super) fn lock_timeline(&self) -> MutexGuard<'_, ClusterTimeline> {
         self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
     }

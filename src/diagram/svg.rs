@@ -35,7 +35,7 @@ const STRONG: &str = r##"class="strong" fill="#1c2330" font-size="13" font-weigh
 /// The attributes of ports, addresses and versions.
 const FAINT: &str = r##"class="faint" fill="#556070" font-size="11""##;
 
-/// The live states that a page shows in a diagram: a badge for each instance, and a rate for each service.
+/// The live states that the dashboard adds to a diagram: a badge for each instance, and a rate for each service.
 #[derive(Debug, Default)]
 pub struct DiagramOverlay {
     /// The role or the fault of each instance.
@@ -44,7 +44,7 @@ pub struct DiagramOverlay {
     pub rates: BTreeMap<String, String>,
 }
 
-/// A word on an instance: its role, or what is wrong with it.
+/// The label on an instance's box in a live diagram: its role, or its fault, and which of the two it is.
 #[derive(Debug)]
 pub struct InstanceBadge {
     /// The word.
@@ -76,7 +76,7 @@ struct GridLayout<'a> {
     height: usize,
 }
 
-/// Formats a diagram as an SVG picture; with an overlay as part of a page, without title and background.
+/// Draws a diagram as an SVG grid of services and hosts; an overlay adds live states and drops title and background.
 #[must_use]
 pub fn to_svg(diagram: &Diagram, overlay: Option<&DiagramOverlay>) -> String {
     let layout = compute_layout(diagram, overlay);
@@ -193,7 +193,7 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
     }
 }
 
-/// Returns the hosts of each column: one, or in a large cluster all that have the same roles and ports.
+/// Groups hosts into columns: one host in each, or with over 8 hosts all that have the same roles and ports.
 fn group_hosts(hosts: &[DiagramHost]) -> Vec<Vec<&DiagramHost>> {
     let mut groups: indexmap::IndexMap<String, Vec<&DiagramHost>> = indexmap::IndexMap::new();
     for host in hosts {
@@ -238,7 +238,7 @@ fn instances_of<'a>(
         .filter(|instance| instance.id.service.as_str() == service.name)
 }
 
-/// Returns the ports of an instance, a few in each line.
+/// Returns the ports of an instance as lines of text, with up to three ports in each.
 fn port_lines(instance: &DiagramInstance) -> impl Iterator<Item = String> {
     instance
         .ports
@@ -335,7 +335,8 @@ fn write_arrow(svg: &mut String, layout: &GridLayout<'_>, target: usize, path: &
     );
 }
 
-/// Appends the instances of a service in each column. A shared column shows a fault of any of its hosts.
+/// Appends a box with role, ports and badge for each instance of a service, in the column of its host.
+/// A column that hosts share shows only a fault, of any of them.
 fn write_instances(
     svg: &mut String,
     layout: &GridLayout<'_>,
@@ -388,7 +389,7 @@ fn write_instances(
     }
 }
 
-/// Appends a text element with these attributes.
+/// Appends an SVG text element at a position, with these attributes and the text escaped.
 fn write_text(svg: &mut String, x: usize, y: usize, attributes: &str, text: &str) {
     let _ = writeln!(
         svg,

@@ -21,7 +21,7 @@ pub fn is_answered_by_program() -> bool {
     std::env::var_os(ANSWERS_VARIABLE).is_some()
 }
 
-/// Whether the user can confirm a plan: at a terminal, or through a program.
+/// Whether the user can confirm a plan: at a terminal, or through a program that passes answers to standard input.
 #[must_use]
 pub fn can_confirm() -> bool {
     can_ask() || is_answered_by_program()
@@ -49,8 +49,7 @@ pub fn ask_line(question: &str) -> io::Result<String> {
     Ok(answer.trim().to_owned())
 }
 
-/// Asks the same question until `read` accepts the answer, and shows each error.
-/// Enter chooses the default, if there is one.
+/// Asks the user until `read` accepts the answer, and shows each error; an empty answer chooses the default.
 ///
 /// # Errors
 /// As [`ask_line`].

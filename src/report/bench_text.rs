@@ -15,7 +15,7 @@ use super::table::format_table;
 /// The bytes per second that a good SD card writes for a long time.
 const SD_CARD_RATE: f64 = 20e6;
 
-/// Describes a workload in one line, such as `100.0 MB/s of tweets, 3 replicas`.
+/// Describes a benchmark's workload in one line, such as `100.0 MB/s of tweets, 3 replicas`.
 fn describe_workload(workload: &Workload) -> String {
     format!(
         "{} of {}, {}{}{}",
@@ -42,7 +42,7 @@ fn describe_workload(workload: &Workload) -> String {
     )
 }
 
-/// Formats what a workload means for each host's disk and link, with warnings where that is likely too much.
+/// Formats a benchmark's forecast: a table of each host's expected load, link speed and free disk, then warnings.
 #[must_use]
 pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
     let (mut rows, mut warnings, mut highest) = (Vec::new(), Vec::new(), 0.0_f64);
@@ -106,7 +106,8 @@ fn format_warnings(warnings: &[String]) -> String {
         .collect()
 }
 
-/// Formats a running step: a line with throughput and latency so far, and a table of the hosts' load, without colors.
+/// Formats a running benchmark step: a line with throughput and latency so far, and a table of the hosts' load.
+/// The text has no colors.
 #[must_use]
 pub fn format_bench_progress(step: &StepMeasurement) -> String {
     let LatencyPercentiles { p50, p99, .. } = step.acknowledged.latency_ms;
@@ -124,7 +125,7 @@ pub fn format_bench_progress(step: &StepMeasurement) -> String {
     )
 }
 
-/// Formats the hosts' mean load during a step as a table.
+/// Formats each host's mean CPU, disk and network load during a benchmark step as a table.
 fn format_host_load(step: &StepMeasurement) -> String {
     let rows = step
         .hosts
@@ -136,7 +137,7 @@ fn format_host_load(step: &StepMeasurement) -> String {
     )
 }
 
-/// Formats a result: rate, latencies, the hosts' load, the change since `previous`, and the verdict.
+/// Formats a benchmark's result: rate, change since `previous`, latencies, host load, bottleneck, advice, warnings.
 #[must_use]
 pub fn format_result(result: &BenchResult, previous: Option<&BenchResult>) -> String {
     let BenchResult {
@@ -214,7 +215,7 @@ fn format_latency_row(label: &str, latency: LatencyPercentiles) -> Vec<String> {
     [&[label.to_owned()][..], &values.map(format_number)].concat()
 }
 
-/// Formats earlier results as a table, one in each row.
+/// Formats earlier benchmark results as a table: time, workload, brokers, throughput, p99 latency and bottleneck.
 #[must_use]
 pub fn format_history(results: &[BenchResult]) -> String {
     let rows = results.iter().map(|result| {

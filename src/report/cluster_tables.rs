@@ -67,7 +67,7 @@ pub(super) fn format_host_usage_cells(usage: &HostUsage) -> [String; 6] {
     ]
 }
 
-/// Returns the table of hosts with their load, memory, free space and a chart of CPU load.
+/// Returns the table of hosts with their load, memory, free space, temperature and CPU chart; `?` where unknown.
 pub(super) fn build_hosts_table(hosts: &[HostSnapshot]) -> TextTable {
     let headers = [
         &["Host"][..],
@@ -141,7 +141,7 @@ pub(super) fn build_instances_table<'a>(
     }
 }
 
-/// Returns the table of one instance's metrics.
+/// Returns a table with the name and value of each metric of an instance.
 pub(super) fn build_metrics_table(instance: &InstanceSnapshot) -> TextTable {
     let rows = instance
         .metrics
@@ -154,7 +154,7 @@ pub(super) fn build_metrics_table(instance: &InstanceSnapshot) -> TextTable {
     }
 }
 
-/// Returns the table of the users' topics with their health, size, rate, and the lag of the groups that read them.
+/// Returns the table of non-internal topics with their health, size, rate, and the lag of the groups that read them.
 pub(super) fn build_topics_table(snapshot: &ClusterSnapshot) -> TextTable {
     let mut rows = Vec::new();
     for topic in snapshot.topics.iter().filter(|topic| !topic.is_internal) {

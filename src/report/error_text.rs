@@ -40,7 +40,7 @@ pub fn error_explanation(code: ErrorCode) -> String {
     format!("{text}: {title}\n\nCause: {cause}\nRemedy: {remedy}\n")
 }
 
-/// Returns the reference of all error codes as Markdown.
+/// Returns the Markdown reference of all error codes, grouped by area, each with title, cause and remedy.
 #[must_use]
 pub fn error_reference() -> String {
     let mut text = "\

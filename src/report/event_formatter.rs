@@ -35,7 +35,7 @@ const SAY_AGAIN_MS: u64 = 30_000;
 /// The least time after which a wait is shown again with a new reason.
 const SAY_NEW_MS: u64 = 10_000;
 
-/// Converts events into lines of text, and counts the progress of the run.
+/// Converts a run's events into lines for people, as the verbosity asks; tracks progress and holds back repeated waits.
 #[derive(Debug)]
 pub(super) struct EventFormatter {
     level: Verbosity,
@@ -86,7 +86,7 @@ impl EventFormatter {
         self.widths.host
     }
 
-    /// Counts an event, and returns the lines to show for it. There may be none.
+    /// Updates the run's progress with an event, and returns the lines that verbosity and layout show for it, if any.
     pub fn format_event(&mut self, event: &Event) -> Vec<String> {
         let ended = self.progress.count_event(event);
         let mut lines: Vec<_> = self.format_facts(event).into_iter().collect();
@@ -170,7 +170,7 @@ impl EventFormatter {
         (self.level >= level).then_some(line)
     }
 
-    /// Counts hosts that sent their facts. At the next other event, returns a line with their number.
+    /// Counts hosts that sent facts; when the run moves on, returns the line `N hosts answered` and resets the count.
     fn format_facts(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::HostFacts { .. } => {
@@ -261,7 +261,7 @@ impl EventFormatter {
         }
     }
 
-    /// Returns the line, if one is shown, for a package's new activity, a ready package, or a finished upload.
+    /// Returns the line, if any, for a package's new activity such as a download, a ready package, or an upload.
     fn format_transfer(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::Package { package, doing, .. } => {

@@ -70,7 +70,7 @@ impl JobRow {
     }
 }
 
-/// Returns a row for each job that the inventory or an engine has, sorted by name.
+/// Returns a row for each deployed job, and for each job of the inventory that is absent or unknown; sorted by name.
 #[must_use]
 pub fn job_rows(cluster: &Cluster, engines: &JobsByEngine) -> Vec<JobRow> {
     let mut rows = Vec::new();

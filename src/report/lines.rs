@@ -29,7 +29,7 @@ pub(super) fn run_started(command: &str, cluster: &str, version: &str, run: &str
     )
 }
 
-/// Returns the heading of a phase, in bold.
+/// Returns the title of a run's phase in bold, such as `Planning` for `plan`.
 pub(super) fn phase_heading(name: &str) -> String {
     strong(phase_title(name))
 }
@@ -50,7 +50,7 @@ pub(super) fn phase_title(name: &str) -> &str {
     }
 }
 
-/// Returns the line that summarizes a host's facts.
+/// Returns the line for a host that has answered: a check mark, its padded name, and the given summary of its facts.
 pub(super) fn host_facts(host: &str, width: usize, summary: &str) -> String {
     status_row(
         StatusMark::Done,
@@ -222,7 +222,7 @@ pub(super) fn check_finished(who: &str, width: usize, what: &str, outcome: &Outc
     )
 }
 
-/// Returns the line for a finished upload to a host.
+/// Returns the line for a finished upload: the host, what was sent, and its size.
 pub(super) fn transfer_finished(host: &str, width: usize, what: &str, total: u64) -> String {
     status_row(
         StatusMark::Done,
@@ -260,7 +260,7 @@ pub(super) fn warning_lines(
     lines
 }
 
-/// Returns the line for a note.
+/// Formats a note as a line that begins with a faint bullet, without control characters.
 pub(super) fn note_line(text: &str) -> String {
     format!(
         "{} {}",
@@ -269,7 +269,7 @@ pub(super) fn note_line(text: &str) -> String {
     )
 }
 
-/// Returns the lines of a problem: the cause with the error code, its log lines, and the remedy.
+/// Returns the lines of a problem: `who` unless the cause names it, the cause and error code, log lines and remedy.
 pub(super) fn problem_lines(who: &str, error: &Problem) -> Vec<String> {
     // Most causes name their host themselves.
     let named = who.is_empty() || error.cause.starts_with(&format!("{who}:"));

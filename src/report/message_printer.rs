@@ -13,7 +13,7 @@ use super::ask::print_note;
 use super::event_formatter::Verbosity;
 use super::style::count_noun;
 
-/// Which messages are printed, how many, and in which form.
+/// The options for printing consumed messages: format, filter, verbosity, and limits of count, rate and value size.
 pub struct PrinterOptions {
     /// The form of a line.
     pub format: MessageFormat,
@@ -64,8 +64,8 @@ impl MessagePrinter {
         }
     }
 
-    /// Fails if a write has failed, else prints the counts of messages; if quiet, only when some were skipped.
-    /// Prints nothing if the output was closed.
+    /// Notes on standard error how many messages were read, shown and skipped, or returns an earlier write error.
+    /// Prints nothing if the output was closed, or if it is quiet and no message was skipped.
     ///
     /// # Errors
     /// When messages could not be written; a reader that went away is no error.

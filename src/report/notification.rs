@@ -71,7 +71,7 @@ impl AlertNotification {
         }
     }
 
-    /// Creates a message that only shows that alerts arrive.
+    /// Creates a test message for a cluster, with which the user checks that alerts arrive.
     #[must_use]
     pub fn for_test(cluster: &str) -> Self {
         let text = format!("{cluster}: this is a test of `sdtd watch`.");
@@ -95,7 +95,7 @@ pub struct AlertChannels {
 }
 
 impl AlertChannels {
-    /// Sends a message to the webhook, then to the command, and returns a result for each of them that is set.
+    /// Posts an alert to the webhook, then runs the alert command; returns a result for each of the two that is set.
     /// Each may take 30 seconds.
     pub async fn send_notification(
         &self,
@@ -126,7 +126,7 @@ impl AlertChannels {
     }
 }
 
-/// Posts a message as JSON, without following redirects; fails unless it gets a success status within 30 seconds.
+/// Posts an alert as JSON to a webhook, without following redirects; fails unless it gets a 2xx within 30 seconds.
 /// Errors do not show the address, which is a secret.
 async fn post_to_webhook(
     url: &reqwest::Url,
@@ -158,7 +158,7 @@ async fn post_to_webhook(
     Ok(())
 }
 
-/// Runs a shell command with a message on its input and in `SDTD_ALERT_*`; fails unless it succeeds within 30 seconds.
+/// Runs a shell command with an alert on its input and in `SDTD_ALERT_*`; fails unless it succeeds within 30 seconds.
 async fn run_alert_command(command: &str, notification: &AlertNotification) -> anyhow::Result<()> {
     let AlertNotification {
         cluster,

@@ -35,7 +35,7 @@ impl std::fmt::Debug for Output {
 }
 
 impl Output {
-    /// Returns the standard output with this mask. It has colors on a terminal, unless `NO_COLOR` is set.
+    /// Creates an output to stdout that masks these secrets. It has colors on a terminal, unless `NO_COLOR` is set.
     #[must_use]
     pub fn stdout(secrets: SecretMask) -> Self {
         let choice = anstream::AutoStream::choice(&io::stdout());
@@ -141,7 +141,7 @@ impl Output {
         self.write_raw(&format!("{value}\n"))
     }
 
-    /// Writes a line that a host or instance has printed, preceded by its name, as in `NAME | LINE`.
+    /// Writes a host's or instance's output as `NAME | LINE`, with the name padded and control characters removed.
     ///
     /// # Errors
     /// As [`Output::write_line`].
@@ -186,7 +186,7 @@ impl Output {
         self.write_lines(&lines)
     }
 
-    /// Writes a problem as a warning, with its log lines and its help.
+    /// Writes a problem as a warning: its cause and error code, then its log lines and help, indented.
     ///
     /// # Errors
     /// When the output can't be written.
@@ -201,7 +201,7 @@ impl Output {
             .try_for_each(|line| self.write_line(&format!("    {line}")))
     }
 
-    /// Writes a text as it is, without masking. Does nothing once the reader has closed the pipe.
+    /// Writes and flushes a text without masking; a closed pipe is no error, and makes later writes do nothing.
     pub(crate) fn write_raw(&mut self, text: &str) -> io::Result<()> {
         if self.closed {
             return Ok(());

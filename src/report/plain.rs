@@ -15,7 +15,7 @@ pub struct PlainReporter {
 }
 
 impl PlainReporter {
-    /// Creates a reporter for this output.
+    /// Creates a reporter that writes events to `output` as plain lines, at this verbosity.
     #[must_use]
     pub fn new(output: Output, level: Verbosity) -> Self {
         Self {
@@ -26,7 +26,7 @@ impl PlainReporter {
 }
 
 impl Reporter for PlainReporter {
-    /// Writes the lines for an event, if there are any.
+    /// Updates the run's progress with an event, and writes the lines that the verbosity shows for it, if any.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         let lines = self.formatter.format_event(event);
         self.output.write_lines(&lines)

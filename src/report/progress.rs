@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sdtd_model::event::{Event, EventKind, Outcome};
 use sdtd_model::id::HostName;
 
-/// The progress of a wave: its hosts, how many batches have ended, and how many steps changed something.
+/// The progress of a wave (one operation of a plan): start, hosts, failed hosts, ended batches, and changes made.
 #[derive(Debug, Clone, Default)]
 pub(super) struct WaveProgress {
     began_ms: u64,
@@ -49,7 +49,7 @@ pub(super) struct BatchProgress {
     ended: bool,
 }
 
-/// A host's batch that has ended without a failure, with its duration and the number of its steps and changes.
+/// A host's batch of steps that has ended without a failure, with its duration and its numbers of steps and changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FinishedBatch {
     pub host: HostName,
@@ -140,12 +140,12 @@ impl RunProgress {
         })
     }
 
-    /// Returns the progress of a wave by its title.
+    /// Returns the progress of the wave with this title; `None` if it has not started.
     pub fn wave(&self, title: &str) -> Option<&WaveProgress> {
         self.waves.get(title)
     }
 
-    /// Returns the progress of a host's batch in a wave.
+    /// Returns the progress of a host's batch of steps in a wave; `None` if it has not started.
     pub fn batch(&self, wave: &str, host: &HostName) -> Option<&BatchProgress> {
         self.batches.get(&(wave.to_owned(), host.clone()))
     }

@@ -36,7 +36,7 @@ pub struct OutputOptions {
     pub state: Option<PathBuf>,
 }
 
-/// A reporter that writes to one output.
+/// A boxed reporter of any kind, such as the one for the terminal or for the run's log.
 type OutputSink = Box<dyn Reporter + Send>;
 
 /// Passes every event to the reporter for standard output and to the run's log.

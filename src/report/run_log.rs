@@ -62,7 +62,7 @@ impl RunLog {
         }
     }
 
-    /// Returns the path of a run's log below a state folder.
+    /// Returns `<state>/runs/<run>.jsonl`, the path of a run's log, with unsafe characters of the ID replaced by `_`.
     #[must_use]
     pub fn path_of_run(state: &Path, run: &str) -> PathBuf {
         let is_safe_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
@@ -131,7 +131,7 @@ fn error_with_path(path: &Path, error: &io::Error) -> io::Error {
 }
 
 impl Reporter for RunLog {
-    /// Writes an event to the log, but a transfer's progress only once a second. Early events wait for the run's start.
+    /// Logs an event, but transfer progress only once a second; buffers events until the run's start opens the file.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         if self.is_too_frequent(event) {
             return Ok(());
@@ -176,7 +176,7 @@ pub fn read_log(path: &Path) -> Result<Vec<Event>, RunLogError> {
     Ok(events)
 }
 
-/// Lists the log files below a state folder, oldest first; none if the folder does not exist.
+/// Lists the logs of runs, `<state>/runs/*.jsonl`, oldest first; none if the folder does not exist.
 ///
 /// # Errors
 /// When the directory is there and cannot be read.

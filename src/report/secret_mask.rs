@@ -26,7 +26,7 @@ pub fn hide_secrets(secrets: Vec<String>) {
     lock_hidden_secrets().extend(SecretMask::new(secrets).needles);
 }
 
-/// Locks the list of texts that every mask replaces.
+/// Locks and returns the process-wide set of secrets that all output masks, even if the lock is poisoned.
 fn lock_hidden_secrets() -> MutexGuard<'static, BTreeSet<String>> {
     HIDDEN_EVERYWHERE
         .lock()
@@ -68,7 +68,7 @@ impl SecretMask {
         Self { needles }
     }
 
-    /// Replaces every known secret in a text with dots.
+    /// Replaces the secrets of this mask, and those registered with `hide_secrets`, with dots in a text.
     #[must_use]
     pub fn mask_text(&self, text: &str) -> String {
         let mut masked = text.to_owned();
@@ -142,7 +142,7 @@ impl SecretMask {
         }
     }
 
-    /// Whether a text contains a known secret.
+    /// Whether a text contains a secret of this mask, or one registered with `hide_secrets`.
     fn contains_secret(&self, text: &str) -> bool {
         lock_hidden_secrets()
             .iter()

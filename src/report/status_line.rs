@@ -24,7 +24,7 @@ impl StatusLine {
         self.0.set_message(text);
     }
 
-    /// Clears the spinner's text, and prints a line to standard error that stays, also without a terminal.
+    /// Clears the spinner's text, and prints a permanent line above it to standard error, even without a terminal.
     pub fn print_above(&self, text: &str) {
         self.0.set_message("");
         // If this can't be written, there is nowhere to report that.

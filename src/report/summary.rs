@@ -100,7 +100,7 @@ fn instance_table(instances: &[InstanceSummary]) -> Vec<String> {
     table_lines(&["Instance", "Address", "State", "Version"], &rows)
 }
 
-/// Returns the lines of the table of hosts with changes or failures. The other hosts are only counted.
+/// Returns a table of the hosts with changes or failures, and a line that counts the others; empty if there are none.
 fn host_table(hosts: &[HostSummary]) -> Vec<String> {
     let has_changes_or_failures = |host: &&HostSummary| host.changed > 0 || !host.failed.is_empty();
     let rows: Vec<_> = hosts

@@ -11,7 +11,7 @@ use super::style::{faint, format_duration, pad_right, remove_control_characters}
 /// The width of the bars.
 const WIDTH: u64 = 40;
 
-/// The begin and end of a phase or wave, in milliseconds since the start of the run, and the slowest host.
+/// When a run's phase or wave began and ended, whether it is on the critical path, and its slowest host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PhaseTiming {
     /// The phase, or the wave's title.
@@ -118,7 +118,7 @@ fn wave_timing(title: &str, from_ms: u64, to_ms: u64) -> PhaseTiming {
     }
 }
 
-/// Formats timings as a bar chart, with a line for each phase and wave.
+/// Formats a timeline with a line for each phase and wave: duration, a bar that shows the critical path, slowest host.
 #[must_use]
 pub fn timing_lines(rows: &[PhaseTiming]) -> Vec<String> {
     let end = rows.iter().map(|row| row.to_ms).max().unwrap_or(0).max(1);

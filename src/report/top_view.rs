@@ -46,7 +46,7 @@ impl TopTab {
         format!("{self:?}").to_lowercase()
     }
 
-    /// Returns the tab's list as a table, in which the first cell of a row is its name.
+    /// Builds the table of hosts, instances, topics or groups that this tab lists; the first cell of a row is its name.
     fn build_list_table(self, snapshot: &ClusterSnapshot) -> TextTable {
         match self {
             Self::Hosts => cluster_tables::build_hosts_table(&snapshot.hosts),
@@ -122,7 +122,7 @@ pub(super) struct TopView {
 }
 
 impl TopView {
-    /// Changes the view as a key asks, and returns `Break` if the user quits.
+    /// Handles a key as a shortcut, or as input for the filter or a `:` command; returns `Break` if the user quits.
     pub fn handle_key(&mut self, key: KeyEvent, snapshot: &ClusterSnapshot) -> ControlFlow<()> {
         if key.modifiers.contains(KeyModifiers::CONTROL) {
             return if key.code == KeyCode::Char('c') {
@@ -208,7 +208,8 @@ impl TopView {
         ));
     }
 
-    /// Returns the table of the present page, with only the rows that contain its filter in any case.
+    /// Returns the table of the present page (list, details or help), with only the rows that contain its filter text.
+    /// The filter ignores case.
     fn build_filtered_table(&self, snapshot: &ClusterSnapshot) -> TextTable {
         let mut table = match &self.page.content {
             PageContent::List => self.tab.build_list_table(snapshot),
@@ -236,7 +237,8 @@ impl TopView {
         table
     }
 
-    /// Returns the `height` lines of the screen, not yet cut to its width, and keeps the selection within the table.
+    /// Returns the screen's `height` lines: health, tabs, the visible table rows and a footer; clamps the selection.
+    /// The lines are not yet cut to the screen's width.
     pub fn render_screen(
         &mut self,
         cluster: &str,
@@ -326,7 +328,8 @@ impl TopPage {
     }
 }
 
-/// Returns a line of health counts, one for each of up to `max_missing` silent sources, and one that counts the rest.
+/// Returns a line that counts healthy hosts, instances and partitions, then up to `max_missing` silent sources.
+/// A last line counts the silent sources beyond those.
 fn format_health_lines(
     cluster: &str,
     snapshot: &ClusterSnapshot,

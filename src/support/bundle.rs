@@ -47,7 +47,7 @@ impl SupportBundle {
         self.entries.insert(PathBuf::from(path), text);
     }
 
-    /// Adds a JSON file, with secrets masked.
+    /// Adds a document as an indented JSON file, with secrets, what looks like one, and keys such as `password` masked.
     pub fn add_json(&mut self, path: &str, document: &impl Serialize) {
         let mut value = serde_json::to_value(document).unwrap_or_default();
         self.secrets.mask_value_for_sharing(&mut value);

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use sdtd_catalog::Catalog;
 
-/// Describes this machine as text: versions of sdtd, system and SSH client, and the known services.
+/// Runs `uname` and `ssh -V`, and returns a text with the versions of sdtd, system, SSH and the catalog's services.
 pub(super) fn describe_machine(catalog: &Catalog) -> String {
     let mut text = format!("sdtd {}\n", env!("CARGO_PKG_VERSION"));
     let _ = writeln!(text, "system: {}", first_output_line("uname", &["-srm"]));

@@ -65,7 +65,7 @@ pub struct SupportData {
     pub view: ClusterView,
 }
 
-/// Collects inventory, facts, checks, files, logs and plan of a cluster in a bundle in memory, with secrets masked.
+/// Asks the hosts, and collects inventory, facts, checks, files, logs and plan in a masked support bundle in memory.
 /// Whatever can't be collected is listed in `missed`.
 pub async fn gather_bundle(session: &mut Session, known: SupportInput<'_>) -> SupportData {
     let (facts, failed) = session.fetch_reachable_facts().await;
@@ -173,7 +173,7 @@ fn anonymize_facts(facts: &HostFacts) -> HostFacts {
     facts
 }
 
-/// Adds the configuration files that instances should have.
+/// Adds the rendered configuration files of each instance to the bundle, below `instances/ID/wanted/`.
 fn add_rendered_files(bundle: &mut SupportBundle, view: &ClusterView, rendered: &RenderedFiles) {
     for (id, files) in rendered {
         for file in files {
@@ -183,7 +183,7 @@ fn add_rendered_files(bundle: &mut SupportBundle, view: &ClusterView, rendered: 
     }
 }
 
-/// Returns a path without the leading root folder of a local host; other paths stay as they are.
+/// Removes the folder that stands in for `/` on a local host from the start of a path; other paths stay as they are.
 fn path_inside_root<'a>(view: &ClusterView, host: &HostName, path: &'a str) -> &'a str {
     let root = view.roots.get(host).map_or("", String::as_str);
     path.strip_prefix(root).unwrap_or(path)
@@ -204,7 +204,7 @@ async fn add_logs(bundle: &mut SupportBundle, session: &Session, view: &ClusterV
         Some(async move {
             (
                 member,
-                remote.read_log_tail(places, member, (lines, None)).await,
+                remote.read_log_tail(places, member, lines, None).await,
             )
         })
     });
@@ -216,7 +216,7 @@ async fn add_logs(bundle: &mut SupportBundle, session: &Session, view: &ClusterV
     }
 }
 
-/// Makes the plan of a deploy, and adds it. Adds to `missed` if that fails or takes over a minute.
+/// Plans a deploy without running it, and adds the plan as text and JSON; notes a failure or 60 s timeout in `missed`.
 async fn add_plan(bundle: &mut SupportBundle, session: &Session, missed: &mut Vec<String>) {
     let mut quiet = session.without_events();
     let request = Request::default();

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use sdtd_host::ConnectedHosts;
 use sdtd_host::fake::FakeCluster;
-use sdtd_host::lock::{LEASE, LockOwner, LockRequest, LockResponse, acquire_lock, ask_all_hosts};
+use sdtd_host::lock::{
+    LEASE, LockOwner, LockRequest, LockResponse, LockWait, acquire_lock, ask_all_hosts,
+};
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{FakeHost, RemoteHost};
 use sdtd_model::StopSignal;
@@ -73,7 +75,10 @@ impl Bench {
         &self,
         run: &str,
     ) -> Result<sdtd_host::lock::ClusterLock, sdtd_model::error::CommandFailure> {
-        let how = (Duration::ZERO, &self.stop);
+        let how = LockWait {
+            timeout: Duration::ZERO,
+            stop: &self.stop,
+        };
         acquire_lock(&self.fleet, &self.places, run, how).await
     }
 }
@@ -181,7 +186,10 @@ async fn a_run_that_waits_for_the_lock_ends_when_it_is_interrupted() {
     let bench = bench();
     bench.hold(&["h1", "h2", "h3"], &stranger(), 0);
     bench.stop.request();
-    let how = (Duration::from_secs(10), &bench.stop);
+    let how = LockWait {
+        timeout: Duration::from_secs(10),
+        stop: &bench.stop,
+    };
     let waited = acquire_lock(&bench.fleet, &bench.places, "mine", how).await;
     assert_eq!(waited.err().unwrap().kind, FailureKind::Interrupted);
 }

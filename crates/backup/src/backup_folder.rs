@@ -87,7 +87,7 @@ pub struct BackupFolder {
 }
 
 impl BackupFolder {
-    /// Returns the folder at a location, which need not exist.
+    /// Returns a handle for the folder at a location, without I/O; fails if its host is unknown or not connected.
     ///
     /// # Errors
     /// When its host is not in the inventory, or is unreachable.
@@ -116,7 +116,7 @@ impl BackupFolder {
         })
     }
 
-    /// Returns the folder with this name inside this one.
+    /// Returns a handle for the folder with this name inside this one, without creating it.
     #[must_use]
     pub fn subfolder(&self, name: &str) -> Self {
         let mut folder = self.clone();
@@ -175,7 +175,7 @@ impl BackupFolder {
         Err(Problem::new(ErrorCode::BackupDamaged, cause))
     }
 
-    /// Creates and returns the hidden folder for a new backup. Deletes those in which nothing has changed for two days.
+    /// Creates and returns the hidden folder `.NAME.partial` for a new backup; deletes such folders idle for two days.
     pub(crate) async fn create_partial(&self, name: &str) -> Result<Self, Problem> {
         let partial = self.subfolder(&format!(".{name}.partial"));
         let script = format!(
@@ -213,14 +213,14 @@ impl BackupFolder {
         self.run_script("delete", &script).await.map(drop)
     }
 
-    /// Starts to write a file that only its owner can read. It is on the disk once the stream is finished.
+    /// Creates or replaces a file in this folder that only its owner can read, and returns the stream that writes it.
     pub(crate) async fn create_file(&self, name: &str) -> Result<ScriptStream, Problem> {
         let file = quote(&self.path_of(name));
         let script = format!("cat >{file} && sync {file}");
         self.start_script("write to", &script).await
     }
 
-    /// Starts to read a file.
+    /// Opens a file in this folder, and returns the stream of its bytes, from a `cat` on the folder's machine.
     pub(crate) async fn open_file(&self, name: &str) -> Result<ScriptStream, Problem> {
         let script = format!("cat {}", quote(&self.path_of(name)));
         self.start_script("read", &script).await

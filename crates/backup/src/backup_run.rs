@@ -25,7 +25,7 @@ pub struct BackupOptions {
     pub keep: Option<u32>,
 }
 
-/// Writes a new backup into a folder of backups, and then deletes the oldest ones as the options say.
+/// Dumps the selected stores into a new backup in `destination`, then deletes old backups beyond `options.keep`.
 ///
 /// # Errors
 /// When a store or the folder fails. Nothing of the new backup stays then, and no old one is deleted.
@@ -65,7 +65,7 @@ pub async fn create_backup(
         let _ = partial.delete().await;
         return Err(failure);
     }
-    for old in find_surplus(&earlier, &manifest, options.keep) {
+    for old in backups_to_delete(&earlier, &manifest, options.keep) {
         match destination.subfolder(&old.name).delete().await {
             Ok(()) => session.events.emit(EventKind::Checked {
                 who: old.name.clone(),
@@ -78,7 +78,7 @@ pub async fn create_backup(
     Ok(StoredBackup { name, manifest })
 }
 
-/// Returns the name and the time of a new backup. Waits for the next second if an earlier backup has this one.
+/// Returns a new backup's name (cluster and timestamp) and its Unix time; waits while an earlier backup has that name.
 async fn choose_name(session: &Session, earlier: &[StoredBackup]) -> (String, u64) {
     loop {
         let time = unix_time_seconds();
@@ -96,7 +96,7 @@ fn backup_folder_name(cluster: &ClusterName, time: u64) -> String {
     format!("{cluster}-{}", timestamp.strftime("%Y%m%dT%H%M%SZ"))
 }
 
-/// Returns the stores in the order of their dumps, after reading the positions of all consumer groups.
+/// Opens the services' stores, reads the consumer groups' offsets of those with topics, and sorts them in dump order.
 async fn open_stores<'a>(
     session: &'a Session,
     prober: &'a Prober,
@@ -114,7 +114,7 @@ async fn open_stores<'a>(
     Ok(stores)
 }
 
-/// Dumps one store into a backup's folder, and reports what the dump holds.
+/// Dumps one store into a backup's folder, emits its record counts, and returns its entry for the manifest.
 async fn dump_store(
     session: &Session,
     service: &ServiceName,
@@ -138,7 +138,7 @@ async fn dump_store(
     })
 }
 
-/// Warns of the services that have data, but are no stores.
+/// Emits a warning that names the services whose data the backup leaves out, since they can't be backed up.
 fn warn_of_other_data(session: &Session) {
     let mut names = Vec::new();
     for (name, service) in &session.cluster.services {
@@ -159,9 +159,9 @@ fn warn_of_other_data(session: &Session) {
     }
 }
 
-/// Returns the earlier backups, oldest first in `earlier`, that must go so that `keep` like the new one stay.
+/// Returns the old backups to delete so that the newest `keep` of this cluster and selection stay; none without `keep`.
 /// One that the user has renamed, or a link to one, is never among them.
-fn find_surplus<'a>(
+fn backups_to_delete<'a>(
     earlier: &'a [StoredBackup],
     new: &Manifest,
     keep: Option<u32>,
@@ -198,7 +198,7 @@ mod tests {
             backup("c-19700101T000002Z", 2),
             backup("latest", 2),
         ];
-        let surplus = find_surplus(&earlier, &backup("new", 3).manifest, Some(2));
+        let surplus = backups_to_delete(&earlier, &backup("new", 3).manifest, Some(2));
         let names: Vec<&str> = surplus.iter().map(|old| old.name.as_str()).collect();
         assert_eq!(names, ["c-19700101T000001Z"]);
     }

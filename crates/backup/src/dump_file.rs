@@ -21,7 +21,7 @@ use crate::script_stream::ScriptStream;
 /// The least time between two events about the progress of a store.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The files of one store in a backup. Reports how many of their bytes were written or read; clones share that number.
+/// Writes, reads and verifies one service's compressed files in a backup, and emits the progress in bytes.
 #[derive(Clone)]
 pub(crate) struct StoreFiles {
     folder: BackupFolder,
@@ -32,7 +32,7 @@ pub(crate) struct StoreFiles {
 }
 
 impl StoreFiles {
-    /// Returns the files of a service in a backup's folder.
+    /// Creates the handle for a service's files in a backup's folder, without I/O; its progress starts at zero.
     pub fn new(folder: &BackupFolder, service: &ServiceName, events: &EventSink) -> Self {
         Self {
             folder: folder.clone(),
@@ -42,7 +42,7 @@ impl StoreFiles {
         }
     }
 
-    /// Creates or replaces the file `SERVICE.PART.gz`.
+    /// Creates or replaces the file `SERVICE.PART.gz`, and returns a writer that compresses and checksums its content.
     pub async fn create_writer(&self, part: &str) -> Result<DumpWriter, Problem> {
         let name = format!("{}.{part}.gz", self.service);
         Ok(DumpWriter {
@@ -95,7 +95,7 @@ impl StoreFiles {
             .with_help("restore another backup, or the other stores with `--only`")
     }
 
-    /// Counts bytes, and reports the sum unless it was reported a moment ago.
+    /// Adds to the bytes written or read, and emits the total as a progress event at most once a second.
     fn add_progress(&self, bytes: usize) {
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         let (done, reported_at) = &mut *progress;
@@ -121,7 +121,7 @@ pub(crate) struct DumpWriter {
 }
 
 impl DumpWriter {
-    /// Appends bytes. Returns false once the file takes no more; [`Self::finish`] then says why.
+    /// Compresses bytes and appends them to the file. Returns false once it takes no more; [`Self::finish`] says why.
     pub async fn write_chunk(&mut self, chunk: &[u8]) -> bool {
         // Compressing into memory can't fail.
         let _ = self.encoder.write_all(chunk);
@@ -140,7 +140,7 @@ impl DumpWriter {
         })
     }
 
-    /// Writes the bytes that are compressed so far to the file; returns whether it took them.
+    /// Writes the bytes compressed so far to the file, adding them to checksum, size and progress; false if that fails.
     async fn send_compressed(&mut self) -> bool {
         let compressed = std::mem::take(self.encoder.get_mut());
         self.hasher.update(&compressed);
@@ -160,7 +160,7 @@ pub(crate) struct DumpReader {
 }
 
 impl DumpReader {
-    /// Returns the next bytes, which may be none; `None` after the end.
+    /// Reads and decompresses the next bytes, which may be empty; `None` after the end. Fails if the file is damaged.
     pub async fn read_chunk(&mut self) -> Result<Option<Vec<u8>>, Problem> {
         let Some(mut stream) = self.stream.take() else {
             return Ok(None);

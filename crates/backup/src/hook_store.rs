@@ -16,7 +16,7 @@ use crate::dump_file::StoreFiles;
 use crate::manifest::{DumpFile, RecordCounts};
 use crate::script_stream::{ScriptReport, ScriptStream};
 
-/// A service with a backup hook, in a running cluster.
+/// Dumps, restores and counts a running service's data by running its backup hook script on its instances.
 pub(crate) struct HookStore<'a> {
     pub session: &'a Session,
     pub prober: &'a Prober,
@@ -25,7 +25,7 @@ pub(crate) struct HookStore<'a> {
 }
 
 impl HookStore<'_> {
-    /// Writes the dump of the first usable instance to a file; tries the next instance if one fails.
+    /// Dumps the first usable instance to a file, trying the next if one fails; returns the file and its record counts.
     /// Of instances that each have their own copy of the data, the one with the most records is first.
     pub async fn dump(&self, files: &StoreFiles) -> Result<(DumpFile, RecordCounts), Problem> {
         let (mut instances, reasons) = self.find_usable_instances().await;
@@ -60,13 +60,13 @@ impl HookStore<'_> {
         totals.into_iter().map(|(_, instance)| instance).collect()
     }
 
-    /// Counts the records of one instance.
+    /// Runs the hook's `count` on an instance, and returns its number of records by table or folder.
     async fn count_instance(&self, instance: &InstanceView) -> Result<RecordCounts, Problem> {
         let hook = self.start_hook(instance, "count", "</dev/null >&2").await?;
         Ok(self.finish_hook(hook).await?.counts)
     }
 
-    /// Writes the dump of one instance to a file.
+    /// Streams the output of the hook's `dump` on an instance into a compressed file; returns it and its record counts.
     async fn dump_instance(
         &self,
         instance: &InstanceView,
@@ -83,7 +83,7 @@ impl HookStore<'_> {
         Ok((file, self.finish_hook(hook).await?.counts))
     }
 
-    /// Passes a dump to the hook of each instance that needs it. Returns for each the records that had expired.
+    /// Streams a dump into the restore hook of one instance, or of each; returns each one's expired record counts.
     pub async fn restore(
         &self,
         files: &StoreFiles,
@@ -131,7 +131,7 @@ impl HookStore<'_> {
         Ok(instances)
     }
 
-    /// Returns the instances that serve clients and can run the hook, and for each other one why it can't.
+    /// Probes the client-facing instances; returns the reachable, healthy non-standby ones, and why each other is not.
     async fn find_usable_instances(&self) -> (Vec<&InstanceView>, Vec<String>) {
         let (mut usable, mut reasons) = (Vec::new(), Vec::new());
         for instance in self.prober.view.client_facing_instances(self.service) {
@@ -143,7 +143,7 @@ impl HookStore<'_> {
         (usable, reasons)
     }
 
-    /// Returns why an instance can't run the hook: it is unreachable, unhealthy or a standby; `None` if it can.
+    /// Probes why an instance can't run the backup hook: it is unreachable, unhealthy or a standby; `None` if it can.
     async fn find_obstacle(&self, instance: &InstanceView) -> Option<String> {
         if !self.prober.connected_hosts.contains_key(&instance.id.host) {
             return Some("its host is unreachable".to_owned());
@@ -167,7 +167,7 @@ impl HookStore<'_> {
             .with_help("`sdtd status` shows what is down; `--only` chooses other stores")
     }
 
-    /// Starts the hook of an instance with an action as its argument, and these redirections.
+    /// Starts the backup hook on an instance's host with `action` and these shell redirections; returns its stream.
     async fn start_hook(
         &self,
         instance: &InstanceView,

@@ -14,7 +14,7 @@ pub(crate) const FORMAT: u32 = 1;
 /// The number of records in each table, topic or folder of a store, by its name.
 pub(crate) type RecordCounts = BTreeMap<String, u64>;
 
-/// The description of a complete backup, in its file `manifest.json`.
+/// The description of a complete backup (`manifest.json`): cluster, time, and each store's files, checksums and counts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// The version of the format.
@@ -38,7 +38,7 @@ impl Manifest {
     }
 }
 
-/// The part of a backup that holds one service's data.
+/// The manifest's entry for one service in a backup: its version, record counts and files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreDump {
     /// The service.

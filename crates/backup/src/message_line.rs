@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_driver::messaging::{MessageContent, QueuedMessage, StoredMessage};
 
-/// A message as a backup stores it.
+/// A topic's message as one line of JSON in a backup: partition, offset, timestamp, and base64 key, value and headers.
 #[derive(Serialize, Deserialize)]
 struct MessageLine {
     partition: i32,
@@ -21,7 +21,7 @@ struct MessageLine {
     headers: Vec<(String, Option<String>)>,
 }
 
-/// Appends the line of a message to a buffer.
+/// Appends a message to a buffer as one line of JSON, with its key, value and header values in base64.
 pub(crate) fn append_message_line(buffer: &mut Vec<u8>, message: &StoredMessage) {
     let content = &message.content;
     let headers = content.headers.iter();

@@ -17,7 +17,7 @@ use crate::manifest::{
 };
 use crate::store::{Store, select_stores, unless_interrupted};
 
-/// A backup whose files are intact, and whose selected stores are all in the inventory.
+/// A backup that is ready to be restored: its checksums are verified, and its selected stores are in the inventory.
 pub struct PreparedRestore {
     /// The backup's folder.
     pub folder: BackupFolder,
@@ -76,19 +76,19 @@ impl PreparedRestore {
         }
     }
 
-    /// Reads all files, and fails at the first one that differs from the manifest.
+    /// Reads all files of the backup and reports each store as intact; fails at the first wrong size or checksum.
     async fn verify_checksums(&self) -> Result<(), Problem> {
         for dump in &self.manifest.stores {
             let files = self.files_of(dump);
             for file in dump.files() {
                 files.verify_checksum(file).await?;
             }
-            self.report(dump.service.as_str(), "intact", Outcome::unchanged_ok());
+            self.emit_step(dump.service.as_str(), "intact", Outcome::unchanged_ok());
         }
         Ok(())
     }
 
-    /// Returns the counts of the stores or instances that hold any records now, by name.
+    /// Counts the records now in the stores to restore; returns the counts of non-empty stores or instances, by name.
     ///
     /// # Errors
     /// When a store is not available.
@@ -105,7 +105,7 @@ impl PreparedRestore {
         Ok(present)
     }
 
-    /// Fills all stores, and then compares their counts with the manifest. Their clients must be stopped.
+    /// Replaces the stores' data with the backup's, and fails if record counts then differ. Clients must be stopped.
     ///
     /// # Errors
     /// When a store fails, the user interrupts, or counts differ.
@@ -116,7 +116,7 @@ impl PreparedRestore {
             let (store, files) = (self.open_store(dump)?, self.files_of(dump));
             let restoring = store.restore(&files, dump);
             expired_by_store.push(unless_interrupted(&self.session, restoring).await?);
-            self.report(dump.service.as_str(), "restored", Outcome::Changed);
+            self.emit_step(dump.service.as_str(), "restored", Outcome::Changed);
         }
         self.session.events.emit_phase("verify");
         let mut problems = Vec::new();
@@ -137,7 +137,7 @@ impl PreparedRestore {
         })
     }
 
-    /// Reports that a store or instance has all records of a dump that have not expired, or returns the differences.
+    /// Emits success if `found` is a dump's counts minus `expired`, else fails with the differences; warns of expiry.
     fn compare_counts(
         &self,
         name: &str,
@@ -163,22 +163,22 @@ impl PreparedRestore {
                 .with_help("stop programs that write to it; fewer records may have expired"));
         }
         let detail = Some(describe_counts(&expected));
-        self.report(name, "counts agree", Outcome::Ok { detail });
+        self.emit_step(name, "counts agree", Outcome::Ok { detail });
         Ok(())
     }
 
-    /// Returns the store to which a dump belongs.
+    /// Returns the store into which a dump is restored, without contacting it; fails if the inventory lacks it.
     fn open_store<'a>(&'a self, dump: &'a StoreDump) -> Result<Store<'a>, Problem> {
         Store::open(&self.session, &self.prober, &dump.service)
     }
 
-    /// Returns the files of a dump.
+    /// Returns the handle with which a dump's files in the backup's folder are read and verified.
     fn files_of(&self, dump: &StoreDump) -> StoreFiles {
         StoreFiles::new(&self.folder, &dump.service, &self.session.events)
     }
 
     /// Reports that a step has ended for a store or an instance.
-    fn report(&self, name: &str, step: &str, outcome: Outcome) {
+    fn emit_step(&self, name: &str, step: &str, outcome: Outcome) {
         self.session.events.emit(EventKind::Checked {
             who: name.to_owned(),
             what: step.to_owned(),
@@ -187,7 +187,7 @@ impl PreparedRestore {
     }
 }
 
-/// Returns the backup that `source` is, or else the newest one in it that is of this cluster and has the stores.
+/// Returns `source` if it is a backup, else this cluster's newest one in it that covers `only`; fails if there is none.
 async fn find_backup(
     session: &Session,
     source: &BackupFolder,

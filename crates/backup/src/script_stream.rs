@@ -35,7 +35,7 @@ pub(crate) struct ScriptReport {
 }
 
 impl ScriptReport {
-    /// Reads a script's error output to its end.
+    /// Reads a script's error output to its end, and parses it into counts, warnings and the last other lines.
     async fn read_from(stream: BoxedReader) -> Self {
         let (mut report, mut lines) = (Self::default(), BufReader::new(stream).split(b'\n'));
         while let Ok(Some(line)) = lines.next_segment().await {
@@ -60,7 +60,7 @@ impl ScriptReport {
     }
 }
 
-/// A running script. Dropping it closes the script's input and output, which ends the script.
+/// A running shell script whose input and output are streamed, and whose error output is collected; dropping ends it.
 pub(crate) struct ScriptStream {
     input: BoxedWriter,
     output: BufReader<BoxedReader>,

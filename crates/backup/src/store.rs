@@ -22,7 +22,7 @@ pub(crate) enum Store<'a> {
 }
 
 impl<'a> Store<'a> {
-    /// Returns the store of a service, without contacting it; fails if the service is none.
+    /// Returns a service's hook or topic store, without contacting it; fails if the service can't be backed up.
     pub fn open(
         session: &'a Session,
         prober: &'a Prober,
@@ -45,7 +45,7 @@ impl<'a> Store<'a> {
         TopicStore::new(session, prober, service, action).map(Self::Topics)
     }
 
-    /// Returns the store's place among the dumps: those with positions of programs first, and topics last.
+    /// Returns the sort key of dumps: 0 for `dump_first` stores (programs' positions), 1 for other hooks, 2 for topics.
     /// So no position is ahead of the data that a program has written, or of the messages that it reads.
     pub fn dump_rank(&self) -> u8 {
         match self {
@@ -69,7 +69,7 @@ impl<'a> Store<'a> {
         })
     }
 
-    /// Replaces the data that a dump has. Returns the records that had expired, for each entry of `count_records`.
+    /// Restores a dump into the store, replacing its data; returns the expired record counts of each restored target.
     pub async fn restore(
         &self,
         files: &StoreFiles,

@@ -17,7 +17,7 @@ use sdtd_run::session::{Facts, PackagePolicy, RequestedAction, Session};
 use crate::manifest::{DumpContent, Manifest};
 use crate::store::is_store;
 
-/// The services and jobs that a restore stops first, and starts at its end.
+/// The services and jobs that use the stores being restored; a restore stops them first, and starts them at its end.
 pub struct StoreClients {
     /// The services, in starting order.
     pub services: Vec<ServiceName>,
@@ -30,7 +30,7 @@ pub struct StoreClients {
 }
 
 impl StoreClients {
-    /// Finds the clients of a backup's stores.
+    /// Finds the services that need a backup's stores, even indirectly, and asks the engines for all unfinished jobs.
     ///
     /// # Errors
     /// When the engine of a job does not answer.
@@ -131,7 +131,7 @@ fn job_request(session: &Session, job: &JobName, action: JobAction) -> Requested
     }
 }
 
-/// Plans an action and applies it, without asking the user. The caller holds the cluster's lock.
+/// Plans an action and executes it without asking the user; fails unless it completes. The caller holds the lock.
 async fn apply_action(session: &Session, action: RequestedAction) -> Result<(), CommandFailure> {
     let (mut planner, request) = (session.without_events(), action.into());
     let prepared = Box::pin(planner.prepare_plan(&request, PackagePolicy::OnlyName)).await?;

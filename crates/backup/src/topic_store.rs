@@ -39,7 +39,7 @@ const THROTTLE_SETTINGS: &str = ".throttled.replicas";
 /// The topic setting with the number of replicas that a write needs.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
-/// A service with topics, in a running cluster.
+/// Dumps, restores and counts a running service's topics and consumer group offsets, through its driver.
 pub(crate) struct TopicStore<'a> {
     session: &'a Session,
     driver: &'a Arc<dyn ServiceDriver>,
@@ -76,14 +76,14 @@ impl<'a> TopicStore<'a> {
         })
     }
 
-    /// Reads the positions of all groups for a later dump.
+    /// Fetches the committed offsets of all consumer groups from the brokers, and keeps them for a later dump.
     pub async fn read_positions(&mut self) -> Result<(), Problem> {
         let samples = self.sample_leaders().await?.into_iter();
         self.groups = samples.flat_map(|sample| sample.groups).collect();
         Ok(())
     }
 
-    /// Writes the committed messages of each topic, except internal ones, to a file.
+    /// Writes each non-internal topic to a file; returns their definitions, files and group offsets, and counts.
     pub async fn dump(
         &self,
         files: &StoreFiles,
@@ -157,7 +157,7 @@ impl<'a> TopicStore<'a> {
         consumed.map(|()| file)
     }
 
-    /// Replaces the topics of a backup, and sets the positions of their groups. Other topics stay.
+    /// Deletes, recreates and fills the backup's topics, and sets their consumer groups' offsets. Other topics stay.
     pub async fn restore(
         &self,
         files: &StoreFiles,
@@ -234,7 +234,7 @@ impl<'a> TopicStore<'a> {
         produced.and(read)
     }
 
-    /// Counts the offsets of each topic, except internal ones. After a restore each offset is a message.
+    /// Asks the brokers for each non-internal topic's number of messages, as end minus start offsets of its partitions.
     pub async fn count_records(&self) -> Result<RecordCounts, Problem> {
         let mut counts = RecordCounts::new();
         for sample in self.sample_leaders().await? {
@@ -264,7 +264,7 @@ impl<'a> TopicStore<'a> {
         Ok(samples)
     }
 
-    /// Repeats a request until it succeeds, or returns its error after the time limit.
+    /// Repeats a request every second until it succeeds; returns its last error after 60 s times the patience factor.
     async fn retry_until_time_limit<T>(
         &self,
         request: impl AsyncFn() -> Result<T, Problem>,
@@ -280,13 +280,13 @@ impl<'a> TopicStore<'a> {
         }
     }
 
-    /// Returns how long the service may take, with the user's patience.
+    /// Returns the time limit for requests to the service: 60 seconds, multiplied by the `--patience` factor.
     fn time_limit(&self) -> Duration {
         SERVICE_WITHIN * self.session.patience
     }
 }
 
-/// Sends the messages of a file in batches, until its end or until nobody receives them.
+/// Parses the messages of a dump file and sends them to the channel in batches, until either ends.
 async fn send_messages(
     files: &StoreFiles,
     file: &DumpFile,
@@ -309,7 +309,7 @@ async fn send_messages(
     Ok(())
 }
 
-/// Returns the partitions, replicas and lasting settings of an existing topic.
+/// Returns the partition count, replica count and settings of an existing topic, without replication throttles.
 fn definition_of(topic: &TopicInfo) -> DesiredTopic {
     let mut config = topic.config.clone();
     config.retain(|key, _| !key.ends_with(THROTTLE_SETTINGS));
@@ -320,7 +320,7 @@ fn definition_of(topic: &TopicInfo) -> DesiredTopic {
     }
 }
 
-/// Adapts a topic of a backup to this cluster: the inventory's values count, and no more replicas than brokers.
+/// Adapts a saved topic: the inventory's values win (never fewer partitions); unlisted, replicas are capped at brokers.
 /// It never gets fewer partitions than it had.
 fn fit_definition(
     saved: &DesiredTopic,
@@ -381,7 +381,7 @@ impl MessageTally {
         }
     }
 
-    /// Counts the message at an offset of a partition.
+    /// Counts a message for its partition and for each group that has already read it, and notes a gap in the offsets.
     fn add_message(&mut self, partition: i32, offset: i64) {
         let count = self.counts.entry(partition).or_default();
         self.has_gaps |= offset.unsigned_abs() != *count;
@@ -424,7 +424,7 @@ impl MessageSink for DumpSink<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Waits until the writer takes the lines; `Break` if it has failed.
+    /// Passes the buffered lines to the task that writes the file, blocking while it is busy; `Break` if it has failed.
     fn flush(&mut self) -> ControlFlow<()> {
         let lines = std::mem::take(&mut self.lines);
         match tokio::task::block_in_place(|| self.sender.blocking_send(lines)) {
@@ -433,7 +433,7 @@ impl MessageSink for DumpSink<'_> {
         }
     }
 
-    /// Ignores the note: messages that expire meanwhile belong in no backup, and lasting failures are errors.
+    /// Does nothing: a consumer's notes for the user, such as on expired messages, don't matter for a backup.
     fn show_note(&mut self, _text: &str) {}
 }
 

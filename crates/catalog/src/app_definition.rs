@@ -40,6 +40,9 @@ pub struct AppDefinition {
     pub ready_within: u64,
     /// The seconds after which an instance that does not stop is killed.
     pub stop_within: u64,
+    /// Whether the inventory no longer has the app, and the definition only serves to remove its instances.
+    #[serde(default)]
+    pub is_removed: bool,
 }
 
 /// Which instances of an app run its command: all, one at a time, or the only one a single time.

@@ -148,7 +148,7 @@ impl ServiceDescriptor {
         settings
     }
 
-    /// Returns a copy of `settings` for each migration that ends at them, with its setting put back to `from`.
+    /// For each migration whose target value `settings` has, returns a copy with that setting at its starting value.
     pub fn settings_before_migration<'a>(
         &'a self,
         settings: &'a BTreeMap<String, serde_json::Value>,
@@ -440,7 +440,7 @@ pub struct SettingSpec {
 }
 
 impl SettingSpec {
-    /// Fails for a secret with a default or with a name that inventories would not mask, and for unusable `fields`.
+    /// Fails for a `map` without valid `fields`, `fields` elsewhere, or a secret with a default or an unmasked name.
     ///
     /// # Errors
     /// A text that says what is wrong.

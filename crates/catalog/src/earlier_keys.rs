@@ -141,7 +141,7 @@ impl<'de> Deserialize<'de> for YamlValue {
     }
 }
 
-/// Creates a [`YamlValue`] from what the YAML reader finds.
+/// The serde visitor that builds a [`YamlValue`] from any YAML value except a decimal number.
 struct YamlValueVisitor;
 
 impl<'de> Visitor<'de> for YamlValueVisitor {
@@ -223,7 +223,7 @@ pub(super) fn read_earlier_descriptor(text: &str) -> Option<EarlierDescriptor> {
 
 /// Renames outdated probe keys in a YAML text, such as a drill, and returns JSON; `None` if it has none or is invalid.
 #[must_use]
-pub fn with_present_probes(text: &str) -> Option<String> {
+pub fn upgrade_probe_keys(text: &str) -> Option<String> {
     let mut root = parse_yaml_value(text)?;
     let mut replacements = Vec::new();
     rename_probe_keys(&mut root, &mut replacements);
@@ -292,7 +292,7 @@ fn rename_earlier_keys(root: &mut YamlValue) -> Vec<String> {
     replacements
 }
 
-/// Returns the key path that replaces a role's `rolling.last`; `None` for a static quorum, which needs no such probe.
+/// Returns the `lifecycle` key that the old `rolling.last` probe moves to in a role; `None` for a static quorum.
 fn place_of_last_restart(role: &YamlMap) -> Option<&'static str> {
     let has_section = |name: &str| match role.get("lifecycle") {
         Some(YamlValue::Map(sections)) => sections.contains_key(name),
@@ -339,7 +339,7 @@ fn rename_probe_keys(value: &mut YamlValue, replacements: &mut Vec<String>) {
     }
 }
 
-/// Returns the rows of a table with two columns.
+/// Splits each line of a text into its first two words, an old and a new key path; skips shorter lines.
 fn table_rows(table: &'static str) -> impl Iterator<Item = (&'static str, &'static str)> {
     let row = |line: &'static str| {
         let mut columns = line.split_whitespace();
@@ -372,7 +372,7 @@ fn maps_at<'a>(value: &'a mut YamlValue, place: &str) -> Vec<&'a mut YamlMap> {
     inner.flat_map(|value| maps_at(value, rest)).collect()
 }
 
-/// Moves a value of a map from one path to another, and returns whether it was there.
+/// Moves a value in nested maps from one dotted path to another, and returns whether it was there.
 fn move_value(map: &mut YamlMap, from: &str, to: &str) -> bool {
     let value = take_value(map, from);
     let is_found = value.is_some();

@@ -290,12 +290,12 @@ fn xml_text(text: String) -> Result<String, Error> {
     xml::try_escape(&text).map_err(filter_error)
 }
 
-/// Implements `text | arguments(key)`: writes the arguments of a keyword. The error names the key.
+/// Implements `text | arguments(key)`: quotes a text as the arguments of a config directive; errors name `key`.
 fn directive_arguments(text: String, key: String) -> Result<String, Error> {
     directives::write_arguments(&text).map_err(|error| value_error(&key, error))
 }
 
-/// Implements `text | argument(key)`: writes the only argument of a keyword. The error names the key.
+/// Implements `text | argument(key)`: quotes a text as the single argument of a config directive; errors name `key`.
 fn directive_argument(text: String, key: String) -> Result<String, Error> {
     directives::write_argument(&text).map_err(|error| value_error(&key, error))
 }

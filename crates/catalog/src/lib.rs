@@ -28,7 +28,7 @@ mod version_spec;
 
 pub use descriptor::{Probe, RoleSpec, ServiceDescriptor};
 pub use dynamic_keys::{DynamicKey, DynamicKeys, parse_dynamic_keys};
-pub use earlier_keys::with_present_probes;
+pub use earlier_keys::upgrade_probe_keys;
 pub use loader::{
     Catalog, CatalogError, DESCRIPTOR_FILE, DrillFile, ServiceFolder, service_name_of_folder,
 };

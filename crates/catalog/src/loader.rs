@@ -50,7 +50,7 @@ pub enum CatalogError {
     },
 }
 
-/// The folder of a service: its descriptor and its files.
+/// A service in the catalog: its parsed `service.yaml`, its templates and other files, and where it was read from.
 #[derive(Debug, Clone)]
 pub struct ServiceFolder {
     /// Its parsed `service.yaml`.
@@ -64,7 +64,7 @@ pub struct ServiceFolder {
 }
 
 impl ServiceFolder {
-    /// Returns the text of a file by its path inside the folder.
+    /// Returns the text of a file by its path inside the folder; `None` for a missing or binary file.
     #[must_use]
     pub fn text_file(&self, path: &str) -> Option<&str> {
         self.templates.texts.get(path).map(String::as_str)
@@ -207,7 +207,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Returns the files of an app's folder: those of `_app`, its descriptor, its lock file and all references.
+    /// Generates an app's service folder as texts by path: `_app`'s files, rendered descriptor, lock file, references.
     fn render_app_folder(
         &self,
         name: &ServiceName,
@@ -309,7 +309,7 @@ impl Catalog {
         self.services.iter()
     }
 
-    /// Returns the services that `sdtd init` chooses if the user names none.
+    /// Returns the services marked `suggested`, which `sdtd init` chooses if the user names none.
     pub fn default_services(&self) -> impl Iterator<Item = &ServiceName> {
         let suggested = |(name, folder): (_, &ServiceFolder)| {
             let is_suggested = folder.descriptor.suggested;
@@ -574,7 +574,7 @@ fn read_service_folders(dir: &Path) -> Result<ServiceFolders, CatalogError> {
     Ok(folders)
 }
 
-/// Adds all files below a directory to `into`: the content of text files, and the paths of binary ones.
+/// Reads a directory tree into `into`, by `prefix` plus relative path: text files' content, binary files' paths.
 fn collect_files(dir: &Path, prefix: &str, into: &mut ServiceFiles) -> Result<(), CatalogError> {
     for (path, is_dir) in list_directory(dir)? {
         let Some(name) = file_name(&path) else {

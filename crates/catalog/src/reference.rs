@@ -161,7 +161,7 @@ pub fn schema_reference(head: &str, file: &str, schema: &Json) -> String {
     tidy_markdown(&out)
 }
 
-/// Collapses repeated empty lines, and removes the brackets around names of types.
+/// Collapses repeated empty lines, strips the brackets of rustdoc links, and ends the text with one line break.
 fn tidy_markdown(text: &str) -> String {
     let mut out = text.replace("[`", "`").replace("`]", "`");
     while out.contains("\n\n\n") {
@@ -198,7 +198,7 @@ fn type_name_of_path(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// Appends the section of one type: its description, its keys and its variants.
+/// Appends the Markdown section for one type of a JSON schema: its title, description, table of keys and variants.
 fn write_type_section(out: &mut String, name: &str, schema: &Json) {
     out.push_str(&format!("\n## {}\n\n", section_title(name)));
     if let Some(help) = schema_text(schema, "description") {
@@ -308,7 +308,7 @@ fn is_default_worth_showing(default: &Json) -> bool {
         || default.as_str().is_some_and(|text| !text.is_empty())
 }
 
-/// Describes the values that a schema accepts, such as `a list: a text`.
+/// Describes a JSON schema's type in Markdown, such as `a list: a text`, or as a link to a named type's section.
 fn describe_value_type(schema: &Json) -> String {
     if let Some(path) = schema.get("$ref").and_then(Json::as_str) {
         let name = type_name_of_path(path);

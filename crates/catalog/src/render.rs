@@ -27,7 +27,7 @@ pub struct RenderError {
     pub source_line: Option<String>,
 }
 
-/// Renders templates and evaluates their expressions.
+/// Renders template strings and evaluates expressions with a shared minijinja engine that rejects undefined names.
 #[derive(Clone, Copy)]
 pub struct TemplateRenderer {
     env: &'static Environment<'static>,
@@ -99,7 +99,7 @@ impl TemplateRenderer {
     }
 }
 
-/// Renders the text files of a service's folder as templates, which can include each other.
+/// The text files of a service's folder and the shared ones, with a lazily built engine that renders them as templates.
 #[derive(Debug, Clone)]
 pub(super) struct FolderTemplates {
     /// The texts by path inside the folder.
@@ -128,7 +128,7 @@ impl FolderTemplates {
         self.engine = Arc::default();
     }
 
-    /// Renders the file at `path`. An error names the file that has the mistake, below the folder `origin`.
+    /// Renders the template at `path` with `values`; an error names the faulty file, prefixed with `origin`, and line.
     pub(super) fn render(
         &self,
         origin: &str,
@@ -173,7 +173,7 @@ fn create_engine() -> Environment<'static> {
     env
 }
 
-/// Creates the engine for templates that are not files. A template's name is its text, and it can't include others.
+/// Creates the engine for inline templates: it takes a template's name as its source text, and refuses includes.
 fn create_text_engine() -> Environment<'static> {
     let mut env = create_engine();
     env.set_path_join_callback(|name, _| format!("{INCLUDED}{name}").into());

@@ -158,7 +158,7 @@ impl RoleSpec {
 
     /// Returns the static quorum, whose members join one at a time; `None` if the role has none or can't be scaled.
     #[must_use]
-    pub fn join_rules(&self) -> Option<&StaticQuorumSpec> {
+    pub fn scalable_static_quorum(&self) -> Option<&StaticQuorumSpec> {
         let quorum = self.lifecycle.static_quorum.as_ref();
         quorum.filter(|_| self.scale.is_some())
     }
@@ -172,7 +172,7 @@ impl RoleSpec {
 
     /// Returns the dynamic quorum, which adds and removes voters; `None` if the role has none or can't be scaled.
     #[must_use]
-    pub fn voter_list(&self) -> Option<&DynamicQuorumSpec> {
+    pub fn scalable_dynamic_quorum(&self) -> Option<&DynamicQuorumSpec> {
         let quorum = self.lifecycle.dynamic_quorum.as_ref();
         quorum.filter(|_| self.scale.is_some())
     }
@@ -198,7 +198,7 @@ impl RoleSpec {
     /// # Errors
     /// A text that says what is missing.
     pub(super) fn validate(&self) -> Result<(), String> {
-        match self.join_rules() {
+        match self.scalable_static_quorum() {
             Some(quorum) if quorum.joined.is_empty() || quorum.second_joined.is_empty() => {
                 Err("`joined` and `second_joined` are missing".to_owned())
             }
@@ -208,7 +208,7 @@ impl RoleSpec {
 }
 
 impl CountRule {
-    /// Returns the inventory's key for this count, if it has one.
+    /// Returns the inventory key that sets the number of instances, such as `workers`; `None` if hosts decide it.
     #[must_use]
     pub fn inventory_key(&self) -> Option<&str> {
         match self {
@@ -511,7 +511,7 @@ fn default_restart_timeout() -> u64 {
 }
 
 impl Default for RestartSpec {
-    /// Returns the rules of roles that restart without any probes or hooks.
+    /// Returns restart rules without probes, hooks or rollback, and with a time limit of 600 seconds.
     fn default() -> Self {
         Self {
             before: Vec::new(),

@@ -56,7 +56,7 @@ pub struct SettingConflict {
 }
 
 impl SettingConflict {
-    /// Whether the rule checks the values of upstream keys, not only settings.
+    /// Whether the rule lists `keys` of the inventory's `config:` to check, rather than only settings or placement.
     #[must_use]
     pub fn checks_keys(&self) -> bool {
         !self.keys.is_empty()

@@ -253,7 +253,7 @@ pub struct OtherServiceValues {
     pub members: BTreeMap<String, MemberList>,
 }
 
-/// The members of a role.
+/// The template values of all members of a role, converted once and shared between instances.
 pub type MemberList = SharedValue<Vec<MemberValues>>;
 
 /// A value that many instances share. It is converted for the template engine only once, and cheap to clone.
@@ -289,17 +289,17 @@ impl<T> Serialize for SharedValue<T> {
 }
 
 impl<T: JsonSchema> JsonSchema for SharedValue<T> {
-    /// Whether the schema of the original type has no definition of its own.
+    /// Whether the wrapped type's JSON schema is inlined instead of referenced.
     fn inline_schema() -> bool {
         T::inline_schema()
     }
 
-    /// Returns the name of the original type.
+    /// Returns the JSON schema name of the wrapped type.
     fn schema_name() -> Cow<'static, str> {
         T::schema_name()
     }
 
-    /// Returns the identifier of the original type.
+    /// Returns the JSON schema ID of the wrapped type.
     fn schema_id() -> Cow<'static, str> {
         T::schema_id()
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use sdtd_driver::PartitionInfo;
 use sdtd_driver::drill::{LoadVerdict, ReadPass};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -18,7 +19,7 @@ use super::drill_host::{DrillHost, HostFault};
 use super::drill_spec::{DrillSpec, FaultSpec};
 use super::load_process::LoadProcess;
 use super::target::{broker_id, prober_without};
-use super::topic_replicas::{PartitionReplicas, fetch_partitions};
+use super::topic_replicas::fetch_partitions;
 
 /// How many messages the leader acknowledges alone.
 const ALONE: u64 = 1000;
@@ -89,11 +90,11 @@ struct DataLossDrill<'a> {
 }
 
 impl<'a> DataLossDrill<'a> {
-    /// Returns the other members that have a replica of the topic. Fails without any, or with one on the target's host.
+    /// Asks which other members have a replica of the topic; fails without any, or with one on the target's host.
     async fn find_followers(&self) -> Result<Vec<&'a InstanceView>, Problem> {
         let found = fetch_partitions(self.context, &self.context.prober, self.topic).await;
-        let copies = found.and_then(|all| all.into_iter().next());
-        let (_, copies, _) = copies.ok_or_else(|| {
+        let partition = found.and_then(|all| all.into_iter().next());
+        let partition = partition.ok_or_else(|| {
             Problem::new(
                 ErrorCode::ServiceUnreachable,
                 "the brokers of the topic are unknown",
@@ -102,7 +103,7 @@ impl<'a> DataLossDrill<'a> {
         let peers = self.context.prober.view.peers(self.target);
         let peers = peers.filter(|m| m.id != self.target.id);
         let peers: Vec<&InstanceView> = peers
-            .filter(|m| broker_id(m).is_some_and(|n| copies.contains(&n)))
+            .filter(|m| broker_id(m).is_some_and(|n| partition.replicas.contains(&n)))
             .collect();
         let alone = peers.iter().all(|m| m.id.host != self.target.id.host);
         if peers.is_empty() || !alone {
@@ -114,8 +115,8 @@ impl<'a> DataLossDrill<'a> {
         Ok(peers)
     }
 
-    /// Lets the leader acknowledge messages alone, stops the load, kills the leader, and returns the evidence as text.
-    /// The followers are paused until the leader is dead; then one of them takes over.
+    /// Pauses followers so that only the leader stores messages, kills it, lets one take over; returns the evidence.
+    /// The load is stopped before the leader is killed.
     async fn run(
         &self,
         followers: &[&InstanceView],
@@ -131,7 +132,8 @@ impl<'a> DataLossDrill<'a> {
             .context
             .prober
             .with_view(view.with_role_members(&RoleRef::of_instance(&self.target.id), &it));
-        let is_only_in_sync_on_target = |p: &PartitionReplicas| p.0 == target_id && p.2.len() == 1;
+        let is_only_in_sync_on_target =
+            |p: &PartitionInfo| p.leader == target_id && p.in_sync.len() == 1;
         self.wait_for_partition(
             &itself,
             "only the leader is in sync",
@@ -146,7 +148,7 @@ impl<'a> DataLossDrill<'a> {
         self.begin_fault(self.target, FaultSpec::PowerOff).await?;
         self.end_faults(followers).await?;
         let prober = prober_without(self.context, self.target);
-        let has_other_leader = |p: &PartitionReplicas| p.0.is_some() && p.0 != target_id;
+        let has_other_leader = |p: &PartitionInfo| p.leader.is_some() && p.leader != target_id;
         self.wait_for_partition(&prober, "another broker is the leader", has_other_leader)
             .await?;
         let names: Vec<String> = followers.iter().map(|m| m.id.to_string()).collect();
@@ -167,7 +169,7 @@ impl<'a> DataLossDrill<'a> {
         &self,
         by: &Prober,
         what: &str,
-        holds: impl Fn(&PartitionReplicas) -> bool,
+        holds: impl Fn(&PartitionInfo) -> bool,
     ) -> Result<(), Problem> {
         let began = Instant::now();
         loop {
@@ -198,7 +200,7 @@ impl<'a> DataLossDrill<'a> {
             .ok_or_else(not_connected_problem)
     }
 
-    /// Causes a fault of a single member. The host ends it by itself after some minutes.
+    /// Causes a fault, such as a pause or a kill, of a single member. The host ends it by itself after some minutes.
     async fn begin_fault(&self, member: &InstanceView, fault: FaultSpec) -> Result<(), Problem> {
         let order = HostFault {
             fault,

@@ -88,13 +88,13 @@ impl DrillContext {
         }
     }
 
-    /// Reports that a part of a drill has succeeded, with a detail.
+    /// Emits an event for the user that the part `what` of a drill has succeeded, with a detail.
     pub(super) fn report_progress(&self, drill: &DrillSpec, what: &str, detail: impl Into<String>) {
         let detail = Some(detail.into());
         self.report_outcome(drill, what, Outcome::Ok { detail });
     }
 
-    /// Reports how a part of a drill has ended.
+    /// Emits an event for the user that the part `what` of a drill has succeeded, failed or was skipped.
     pub(super) fn report_outcome(&self, drill: &DrillSpec, what: &str, outcome: Outcome) {
         let (who, what) = (drill.name.clone(), what.to_owned());
         self.events.emit(EventKind::Checked { who, what, outcome });
@@ -102,7 +102,10 @@ impl DrillContext {
 
     /// Waits for the cluster's lock and acquires it, so that no other run changes what a drill observes.
     pub(super) async fn acquire_lock(&self) -> Result<lock::ClusterLock, Problem> {
-        let how = (self.lock_wait, &self.stop);
+        let how = lock::LockWait {
+            timeout: self.lock_wait,
+            stop: &self.stop,
+        };
         let taken = lock::acquire_lock(
             &self.prober.connected_hosts,
             &self.places,

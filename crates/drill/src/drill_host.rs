@@ -64,7 +64,7 @@ pub struct HostFault {
 }
 
 impl HostFault {
-    /// Returns the shell call for the fault, where `when` is `begin` or `end`; `None` if it is no fault of one host.
+    /// Returns the shell line that begins or ends the fault, as `when` says; `None` for a killed sdtd or for data loss.
     fn script_call(&self, when: &str) -> Option<String> {
         let name = match self.fault {
             FaultSpec::Kill => "kill",
@@ -106,7 +106,7 @@ pub struct DrillHost<'a> {
 }
 
 impl DrillHost<'_> {
-    /// Returns the text of the drill script with its variables, followed by `call`.
+    /// Returns the shell script that causes and ends faults, with the drill's ID and this host's paths, then `call`.
     fn script_text(&self, id: &str, call: &str) -> String {
         let units = if self.state_paths.pidfiles {
             format!("{}/units", self.state_paths.state)
@@ -150,7 +150,7 @@ impl DrillHost<'_> {
         }
     }
 
-    /// Asks the host for the processes of these units.
+    /// Asks the host for the process (ID, state, start time) of each of these units; `None` for one that does not run.
     ///
     /// # Errors
     /// When the host can't be asked.
@@ -216,7 +216,7 @@ impl DrillHost<'_> {
         Some(self.script_text(id, &call))
     }
 
-    /// Ends the fault that is stored on the host, and returns whether there was one.
+    /// Ends the host's present fault by running the script stored for that, and returns whether there was a fault.
     ///
     /// # Errors
     /// When the host can't be reached, or what ends the fault does not work.

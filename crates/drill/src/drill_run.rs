@@ -69,7 +69,7 @@ pub struct DrillReport {
     pub verdict: Option<LoadVerdict>,
 }
 
-/// Runs a drill under load and returns its report; skips it without a suitable target. Always ends fault and load.
+/// Causes a drill's fault under load, checks for lost messages, cleans up, and reports; skips it without a target.
 pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport {
     let began = Instant::now();
     let id = uuid::Uuid::new_v4().simple().to_string();
@@ -134,7 +134,7 @@ fn remove_local_files(record: &Path) {
     }
 }
 
-/// A drill in progress, with its load and its observations so far.
+/// A fault drill in progress: its load process, its target, and the observations and the report so far.
 struct DrillRun<'a> {
     context: &'a DrillContext,
     drill: &'a DrillSpec,
@@ -146,12 +146,12 @@ struct DrillRun<'a> {
 }
 
 impl DrillRun<'_> {
-    /// Prepares the drill, causes its fault and judges it under the cluster's lock, released for a run to be killed.
-    /// That other run of sdtd needs the lock itself. A bad verdict is no error: it is in the report.
+    /// Prepares the drill, causes its fault and judges it; holds the cluster's lock except while another sdtd runs.
+    /// That other run, which the drill kills, needs the lock itself. A bad verdict is no error: it is in the report.
     async fn run_phases(&mut self) -> Result<(), Problem> {
         let lock = self.context.acquire_lock().await?;
         let begun = self.prepare().await;
-        if begun.is_ok() && self.drill.fault.is_about_run() {
+        if begun.is_ok() && self.drill.fault.kills_sdtd() {
             // The run that will be killed needs the lock.
             lock.release().await;
             let broken = match self.drill.fault {
@@ -231,7 +231,7 @@ impl DrillRun<'_> {
             "load",
             format!("messages are acknowledged, on topic {topic}"),
         );
-        if self.drill.fault.is_about_run() {
+        if self.drill.fault.kills_sdtd() {
             return Ok(());
         }
         let target = target::choose_target(self.context, self.drill, topic).await?;
@@ -296,7 +296,7 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Returns the replication factors of the load's topic before and after the move.
+    /// Returns the load topic's replication factors before and after a replica is added; fails with under two members.
     fn replication_factors(&self) -> Result<(usize, usize), Problem> {
         topic_replicas::replication_factors(
             candidate_targets(&self.context.prober.view, self.drill).len(),
@@ -320,7 +320,7 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Waits for recovery, stops the load, and writes the fault's evidence and the load's verdict to the report.
+    /// Waits for recovery, stops the load, checks for lost messages, and writes evidence and verdict to the report.
     /// A bad verdict is no error.
     async fn judge_recovery(&mut self) -> Result<(), Problem> {
         let context = self.context;

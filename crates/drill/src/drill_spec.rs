@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use sdtd_catalog::{Catalog, Probe, with_present_probes};
+use sdtd_catalog::{Catalog, Probe, upgrade_probe_keys};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan::RoleRef;
@@ -146,11 +146,11 @@ pub enum FaultSpec {
 impl FaultSpec {
     /// Whether the fault kills a run of sdtd, not a service.
     #[must_use]
-    pub fn is_about_run(self) -> bool {
+    pub fn kills_sdtd(self) -> bool {
         matches!(self, Self::KillSdtd | Self::KillMove)
     }
 
-    /// Whether the fault lasts as long as the drill's `seconds` say.
+    /// Whether the fault lasts as long as the drill's `seconds` say: all but killing a process or sdtd, and data loss.
     #[must_use]
     pub fn has_duration(self) -> bool {
         !matches!(
@@ -196,7 +196,7 @@ impl DrillSpec {
         };
         let mut read = serde_yaml::from_str::<Self>(text);
         if read.is_err()
-            && let Some(present) = with_present_probes(text)
+            && let Some(present) = upgrade_probe_keys(text)
         {
             read = serde_yaml::from_str(&present).or(read);
         }
@@ -231,7 +231,7 @@ impl DrillSpec {
             );
         }
         let expects = self.expect != DrillExpectations::default();
-        if self.fault.is_about_run() && expects {
+        if self.fault.kills_sdtd() && expects {
             let cause = "`expect` has no effect when a run of sdtd is killed";
             return contradiction(cause, "remove the key");
         }

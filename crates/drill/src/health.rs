@@ -44,7 +44,7 @@ pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Res
     }
 }
 
-/// Lists what is wrong with instances and quorums or, if they are all healthy, with services.
+/// Probes instances and quorums and, if they are all healthy, services; describes each failure. Empty if healthy.
 async fn find_unhealthy(prober: &Prober) -> Vec<String> {
     // Probes of whole services are expensive, so they run only once all instances are healthy.
     let wrong = unhealthy_instances(prober).await;

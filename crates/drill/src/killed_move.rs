@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep};
 
+use sdtd_driver::PartitionInfo;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
@@ -16,7 +17,7 @@ use super::drill_spec::DrillSpec;
 use super::killed_restart::{HostKeepAlive, run_again};
 use super::proof::KilledMove;
 use super::self_invocation::last_output;
-use super::topic_replicas::{PartitionReplicas, fetch_partitions};
+use super::topic_replicas::fetch_partitions;
 
 /// How long to wait until replicas begin to move.
 const BEGINS: Duration = Duration::from_secs(120);
@@ -67,11 +68,11 @@ pub async fn run_and_kill_move(
     })
 }
 
-/// Waits up to two minutes for data to begin to move. Returns whether they did while the run was still going on.
+/// Waits up to two minutes until a partition's replicas change; returns whether they did while `child` still ran.
 async fn wait_until_moving(
     context: &DrillContext,
     topic: &str,
-    before: &[PartitionReplicas],
+    before: &[PartitionInfo],
     child: &mut Child,
 ) -> Result<bool, Problem> {
     let (since, mut awake) = (Instant::now(), HostKeepAlive(Instant::now()));
@@ -97,8 +98,8 @@ async fn wait_until_moved(
     partition_count: usize,
 ) -> Result<usize, Problem> {
     let (since, mut awake) = (Instant::now(), HostKeepAlive(Instant::now()));
-    let is_moved = |(_, copies, in_sync): &&PartitionReplicas| {
-        copies.len() == replicas && in_sync.len() == replicas
+    let is_moved = |partition: &&PartitionInfo| {
+        partition.replicas.len() == replicas && partition.in_sync.len() == replicas
     };
     loop {
         awake.keep_alive(context).await?;
@@ -116,9 +117,9 @@ async fn wait_until_moved(
 }
 
 /// Counts the partitions whose list of replicas differs from before.
-fn count_changed_partitions(before: &[PartitionReplicas], now: &[PartitionReplicas]) -> usize {
+fn count_changed_partitions(before: &[PartitionInfo], now: &[PartitionInfo]) -> usize {
     let has_other_replicas =
-        |(before, now): &(&PartitionReplicas, &PartitionReplicas)| before.1 != now.1;
+        |(before, now): &(&PartitionInfo, &PartitionInfo)| before.replicas != now.replicas;
     before.iter().zip(now).filter(has_other_replicas).count()
 }
 
@@ -126,7 +127,7 @@ fn count_changed_partitions(before: &[PartitionReplicas], now: &[PartitionReplic
 async fn require_partitions(
     context: &DrillContext,
     topic: &str,
-) -> Result<Vec<PartitionReplicas>, Problem> {
+) -> Result<Vec<PartitionInfo>, Problem> {
     let found = fetch_partitions(context, &context.prober, topic).await;
     found.ok_or_else(|| {
         Problem::new(

@@ -93,7 +93,6 @@ pub async fn run_and_kill_restart(
 }
 
 /// Runs sdtd to its end, warns if it fails, and returns its exit code; `None` after a signal or 20 minutes.
-/// Warns if it fails.
 pub(super) async fn run_again(
     context: &DrillContext,
     arguments: &[OsString],
@@ -151,7 +150,7 @@ impl HostKeepAlive {
     }
 }
 
-/// Asks the hosts of these members for their processes.
+/// Asks the hosts for each member's process, `None` for one that does not run; fails if a host can't be asked.
 async fn find_processes(
     context: &DrillContext,
     members: &[&InstanceView],

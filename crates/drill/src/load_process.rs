@@ -27,7 +27,7 @@ const GOES_ON: Duration = Duration::from_secs(150);
 const END: Duration = Duration::from_secs(200);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The acknowledgements read so far from a running load's record, with the position at which reading continues.
+/// The acknowledgements (partition and time) read so far from a load's growing record file, and the read position.
 #[derive(Debug, Default)]
 pub struct LoadRecordTail {
     place: u64,
@@ -63,7 +63,7 @@ impl LoadRecordTail {
         Ok(())
     }
 
-    /// Reads new entries; returns the fewest acknowledgements of a partition since `since_ms`. Fails if the load ended.
+    /// Counts each partition's acknowledgements since `since_ms` that were read so far, and returns the lowest count.
     pub fn acknowledged_since(&self, since_ms: u64) -> u64 {
         let count_acknowledged = |p: i32| {
             let is_recent_in_partition = |ack: &&(i32, u64)| ack.0 == p && ack.1 >= since_ms;
@@ -113,7 +113,7 @@ impl LoadTopicKind {
     }
 }
 
-/// A running `sdtd drill load`, whose record is read while it grows.
+/// A running `sdtd drill load`, which writes test messages, and the acknowledgements read so far from its record file.
 pub struct LoadProcess {
     child: Child,
     record: PathBuf,
@@ -122,7 +122,7 @@ pub struct LoadProcess {
 }
 
 impl LoadProcess {
-    /// Starts `sdtd drill load` on a topic, as a child process.
+    /// Starts `sdtd drill load` as a child process, which writes test messages to a topic and logs them in `record`.
     ///
     /// # Errors
     /// When the program can't be started.
@@ -146,7 +146,7 @@ impl LoadProcess {
         })
     }
 
-    /// Returns the lowest count per partition of messages acknowledged since `since_ms`; fails if the load has ended.
+    /// Reads new entries; returns the fewest acknowledgements of a partition since `since_ms`. Fails if the load ended.
     ///
     /// # Errors
     /// When the load is over, or its record can't be read.

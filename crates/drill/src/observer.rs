@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
+use sdtd_driver::PartitionInfo;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan::InstanceView;
@@ -16,7 +17,7 @@ use super::drill_spec::{DrillSpec, FaultSpec, InSyncExpectation, MemberSelector}
 use super::load_process::LoadProcess;
 use super::proof::FaultObservations;
 use super::target::{broker_id, find_by_probe, prober_without};
-use super::topic_replicas::{PartitionReplicas, fetch_partitions};
+use super::topic_replicas::fetch_partitions;
 
 /// The pause between two observations.
 const PAUSE: Duration = Duration::from_millis(700);
@@ -146,7 +147,7 @@ impl<'a> TargetObserver<'a> {
         let target_id = broker_id(self.target);
         let found = fetch_partitions(self.context, &self.peer_prober, self.topic).await;
         let is_led_by_target =
-            |partition: &&PartitionReplicas| target_id.is_some() && partition.0 == target_id;
+            |partition: &&PartitionInfo| target_id.is_some() && partition.leader == target_id;
         self.observations.led = found.iter().flatten().filter(is_led_by_target).count();
         Ok(())
     }
@@ -169,7 +170,7 @@ impl<'a> TargetObserver<'a> {
             let goes_on = load.acknowledged_since(fault_start_ms)? >= LEAST || self.drill.stalls;
             let over = began.elapsed() >= lasts;
             if over
-                && (goes_on && self.has_seen_all()
+                && (goes_on && self.has_seen_expected_effects()
                     || began.elapsed() >= max_fault_duration(self.drill))
             {
                 return Ok(());
@@ -199,8 +200,8 @@ impl<'a> TargetObserver<'a> {
         }
     }
 
-    /// Whether the changes that the drill expects were observed: replicas out of sync, another member in the role.
-    fn has_seen_all(&self) -> bool {
+    /// Whether replicas fell out of sync and another member took over, each only as far as the drill expects it.
+    fn has_seen_expected_effects(&self) -> bool {
         let shrinks = self.drill.expect.in_sync == Some(InSyncExpectation::Shrinks);
         let copies = !shrinks || self.observations.behind > 0;
         copies && (!self.drill.expect.moves || self.observations.moved_to.is_some())
@@ -212,7 +213,7 @@ impl<'a> TargetObserver<'a> {
         let moves = self.drill.expect.moves && self.observations.moved_to.is_none();
         let copies = async {
             if looks {
-                self.replicas_behind().await
+                self.count_lagging_replicas().await
             } else {
                 None
             }
@@ -257,16 +258,16 @@ impl<'a> TargetObserver<'a> {
     }
 
     /// Asks the peers how many of the target's replicas are out of sync; `None` if nobody answers.
-    async fn replicas_behind(&self) -> Option<usize> {
+    async fn count_lagging_replicas(&self) -> Option<usize> {
         let target_id = broker_id(self.target)?;
         let all = fetch_partitions(self.context, &self.peer_prober, self.topic).await?;
-        let is_target_out_of_sync = |(_, copies, in_sync): &&PartitionReplicas| {
-            copies.contains(&target_id) && !in_sync.contains(&target_id)
+        let is_target_out_of_sync = |partition: &&PartitionInfo| {
+            partition.replicas.contains(&target_id) && !partition.in_sync.contains(&target_id)
         };
         Some(all.iter().filter(is_target_out_of_sync).count())
     }
 
-    /// Returns the ID of the peer that has taken over the target's role, such as quorum leader; `None` without one.
+    /// Probes the peers for one that has taken over the target's role, such as quorum leader; returns its ID or `None`.
     async fn find_successor(&self) -> Option<String> {
         let which = &self.drill.target.which;
         let MemberSelector::Is(_) = which else {

@@ -104,7 +104,7 @@ impl FaultObservations {
         self.now.extend(now);
     }
 
-    /// Whether all processes run again; if the fault ends processes, they must be new ones.
+    /// Whether all units run again and are not paused; if the fault ends processes, they must be new ones.
     #[must_use]
     pub fn is_recovered(&self, fault: FaultSpec) -> bool {
         self.before.iter().all(|(unit, had)| {
@@ -115,7 +115,7 @@ impl FaultObservations {
     }
 }
 
-/// Whether this kind of fault ends the processes of its target.
+/// Whether this kind of fault ends the processes of its target: a kill, a stop or a power loss.
 fn ends_processes(fault: FaultSpec) -> bool {
     matches!(
         fault,
@@ -153,7 +153,7 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
             let sign = "its disk was full".to_owned();
             proof.record_evidence(observations.room == Some(0), sign, &cause);
         }
-        FaultSpec::Pause => require_all_units(
+        FaultSpec::Pause => prove_effect_on_units(
             &mut proof,
             observations,
             &observations.still,
@@ -161,7 +161,7 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
             "a paused process",
         ),
         FaultSpec::Kill | FaultSpec::StopAndStart | FaultSpec::PowerOff => {
-            require_all_units(
+            prove_effect_on_units(
                 &mut proof,
                 observations,
                 &observations.gone,
@@ -217,7 +217,7 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
 }
 
 /// Adds to the proof whether all units that ran before the fault are in `of`, the units that showed its effect.
-fn require_all_units(
+fn prove_effect_on_units(
     proof: &mut FaultProof,
     observations: &FaultObservations,
     of: &BTreeSet<String>,

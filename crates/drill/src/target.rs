@@ -104,15 +104,15 @@ pub async fn choose_target(
     }
 }
 
-/// Returns the member that leads the most partitions of the topic; `None` if none leads any.
+/// Asks the brokers which of `all` leads the most partitions of the topic; `None` without an answer or a leader.
 async fn find_leader_of_most<'a>(
     context: &DrillContext,
     all: &[&'a InstanceView],
     topic: &str,
 ) -> Option<&'a InstanceView> {
-    let leaders = fetch_partitions(context, &context.prober, topic).await?;
+    let partitions = fetch_partitions(context, &context.prober, topic).await?;
     let mut counts = BTreeMap::<i32, usize>::new();
-    for leader in leaders.iter().filter_map(|(leader, _, _)| *leader) {
+    for leader in partitions.iter().filter_map(|partition| partition.leader) {
         *counts.entry(leader).or_default() += 1;
     }
     let count_of_instance = |m: &InstanceView| broker_id(m).and_then(|n| counts.get(&n)).copied();
@@ -146,7 +146,7 @@ pub fn broker_id(member: &InstanceView) -> Option<i32> {
     member.number.and_then(|n| i32::try_from(n).ok())
 }
 
-/// Returns a prober that never asks the target, only the other members of its role.
+/// Returns a prober whose view of the cluster lacks the target, so that it asks the other members of its role.
 pub fn prober_without(context: &DrillContext, target: &InstanceView) -> Prober {
     let view = &context.prober.view;
     let peers = view.peers(target).filter(|m| m.id != target.id);

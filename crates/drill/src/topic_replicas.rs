@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
+use sdtd_driver::PartitionInfo;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_run::verify::Prober;
@@ -15,7 +16,7 @@ const MOST: usize = 3;
 /// How long listing the topics may take. The target is not asked during a fault, but its peers may be slow.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// Returns the replication factors of the load's topic before and after the move. Fails with fewer than two members.
+/// Returns the load topic's replication factors before and after adding one (3 at most); fails with under two members.
 ///
 /// # Errors
 /// When there is no member for another replica.
@@ -30,19 +31,15 @@ pub fn replication_factors(members: usize) -> Result<(usize, usize), Problem> {
     Ok((to - 1, to))
 }
 
-/// The leader, the replicas and the in-sync replicas of a partition, as broker IDs.
-pub type PartitionReplicas = (Option<i32>, Vec<i32>, Vec<i32>);
-
 /// Fetches the leaders and replicas of a topic's partitions; `None` if nobody answers or the topic does not exist.
 pub async fn fetch_partitions(
     context: &DrillContext,
     by: &Prober,
     topic: &str,
-) -> Option<Vec<PartitionReplicas>> {
+) -> Option<Vec<PartitionInfo>> {
     let driver_request = by.driver_request(&context.action.action, &context.service, None);
     let topics = context.driver.topics()?;
     let found = timeout(LOOK, topics.list_topics(driver_request)).await;
     let found = found.ok()?.ok()?.into_iter().find(|t| t.name == topic)?;
-    let each = found.partitions.into_iter();
-    Some(each.map(|p| (p.leader, p.replicas, p.in_sync)).collect())
+    Some(found.partitions)
 }

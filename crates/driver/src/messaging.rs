@@ -286,7 +286,7 @@ pub struct ConsumerOptions {
     pub stop: StopSignal,
 }
 
-/// A topic for a benchmark, with the brokers of each partition and a short retention.
+/// The definition of a benchmark's topic to create: name, brokers of each partition, retention and largest message.
 #[derive(Debug, Clone)]
 pub struct TemporaryTopic {
     /// Its name.

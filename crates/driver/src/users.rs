@@ -37,7 +37,7 @@ pub trait Users: Send + Sync {
     /// Returns the `address:port` at which programs log in to an instance; `None` if it has no such port.
     fn login_endpoint(&self, instance: &InstanceView) -> Option<String>;
 
-    /// Returns the settings for each kind of client that the driver knows, by its name; they contain the password.
+    /// Returns ready-made configuration texts, including the password, for each kind of client, by its name.
     fn client_settings(&self, access: &ClientAccess) -> BTreeMap<&'static str, String>;
 }
 

@@ -120,7 +120,7 @@ impl Ledger {
         self.paths.contains_key(path) || self.owned_tree_above(path).is_some()
     }
 
-    /// Returns the outermost folder above a path that belongs to the cluster with all its contents, if there is one.
+    /// Returns the outermost ancestor of a path that the cluster owns with all its contents; `None` if there is none.
     #[must_use]
     pub fn owned_tree_above<'a>(&self, path: &'a str) -> Option<&'a str> {
         let above = path.match_indices('/').filter(|(at, _)| *at > 0);

@@ -71,6 +71,27 @@ pub fn parse_facts(answer: &str) -> Result<HostFacts, FactsError> {
 /// The path whose modification time is the host's present time: the process of `stat` itself, which has just started.
 const OWN_PROCESS: &str = "/proc/self/";
 
+/// The unparsed fields that `stat` printed about a path: its mode, owner, size and link target.
+struct StatFields<'a> {
+    /// The mode in hexadecimal, with the kind of file in the upper bits.
+    mode: &'a str,
+    owner: &'a str,
+    /// The size in bytes.
+    size: &'a str,
+    /// `a -> b` for a link.
+    shown: &'a str,
+}
+
+/// The unparsed fields that the facts script printed about a unit: state, process ID, restarts, enabled, fingerprint.
+struct UnitFields<'a> {
+    state: &'a str,
+    pid: &'a str,
+    restarts: &'a str,
+    enabled: &'a str,
+    /// The fingerprint of the configuration with which it was started.
+    running: &'a str,
+}
+
 /// Collects the facts of a host while the lines of its answer are parsed.
 #[derive(Default)]
 struct FactsReader {
@@ -103,7 +124,13 @@ impl FactsReader {
                 self.values.insert("time".to_owned(), time.to_owned());
             }
             ["path", path, mode, owner, size, _, shown] => {
-                self.read_path(path, [mode, owner, size, shown]);
+                let stat = StatFields {
+                    mode,
+                    owner,
+                    size,
+                    shown,
+                };
+                self.read_path(path, &stat);
             }
             ["text", path] => {
                 let size = self.sizes.get(path).copied().unwrap_or_default();
@@ -116,7 +143,14 @@ impl FactsReader {
             ["used", name] => _ = self.used.insert(name.to_owned()),
             ["marker", path] => _ = self.markers.insert(path.to_owned()),
             ["unit", name, state, pid, restarts, enabled, running] => {
-                self.read_unit(name, [state, pid, restarts, enabled, running]);
+                let unit = UnitFields {
+                    state,
+                    pid,
+                    restarts,
+                    enabled,
+                    running,
+                };
+                self.read_unit(name, &unit);
             }
             ["resolves", name, address] => {
                 self.resolves.insert(name.to_owned(), address.to_owned());
@@ -140,12 +174,13 @@ impl FactsReader {
         }
     }
 
-    /// Stores the `disks`, `users` or `names` (`of`) from the lines `said` that `df` or `getent` printed for `asked`.
-    fn read_tool_output(&mut self, of: &str, asked: &[&str], said: &[&str]) {
+    /// Parses `df` or `getent` output, and stores disk space, existing users or resolved addresses, as `kind` says.
+    /// `asked` has the paths or names that the tool was given.
+    fn read_tool_output(&mut self, kind: &str, asked: &[&str], said: &[&str]) {
         let fields = said
             .iter()
             .map(|line| line.split_whitespace().collect::<Vec<_>>());
-        match of {
+        match kind {
             // Below its title, `df` has a line for each path. If one is missing, it is unknown which.
             "disks" if said.len() == asked.len() + 1 => {
                 let disks = fields.skip(1).map(|columns| parse_df_line(&columns));
@@ -178,31 +213,38 @@ impl FactsReader {
         }
     }
 
-    /// Stores the file, folder or link that a line of `stat` describes. `shown` is `a -> b` for a link.
-    /// The mode is hexadecimal, with the kind of file in the upper bits.
-    fn read_path(&mut self, path: &str, [mode, owner, size, shown]: [&str; 4]) {
-        let Ok(bits) = u32::from_str_radix(mode, 16) else {
+    /// Stores a path as a file or folder with mode and owner, or as a link with its target, from its `stat` fields.
+    fn read_path(&mut self, path: &str, stat: &StatFields<'_>) {
+        let Ok(bits) = u32::from_str_radix(stat.mode, 16) else {
             return;
         };
-        let (path, owner) = (path.to_owned(), owner.to_owned());
+        let (path, owner) = (path.to_owned(), stat.owner.to_owned());
         let mode = format!("{:04o}", bits & 0o7777);
         match bits & 0o170_000 {
             0o040_000 => _ = self.dirs.insert(path, DirFact { mode, owner }),
             0o100_000 => {
                 let text = String::new();
-                self.sizes.insert(path.clone(), size.parse().unwrap_or(0));
+                let size = stat.size.parse().unwrap_or(0);
+                self.sizes.insert(path.clone(), size);
                 self.files.insert(path, FileFact { text, mode, owner });
             }
             0o120_000 => {
-                let to = parse_link_target(&path, shown);
+                let to = parse_link_target(&path, stat.shown);
                 self.links.extend(to.map(|to| (path, to)));
             }
             _ => {}
         }
     }
 
-    /// Stores the state of a unit; `running` is the fingerprint of the configuration with which it was started.
-    fn read_unit(&mut self, name: &str, [state, pid, restarts, enabled, running]: [&str; 5]) {
+    /// Parses a unit's state, process ID, restarts, enablement and configuration fingerprint, and stores them by name.
+    fn read_unit(&mut self, name: &str, unit: &UnitFields<'_>) {
+        let UnitFields {
+            state,
+            pid,
+            restarts,
+            enabled,
+            running,
+        } = *unit;
         let fact = UnitFact {
             active: matches!(state, "active" | "activating" | "reloading"),
             state: state.to_owned(),
@@ -401,7 +443,8 @@ fn join_file_lines(lines: &[&str], size: usize) -> String {
     text
 }
 
-/// Parses a listening port from `ss`: `127.0.0.1:22`, and its process as `users:(("sshd",pid=1,fd=3))`.
+/// Parses an `ss` address such as `127.0.0.1:22`, and the process name and ID in `who`; `None` without a valid port.
+/// `who` looks like `users:(("sshd",pid=1,fd=3))`.
 fn parse_ss_listener(local: &str, who: &str) -> Option<ListeningPort> {
     let (address, port) = local.rsplit_once(':')?;
     let process = who.split('"').nth(1).map(str::to_owned);

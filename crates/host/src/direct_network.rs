@@ -10,7 +10,7 @@ use tokio::process::Command;
 use super::dialer::{BoxedStream, Dialer};
 use super::local_machine::LocalMachine;
 
-/// Connects to hosts by TCP. It keeps the address of each name for as long as a host answers there.
+/// A dialer that connects to hosts by plain TCP, without SSH, and caches each name's IP address while it answers.
 #[derive(Default)]
 pub struct DirectNetwork {
     addresses: Mutex<BTreeMap<String, IpAddr>>,

@@ -153,7 +153,7 @@ const REMEDIES: [(&str, &str); 9] = [
 /// The message by which all tools report a full disk.
 pub const DISK_FULL: &str = "No space left on device";
 
-/// Converts a host's error into a problem for the user.
+/// Converts a host's error into a problem for the user, with its error code, the host's name and advice.
 #[must_use]
 pub fn host_problem(host: &HostName, error: &HostError) -> Problem {
     Problem::new(error.code(), format!("{host}: {error}")).with_optional_help(error.help())

@@ -29,7 +29,7 @@ pub struct InteractiveScript {
 }
 
 impl InteractiveScript {
-    /// Sends a script to a shell that waits for it, and returns the running script.
+    /// Sends a script's text and the start marker to a waiting shell, and wraps the shell's streams for line exchange.
     ///
     /// # Errors
     /// When the connection is lost.

@@ -15,7 +15,7 @@ use super::running_command::RunningCommand;
 pub struct LocalMachine;
 
 impl LocalMachine {
-    /// Starts a shell command in a process group of its own, so that Ctrl-C does not end it.
+    /// Starts a local `sh -c` command with piped streams, in its own process group so that Ctrl-C does not end it.
     ///
     /// # Errors
     /// When there is no `sh`.

@@ -43,7 +43,7 @@ pub struct ClusterLock {
     renewing: AbortHandle,
 }
 
-/// The hosts and the owner of a lock, for renewing and releasing it, and the reason if it was lost.
+/// The state that a held cluster lock shares with its renewal task: the hosts, the owner, and why it was lost.
 struct HeldLock {
     connected_hosts: ConnectedHosts,
     state_paths: BTreeMap<HostName, HostStatePaths>,
@@ -52,7 +52,17 @@ struct HeldLock {
     lost: OnceLock<Problem>,
 }
 
-/// Acquires the cluster's lock, waiting up to `wait`, and renews it in the background. Requests `stop` if it is lost.
+/// How long a run waits for the cluster's lock, and the stop signal that ends the wait or reports the lock's loss.
+#[derive(Clone, Copy)]
+pub struct LockWait<'a> {
+    /// The longest time to wait while another run holds the lock.
+    pub timeout: Duration,
+    /// Ends the wait if it is requested. It is requested in turn if the lock is lost later.
+    pub stop: &'a StopSignal,
+}
+
+/// Locks the cluster on a majority of hosts, retrying until `wait.timeout`, and starts a task that renews the lock.
+/// That task requests `wait.stop` if the lock is lost.
 ///
 /// # Errors
 /// When somebody else holds it, a host can't be asked, or the run is interrupted while it waits.
@@ -60,10 +70,11 @@ pub async fn acquire_lock(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     run: &str,
-    (wait, stop): (Duration, &StopSignal),
+    wait: LockWait<'_>,
 ) -> Result<ClusterLock, CommandFailure> {
+    let LockWait { timeout, stop } = wait;
     let owner = LockOwner::current_process(run);
-    let until = Instant::now() + wait;
+    let until = Instant::now() + timeout;
     let mut ties = 0;
     loop {
         let pause = match try_to_acquire(connected_hosts, state_paths, &owner).await? {
@@ -135,7 +146,7 @@ impl HeldLock {
     }
 }
 
-/// Returns the problem of a run that lost its lock, with the new owner if there is one.
+/// Builds the error message for a run that lost the cluster's lock; it names the new owner if a host reports one.
 fn lost_lock_problem(answers: &[(HostName, Result<LockResponse, HostError>)]) -> Problem {
     let other = answers.iter().find_map(|(_, answer)| match answer {
         Ok(LockResponse::Held(Some(other), age)) => Some(other.describe(*age)),
@@ -178,7 +189,8 @@ fn count_most_held(answers: &[(HostName, Result<LockResponse, HostError>)]) -> u
     runs.into_values().max().unwrap_or_default()
 }
 
-/// Tries once to lock all hosts, taking over locks of dead owners. Releases them all if it gets no majority.
+/// Tries once to lock all hosts, taking over from dead owners; without a majority it releases them and says why.
+/// Fails if it gets no majority only because hosts can't be asked.
 async fn try_to_acquire(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,

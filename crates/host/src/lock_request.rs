@@ -137,7 +137,7 @@ pub fn lock_script(state_paths: &HostStatePaths, request: &LockRequest) -> Strin
     )
 }
 
-/// Parses a line of output of [`lock_script`]; `None` if it is not the response.
+/// Parses a `@lock` output line of [`lock_script`] as granted, or as held with owner and age; `None` for other lines.
 #[must_use]
 pub fn parse_response(line: &str) -> Option<LockResponse> {
     let rest = line.strip_prefix("@lock ")?;

@@ -48,7 +48,7 @@ impl PersistentConnections {
         Ok(Self(folder.to_owned()))
     }
 
-    /// Claims the name of a persistent connection for this run; `None` if another run uses it.
+    /// Takes the file lock that reserves a named persistent connection for this run; `None` if another run holds it.
     ///
     /// sshd allows ten channels per connection, too few for two runs.
     ///
@@ -145,7 +145,7 @@ fn session_of_socket(socket: &Path) -> Session {
     Session::resume_mux(socket.into(), None)
 }
 
-/// Closes the connection behind a link and removes its files; returns whether it was open.
+/// Closes the SSH connection whose socket a symlink points to, and removes its files; returns whether it was open.
 ///
 /// The connection takes no new channels, and ends after those that it has.
 async fn end_linked_connection(link: &Path) -> bool {

@@ -123,7 +123,7 @@ fn encode_text(text: &str) -> io::Result<Vec<u8>> {
     Ok([&length.to_be_bytes()[..], text.as_bytes()].concat())
 }
 
-/// Sends a message to the ssh master.
+/// Sends a message to the ssh master, with its length as a 4-byte prefix.
 async fn send_message(control: &mut UnixStream, message: &[u8]) -> io::Result<()> {
     let length = u32::try_from(message.len()).map_err(io::Error::other)?;
     control

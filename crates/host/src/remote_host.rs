@@ -40,19 +40,20 @@ impl RemoteHost {
         }
     }
 
-    /// Runs steps numbered from `first` until one fails (still `Ok`); passes each number and result to `report`.
+    /// Runs steps on the host until one fails, which is no `Err`; gives `report` each number, from `first`, and result.
     ///
     /// # Errors
     /// When the connection is lost before the last step answered.
     pub async fn run_steps(
         &self,
         state_paths: &HostStatePaths,
-        (first, steps): (usize, &[Step]),
+        first: usize,
+        steps: &[Step],
         report: &mut (dyn FnMut(usize, StepResult) + Send),
     ) -> Result<(), HostError> {
         match self {
-            Self::Shell(shell) => shell.run_steps(state_paths, (first, steps), report).await,
-            Self::Fake(fake) => fake.run_steps(state_paths, (first, steps), report),
+            Self::Shell(shell) => shell.run_steps(state_paths, first, steps, report).await,
+            Self::Fake(fake) => fake.run_steps(state_paths, first, steps, report),
         }
     }
 
@@ -83,7 +84,7 @@ impl RemoteHost {
         }
     }
 
-    /// Returns the first of these ports at an address that accepts a connection from the host within `within`.
+    /// Dials all `ports` at once from the host; returns the first in the list that accepts in time, else `None`.
     pub async fn find_reachable_port(
         &self,
         address: &str,
@@ -145,7 +146,7 @@ impl RemoteHost {
         }
     }
 
-    /// Starts a script that exchanges lines with sdtd, for `within` at most. `None` for hosts without a shell.
+    /// Starts a script on the host that exchanges lines with sdtd and is killed after `within`; `None` on a fake host.
     ///
     /// # Errors
     /// When the connection is lost.
@@ -163,7 +164,7 @@ impl RemoteHost {
         }
     }
 
-    /// Starts a script whose input and output can be any bytes, for `within` at most.
+    /// Starts a script on the host and returns its raw input and output streams; it is killed after `within`.
     ///
     /// # Errors
     /// When the connection is lost, or the host has no shell.
@@ -178,20 +179,19 @@ impl RemoteHost {
         }
     }
 
-    /// Returns the last lines of an instance's log file and journal; empty if the host does not answer.
+    /// Reads the last `lines` of an instance's log file and of its journal from the host; empty if that fails.
     ///
     /// Lines older than `since` are left out if the log has times.
     pub async fn read_log_tail(
         &self,
         state_paths: &HostStatePaths,
         member: &InstanceView,
-        (lines, since): (usize, Option<Duration>),
+        lines: usize,
+        since: Option<Duration>,
     ) -> Vec<String> {
         match self {
             Self::Shell(shell) => {
-                let tail = shell
-                    .read_log_tail(state_paths, member, (lines, since))
-                    .await;
+                let tail = shell.read_log_tail(state_paths, member, lines, since).await;
                 tail.unwrap_or_default()
             }
             Self::Fake(fake) => fake.read_log_tail(member),

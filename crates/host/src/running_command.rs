@@ -12,7 +12,7 @@ pub type BoxedWriter = Pin<Box<dyn AsyncWrite + Send>>;
 /// The standard output or standard error of a running command.
 pub type BoxedReader = Pin<Box<dyn AsyncRead + Send>>;
 
-/// Waits for the end of a command and returns its exit code; `None` if it was killed.
+/// A future for a running command's exit code; it yields `None` if a signal killed the command.
 pub type BoxedExit = Pin<Box<dyn Future<Output = Result<Option<i32>, HostError>> + Send>>;
 
 /// A running command with its input, its output and its exit code.

@@ -91,7 +91,7 @@ impl ShellHost {
         matches!(self.channel, CommandChannel::Ssh(_))
     }
 
-    /// Starts a command with root's privileges, if the host's settings ask for them. The host ends it after `within`.
+    /// Starts a command on the host under `timeout`, through sudo if so configured, and sends sudo's password if any.
     async fn spawn_command(
         &self,
         command: &str,
@@ -180,7 +180,7 @@ impl ShellHost {
         }
     }
 
-    /// Runs the script that collects the facts once, and parses its output.
+    /// Runs the script that collects the facts on the host, without a retry, and parses its output.
     async fn request_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
         let mut answer = String::new();
         let mut append_line = |line: &str| {
@@ -196,7 +196,7 @@ impl ShellHost {
         Ok(parse_facts(&answer)?)
     }
 
-    /// Returns the error for a command that gave no answer: sudo refused, or the connection was lost.
+    /// Classifies a command that gave no answer by its error output: `Sudo` if sudo refused, else a lost connection.
     fn refusal_error(&self, ended: &CommandEnd) -> HostError {
         let said = ended.complaint.trim().replace('\n', "; ");
         let by_sudo =
@@ -207,14 +207,16 @@ impl ShellHost {
         HostError::Lost(format!("exit {}: {said}", ended.code.unwrap_or(-1)))
     }
 
-    /// Runs steps numbered from `first` until one fails (still `Ok`); passes each number and result to `report`.
+    /// Runs steps as one script until one fails, which is no `Err`; gives `report` each step's number and result.
+    /// The first step has the number `first`.
     ///
     /// # Errors
     /// When the connection is lost before the last step answered.
     pub async fn run_steps(
         &self,
         state_paths: &HostStatePaths,
-        (first, steps): (usize, &[Step]),
+        first: usize,
+        steps: &[Step],
         report: &mut (dyn FnMut(usize, StepResult) + Send),
     ) -> Result<(), HostError> {
         let within = steps.iter().map(step_timeout).sum();
@@ -305,7 +307,7 @@ impl ShellHost {
         }
     }
 
-    /// Returns the error for a failed upload, with the host's own error message if there is one.
+    /// Classifies a failed upload: sudo refused, the host can't store it (with its message), or a lost connection.
     fn upload_error(&self, ended: &CommandEnd) -> HostError {
         match self.refusal_error(ended) {
             HostError::Lost(_) if !ended.complaint.trim().is_empty() && ended.code.is_some() => {
@@ -415,7 +417,7 @@ impl ShellHost {
         }
     }
 
-    /// Starts a script that exchanges lines with sdtd, for `within` at most.
+    /// Starts a script on the host that exchanges lines with sdtd; it is killed after `within`.
     ///
     /// # Errors
     /// When the connection is lost.
@@ -428,7 +430,7 @@ impl ShellHost {
         InteractiveScript::begin(process, script).await
     }
 
-    /// Starts a script whose input and output can be any bytes, for `within` at most.
+    /// Starts a script on the host and returns its raw input and output streams; it is killed after `within`.
     ///
     /// # Errors
     /// When the connection is lost.
@@ -444,7 +446,8 @@ impl ShellHost {
         Ok(process)
     }
 
-    /// Returns the last lines of an instance's log file and journal, without lines older than `since`.
+    /// Reads the last `lines` of an instance's log file, then of its journal, without lines older than `since`.
+    /// On hosts without systemd, the instance's `.out` file takes the place of the journal.
     ///
     /// # Errors
     /// When the connection is lost.
@@ -452,7 +455,8 @@ impl ShellHost {
         &self,
         state_paths: &HostStatePaths,
         member: &InstanceView,
-        (lines, since): (usize, Option<Duration>),
+        lines: usize,
+        since: Option<Duration>,
     ) -> Result<Vec<String>, HostError> {
         let (log, unit) = (quote(&member.log), quote(&member.unit));
         let seconds = since.map(|since| since.as_secs());
@@ -489,7 +493,7 @@ impl ShellHost {
         Ok(found)
     }
 
-    /// Replaces an SSH connection with a new one, for everybody who uses this value.
+    /// Replaces the host's SSH connection with a new one for all its users; does nothing for a host without SSH.
     ///
     /// # Errors
     /// When the host can't be reached.
@@ -514,7 +518,7 @@ struct CommandEnd {
     complaint: String,
 }
 
-/// Reads how many bytes of a package the host already has; `None` if the host does not say it.
+/// Reads an upload's output up to `@had N`, and returns N, the bytes already on the host; `None` without that line.
 ///
 /// A login may print lines of its own before that.
 async fn read_existing_size(stream: &mut BufReader<BoxedReader>) -> io::Result<Option<u64>> {
@@ -666,9 +670,9 @@ from the journal";
             channel: CommandChannel::Local(LocalMachine),
             rights: PrivilegeMethod::No,
         };
-        let last_minute = (10, Some(Duration::from_secs(60)));
+        let last_minute = Some(Duration::from_secs(60));
         let lines = host
-            .read_log_tail(&state_paths, &member, last_minute)
+            .read_log_tail(&state_paths, &member, 10, last_minute)
             .await
             .unwrap();
         assert_eq!(lines, [new, ""]);

@@ -97,7 +97,7 @@ impl SshMaster {
         Ok(Self { client, session })
     }
 
-    /// Whether the host runs a command (`true`) within 5 seconds.
+    /// Runs `true` on the host to test the connection, and returns whether it finished within 5 seconds.
     async fn can_run_commands(&self) -> bool {
         let mut command = self.session.raw_command("true");
         command
@@ -159,7 +159,7 @@ impl SshConnection {
         })
     }
 
-    /// Whether the connection comes from an earlier run and may be dead; true only at the first call.
+    /// Returns and clears the flag that says that the connection was resumed from an earlier run and may be dead.
     pub fn take_resumed_flag(&self) -> bool {
         self.resumed.swap(false, Ordering::Relaxed)
     }
@@ -321,7 +321,8 @@ impl SshConnection {
     }
 }
 
-/// Claims the name of the host's persistent connection; `None` if it has none or another run uses it.
+/// Locks the host's persistent connection for this run; `None` if `persist` is off or another run uses it.
+/// Creates the folder of persistent connections if needed.
 fn claim_persistent_name(
     options: &SshOptions,
     sockets: SocketPaths<'_>,
@@ -331,7 +332,7 @@ fn claim_persistent_name(
     }
     let claimed = PersistentConnections::open_folder(sockets.kept)
         .and_then(|kept| kept.claim_name(&options.connection_name()));
-    claimed.map_err(keep_error)
+    claimed.map_err(persistence_error)
 }
 
 /// Writes an ssh configuration into `directory` and connects with it; with a `claim`, the connection outlives the run.
@@ -363,13 +364,13 @@ async fn open_session(
         .map_err(|error| classify_error(options, &error))?;
     match claim {
         None => Ok(session),
-        Some(claim) => claim.keep_session(session).map_err(keep_error),
+        Some(claim) => claim.keep_session(session).map_err(persistence_error),
     }
 }
 
-/// Converts an I/O error into the error that a connection can't be saved for later runs.
+/// Wraps an I/O error as `HostError::Unreachable`, saying that the connection can't be kept open for later runs.
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn keep_error(error: io::Error) -> HostError {
+fn persistence_error(error: io::Error) -> HostError {
     HostError::Unreachable(format!("the connection can't be kept open: {error}"))
 }
 

@@ -209,7 +209,7 @@ fn quote_owner(owner: &Option<String>) -> String {
     quote(owner.as_deref().unwrap_or_default())
 }
 
-/// Returns the argument of `make_dir` in `steps.sh` that says how sdtd claims the folder.
+/// Returns the keyword for a kind of folder ownership that `make_dir` in `steps.sh` takes, such as `tree`.
 fn claim_argument(claim: FolderClaim) -> &'static str {
     match claim {
         FolderClaim::Folder => "folder",
@@ -219,7 +219,7 @@ fn claim_argument(claim: FolderClaim) -> &'static str {
     }
 }
 
-/// Returns the argument of `unit` in `steps.sh` that names the change.
+/// Returns the keyword for a change of a unit that `unit` in `steps.sh` takes, such as `restart`.
 fn unit_change_argument(change: UnitChange) -> &'static str {
     match change {
         UnitChange::Start => "start",
@@ -248,7 +248,8 @@ fn write_env_function(functions: &mut String, n: usize, env: &BTreeMap<String, S
     format!("env_{n}")
 }
 
-/// Appends a shell function that adds tools to a package and makes a `private` one owner-only; returns its name.
+/// Appends a shell function that writes tool scripts into a package's folder, and returns the function's name.
+/// With `private` the function first makes the folder owner-only.
 fn write_tools_function(
     functions: &mut String,
     n: usize,

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Why a text is not a valid address, and what to write instead.
+/// Why a text is not a valid host name or IPv4 address, and a help text that says what to write instead.
 pub(super) struct InvalidAddress {
     pub(super) cause: &'static str,
     pub(super) help: &'static str,

@@ -30,7 +30,7 @@ const LONGEST_STOP: u64 = 3600;
 /// The fewest characters of a secret. A shorter one could not be masked in output.
 const SHORTEST_SECRET: usize = 8;
 
-/// The apps of an inventory, with what their services need besides the definitions.
+/// The apps read from `apps:`: their definitions, secret values and files, and the `services:` entries made for them.
 #[derive(Default)]
 pub(super) struct InventoryApps {
     definitions: BTreeMap<ServiceName, AppDefinition>,
@@ -72,8 +72,8 @@ impl InventoryApps {
         catalog
     }
 
-    /// Stores the apps' definitions in a cluster, and their secrets in the settings of their services.
-    /// The files of secrets are taken out of the apps' code: a static site would publish them.
+    /// Stores the apps' definitions and secret settings in a cluster, and removes secret files from the apps' code.
+    /// A static site would publish these files.
     pub(super) fn store_in_cluster(self, cluster: &mut Cluster) {
         if !self.secret_files.is_empty() {
             for app in cluster.services.values_mut().filter(|app| app.is_app()) {
@@ -107,7 +107,7 @@ impl InventoryApps {
             .is_ok_and(|path| self.secret_files.contains(&path))
     }
 
-    /// Whether an app needs itself, through other apps.
+    /// Whether an app is part of a dependency cycle: it reaches itself by following `needs`.
     fn needs_itself(&self, name: &str) -> bool {
         let (mut reached, mut queue) = (BTreeSet::new(), vec![name]);
         while let Some(app) = queue.pop() {
@@ -138,6 +138,7 @@ pub fn add_removed_app(
     // The unit on the host still has the app's own limit.
     let app = AppDefinition {
         stop_within: LONGEST_STOP,
+        is_removed: true,
         ..AppDefinition::default()
     };
     let mut removed = BTreeMap::from([(name.clone(), app)]);
@@ -250,7 +251,7 @@ struct AppReader<'r, 'a> {
 }
 
 impl AppReader<'_, '_> {
-    /// Reads and checks all keys of the app, and returns its entry under `services:`; `None` if it has no `from`.
+    /// Reads and checks all keys into `self.app`, and returns the app's entry for `services:`; `None` without `from`.
     fn read_app(&mut self) -> Option<MapEntry> {
         let entry = self.entry;
         let what = format!("app `{}`", entry.key);
@@ -289,7 +290,8 @@ impl AppReader<'_, '_> {
         Some(map_entry(&entry.key, entry.key_span, entries))
     }
 
-    /// Reads one key into the definition, except `from` and `on`; reports an invalid value and returns `None` then.
+    /// Reads one key into the app's definition or secrets, except `from` and `on`; reports invalid values.
+    /// Returns `None` if it gave up on the value.
     fn read_option(&mut self, option: &MapEntry) -> Option<()> {
         let (key, node) = (option.key.as_str(), &option.node);
         match key {
@@ -310,10 +312,10 @@ impl AppReader<'_, '_> {
             "needs" => self.read_needs(node)?,
             "memory" => self.app.memory_mb = self.reader.read_size_mb(node, key)?,
             "ready_within" => {
-                self.app.ready_within = self.reader.read_seconds(node, key, (10, 6 * 3600))?;
+                self.app.ready_within = self.reader.read_seconds(node, key, 10, 6 * 3600)?;
             }
             "stop_within" => {
-                self.app.stop_within = self.reader.read_seconds(node, key, (1, LONGEST_STOP))?
+                self.app.stop_within = self.reader.read_seconds(node, key, 1, LONGEST_STOP)?
             }
             _ => {}
         }
@@ -374,7 +376,7 @@ impl AppReader<'_, '_> {
         self.reader.add_finding(finding.with_help(help));
     }
 
-    /// Reports an invalid value, and returns `None`.
+    /// Adds an "invalid value" error at the node to the findings, and always returns `None`.
     fn refuse_value<T>(&mut self, node: &YamlNode, cause: String, help: &str) -> Option<T> {
         let finding = Finding::error(ErrorCode::InvalidValue, node.span, cause);
         self.reader.add_finding(finding.with_help(help));
@@ -427,7 +429,8 @@ impl AppReader<'_, '_> {
         self.refuse_value(&entry.node, cause, help)
     }
 
-    /// Reads `route`, with port 80 and the path `/` as defaults. A longer path loses its final slash.
+    /// Reads `route`, the load balancer's port (default 80) and path (default `/`) for the app; reports invalid values.
+    /// A longer path loses its final slash.
     fn read_route(&mut self, node: &YamlNode) -> Option<AppRoute> {
         let (mut port, mut path) = (80, String::new());
         for entry in self.reader.known_entries(node, "`route`", ROUTE) {
@@ -440,7 +443,7 @@ impl AppReader<'_, '_> {
         Some(AppRoute { port, path })
     }
 
-    /// Reads `needs`, and reports names that are neither another app nor a service.
+    /// Adds the names under `needs` to the app; reports the first that is no other app or service, and returns `None`.
     fn read_needs(&mut self, node: &YamlNode) -> Option<()> {
         let catalog = self.reader.context.catalog;
         let apps = self.root.find_path(&["apps"])?.entries().iter();
@@ -469,7 +472,7 @@ impl AppReader<'_, '_> {
         self.reader.add_finding(finding.with_help(help));
     }
 
-    /// Reads the lock file that `python` names inside `from`; reports one that can't be read or has no hashes.
+    /// Returns the text of the lock file that `python` names inside `from`; reports one unreadable or without hashes.
     fn read_lock_file(&mut self, node: &YamlNode) -> Option<String> {
         let name = self.reader.read_nonempty_text(node, "`python`")?;
         let from = self.entry.node.find_path(&["from"])?;
@@ -487,7 +490,7 @@ impl AppReader<'_, '_> {
         self.refuse_value(node, format!("`{folder}/{name}` {problem}"), &help)
     }
 
-    /// Reads the variables under `env` or `secrets`; reports and leaves out invalid ones.
+    /// Adds the variables under `env` or `secrets` to the app; reports and leaves out invalid ones.
     fn read_variables(&mut self, option: &MapEntry) {
         let what = quote_for_message(&option.key);
         for entry in self.reader.map_entries(&option.node, &what) {
@@ -502,7 +505,8 @@ impl AppReader<'_, '_> {
         }
     }
 
-    /// Reads a secret from its text or file; one without a value is generated later, and an empty text is left out.
+    /// Adds a secret to the app from its text or file; reports one under 8 characters, and skips an empty text.
+    /// One without a value is generated later.
     fn read_secret(&mut self, entry: &MapEntry) -> Option<()> {
         let (name, what) = (&entry.key, quote_for_message(&entry.key));
         let value = match &entry.node.value {
@@ -528,7 +532,8 @@ impl AppReader<'_, '_> {
         Some(())
     }
 
-    /// Reads the text of the file that `{ file: PATH }` names, without final line breaks; reports an unreadable one.
+    /// Reads the file that `{ file: PATH }` names and notes its path as secret; reports a missing or unreadable one.
+    /// Final line breaks are removed.
     fn read_secret_file(&mut self, node: &YamlNode, what: &str) -> Option<String> {
         self.reader.known_entries(node, what, SECRET_FILE);
         let help = "write `{ file: PATH }`; a relative path begins at the inventory's folder";
@@ -546,7 +551,7 @@ impl AppReader<'_, '_> {
         }
     }
 
-    /// Reads a text, and adds its references and their services to the app; reports unknown references.
+    /// Reads a text, and adds its `${service.name}` references and their services to the app; reports unknown ones.
     fn read_text_with_references(&mut self, entry: &MapEntry) -> Option<String> {
         let what = quote_for_message(&entry.key);
         let text = self.reader.read_long_text(&entry.node, &what)?;
@@ -569,7 +574,7 @@ impl AppReader<'_, '_> {
     }
 }
 
-/// Returns the names of the references in a text, such as `db.url` in `${db.url}`.
+/// Returns the dotted names in `${…}` in a text, such as `db.url`; skips plain variables and those with a default.
 fn references_in(text: &str) -> impl Iterator<Item = &str> {
     let names = text.split("${").skip(1);
     let names = names.filter_map(|rest| Some(rest.split_once('}')?.0));

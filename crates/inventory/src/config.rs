@@ -11,7 +11,7 @@ use super::nearest::{did_you_mean, quote_for_message};
 use super::reader::InventoryReader;
 use super::yaml_tree::{YamlNode, YamlValue};
 
-/// The upstream keys by which a `config:` map is checked: known ones, and reserved ones that it can't set.
+/// The known and the reserved keys of a service's own configuration, against which a `config:` map is checked.
 pub(super) struct UpstreamKeys<'a> {
     /// The service or topic that the keys belong to, for messages.
     pub(super) owner: &'a str,
@@ -46,7 +46,7 @@ impl UpstreamKeys<'_> {
         found.next().map(|(_, reserved)| reserved)
     }
 
-    /// Returns the inventory line to write instead of a reserved key; `None` if there is none for this key or value.
+    /// Returns the inventory line to suggest instead of a reserved `config:` key; `None` if it has no substitute here.
     fn substitute_line(&self, reserved: &ReservedKey, node: &YamlNode) -> Option<String> {
         let value = short_plain_text(node)?;
         let values = minijinja::context! { value };

@@ -9,7 +9,7 @@ use sdtd_catalog::{Catalog, ServiceFolder};
 use sdtd_model::format::yaml::write_scalar;
 use sdtd_model::id::{ClusterName, HostName, ServiceName};
 
-/// The cluster's name, hosts and services from which `sdtd init` writes an inventory.
+/// The cluster's name, hosts and services with instance counts from which `sdtd init` writes a first inventory.
 #[derive(Debug, Clone)]
 pub struct InventoryDraft {
     /// The cluster's name.

@@ -12,7 +12,11 @@ use super::reader::InventoryReader;
 use super::yaml_tree::SourceSpan;
 
 /// A host's name, with the position to show in findings: that of its key, its address or its root folder.
-pub(super) type NamedHost<'a> = (&'a HostName, SourceSpan);
+#[derive(Clone, Copy)]
+pub(super) struct NamedHost<'a> {
+    pub(super) name: &'a HostName,
+    pub(super) span: SourceSpan,
+}
 
 /// The addresses and root folders of the hosts read so far, to find duplicates.
 #[derive(Default)]
@@ -26,7 +30,7 @@ impl SeenValues {
     pub(super) fn note_address(
         &mut self,
         reader: &mut InventoryReader<'_>,
-        (name, span): NamedHost<'_>,
+        NamedHost { name, span }: NamedHost<'_>,
         address: &str,
     ) {
         let key = address.trim_end_matches('.').to_lowercase();
@@ -44,7 +48,7 @@ impl SeenValues {
     pub(super) fn note_root(
         &mut self,
         reader: &mut InventoryReader<'_>,
-        (name, span): NamedHost<'_>,
+        NamedHost { name, span }: NamedHost<'_>,
         path: &Path,
     ) {
         let clash = self

@@ -54,15 +54,16 @@ pub enum EditError {
 /// # Errors
 /// When there is no such place, or it holds something else than a value written there.
 pub fn set_scalar(text: &str, path: &[&str], new: &str) -> Result<String, EditError> {
-    set_value(text, path, (&write_scalar(new), Json::from(new)))
+    set_value(text, path, &write_scalar(new), Json::from(new))
 }
 
-/// Like [`set_scalar`], but writes a word such as `on` without the quotes that older YAML readers need.
+/// Returns the YAML text with the value at a path of keys set to `word`, without quotes; a missing last key is added.
+/// It is for words such as `on`.
 ///
 /// # Errors
 /// As [`set_scalar`].
 pub fn set_keyword(text: &str, path: &[&str], word: &str) -> Result<String, EditError> {
-    set_value(text, path, (word, Json::from(word)))
+    set_value(text, path, word, Json::from(word))
 }
 
 /// Sets the list at a path of keys in a YAML text, and returns the new text. An existing list can only be extended.
@@ -73,11 +74,11 @@ pub fn set_keyword(text: &str, path: &[&str], word: &str) -> Result<String, Edit
 pub fn set_list(text: &str, path: &[&str], new: &[&str]) -> Result<String, EditError> {
     let items: Vec<String> = new.iter().map(|item| write_scalar(item)).collect();
     let flow = format!("[{}]", items.join(", "));
-    set_value(text, path, (&flow, Json::from(new)))
+    set_value(text, path, &flow, Json::from(new))
 }
 
 /// Returns the text with the value at `path` set to `new` (YAML); fails unless only that changes, to `meant` (JSON).
-fn set_value(text: &str, path: &[&str], (new, meant): (&str, Json)) -> Result<String, EditError> {
+fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String, EditError> {
     let name = || path.join(".");
     let (root, _) =
         yaml_tree::parse_yaml(text).map_err(|finding| EditError::NotYaml(finding.cause))?;
@@ -90,11 +91,18 @@ fn set_value(text: &str, path: &[&str], (new, meant): (&str, Json)) -> Result<St
     let changed = match parent.entry(last) {
         Some(entry) => match (&entry.node.value, &meant) {
             (YamlValue::Seq(items), Json::Array(all)) if !entry.node.borrowed => {
-                append_to_list(text, (&entry.node, items), all, (&name(), new))?
+                if items.is_empty() {
+                    splice(text, &entry.node, &name(), new)?
+                } else {
+                    append_to_list(text, &entry.node, all, &name())?
+                }
             }
             _ => replace_value(text, &entry.node, &name(), new)?,
         },
-        None => add_key(text, parent, (last, &name()), new)?,
+        None => {
+            let pair = format!("{}: {new}", write_scalar(last));
+            add_key(text, parent, &pair, &name())?
+        }
     };
     let (after, _) = yaml_tree::parse_yaml(&changed).map_err(|_| EditError::Unsafe(name()))?;
     let mut wanted = to_json(&root);
@@ -134,18 +142,22 @@ fn replace_value(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<S
     splice(text, node, &path, &format!("{space}{new}"))
 }
 
-/// Returns the text with a list extended by the items of `all` beyond its length; an empty list is replaced by `new`.
+/// Returns the text with the non-empty list `node` extended by the items of `all` beyond its length, in the same style.
+/// `path` is for errors.
 fn append_to_list(
     text: &str,
-    (node, items): (&YamlNode, &[YamlNode]),
+    node: &YamlNode,
     all: &[Json],
-    (path, new): (&str, &str),
+    path: &str,
 ) -> Result<String, EditError> {
     let fail = || EditError::Unsafe(path.to_owned());
+    let YamlValue::Seq(items) = &node.value else {
+        return Err(fail());
+    };
     let more = all.get(items.len()..).ok_or_else(fail)?;
     let more = more.iter().filter_map(Json::as_str).map(write_scalar);
     let (Some(first), Some(last)) = (items.first(), items.last()) else {
-        return splice(text, node, path, new);
+        return Err(fail());
     };
     let (before, after) = text.split_at_checked(last.span.end).ok_or_else(fail)?;
     if text[node.span.start..].starts_with('[') {
@@ -166,13 +178,9 @@ fn append_to_list(
     Ok(format!("{before}{rest}{gap}{more}{below}"))
 }
 
-/// Returns the text with `key: new` added first in the map or empty value `parent`; fails for an alias, text or list.
-fn add_key(
-    text: &str,
-    parent: &YamlNode,
-    (key, path): (&str, &str),
-    new: &str,
-) -> Result<String, EditError> {
+/// Returns the text with `pair` (`key: value`) first in the map or empty value `parent`; fails for alias, text or list.
+/// `path` is for errors.
+fn add_key(text: &str, parent: &YamlNode, pair: &str, path: &str) -> Result<String, EditError> {
     let line = parent.span.line;
     if parent.borrowed {
         return Err(EditError::Elsewhere {
@@ -180,7 +188,6 @@ fn add_key(
             line,
         });
     }
-    let pair = format!("{}: {new}", write_scalar(key));
     let unsafe_here = || EditError::Unsafe(path.to_owned());
     match &parent.value {
         YamlValue::Null => splice(text, parent, path, &format!("{{ {pair} }}")),

@@ -118,7 +118,7 @@ pub enum FindingStyle {
     Coloured,
 }
 
-/// All errors and warnings of an inventory file, in the order of its lines.
+/// All errors and warnings of an inventory file in the order of its lines, with its path and text to show them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Findings {
     /// The file, as the user named it.
@@ -130,7 +130,7 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Sorts the findings of a file by position, and removes duplicates.
+    /// Creates the findings of a file with its path and text: sorted by position, and without duplicates.
     #[must_use]
     pub fn new(path: &Path, text: &str, mut findings: Vec<Finding>) -> Self {
         findings
@@ -263,7 +263,7 @@ impl Findings {
         renderer.render(&[group])
     }
 
-    /// Returns the part of a span that is on its first line, as a valid range of the text.
+    /// Returns the byte range of the part of a span that is on its first line, without trailing blanks.
     fn first_line_range(&self, span: SourceSpan) -> std::ops::Range<usize> {
         let start = floor_boundary(&self.text, span.start);
         let line = self.text[start..]

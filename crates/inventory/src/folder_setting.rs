@@ -21,8 +21,8 @@ use super::yaml_tree::MapEntry;
 /// The largest number of files in a folder. Each command reads all of them.
 const MOST_FILES: usize = 20_000;
 
-/// Adds the files of a folder to a service as `<setting>/<path>`, and sets the setting to the list of their paths.
-/// Reports a folder that can't be read, has no files, or contains the inventory.
+/// Hashes a local folder's files, adds them to the service and lists their paths in the setting; reports errors.
+/// They are named `<setting>/<path>`. The folder must be readable, have files, and not contain the inventory.
 pub(super) fn read_folder_setting(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -62,7 +62,7 @@ pub(super) fn read_folder_setting(
     reader.add_finding(finding.with_help("a relative path begins at the inventory's folder"));
 }
 
-/// Makes the hashes of the files from a service's folders depend on the cluster's prefix.
+/// Rehashes the SHA-256 of each file from a service's folder settings together with the cluster's prefix.
 /// Only the service's user can read them on a host, so clusters with other users must not share them.
 pub(super) fn add_prefix_to_hashes(service: &mut Service, prefix: &ClusterName) {
     for (name, file) in &mut service.process.files {
@@ -72,7 +72,8 @@ pub(super) fn add_prefix_to_hashes(service: &mut Service, prefix: &ClusterName) 
     }
 }
 
-/// Hashes the files below a folder that belong on hosts, and adds them as `<prefix><path>`. Links are followed.
+/// Hashes the files below a folder into `files` as `<prefix><path>`, except hidden, secret and Python cache files.
+/// Links are followed. Fails for more than 20,000 files.
 fn collect_files(
     folder: &Path,
     prefix: &str,
@@ -101,7 +102,7 @@ fn collect_files(
     Ok(())
 }
 
-/// Whether a file or folder is left out: a hidden one, a cluster's secrets, Python's cache or a virtual environment.
+/// Whether a path is not sent to hosts: hidden (but `.well-known`), `*.secrets.yaml`, Python's cache or virtualenv.
 fn stays_on_this_machine(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     (name.starts_with('.') && name != ".well-known")
@@ -110,7 +111,7 @@ fn stays_on_this_machine(path: &Path) -> bool {
         || path.join("pyvenv.cfg").exists()
 }
 
-/// Returns the SHA-256 of a file's content followed by whether the file is executable.
+/// Returns one SHA-256, in hexadecimal, over a file's content and whether the file is executable.
 fn hash_file(path: &Path) -> io::Result<String> {
     let is_executable = fs::metadata(path)?.permissions().mode() & 0o111 != 0;
     let hash = Sha256::new().chain_update(read_bytes(path)?);

@@ -4,13 +4,14 @@ use sdtd_model::error_code::ErrorCode;
 
 use super::finding::Finding;
 use super::reader::InventoryReader;
+use super::service_options::DataFolderLimit;
 use super::yaml_tree::{YamlNode, YamlValue};
 
-/// Reads `data:`, a folder or, if `many` is set, a list of folders. Reports and leaves out invalid ones.
+/// Reads `data:`, a folder on the hosts or, if `limit` allows, several. Reports and leaves out invalid ones.
 pub(super) fn read_folders(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
-    many: bool,
+    limit: DataFolderLimit,
 ) -> Vec<String> {
     let nodes = match &node.value {
         YamlValue::Seq(items) if items.is_empty() => {
@@ -20,7 +21,7 @@ pub(super) fn read_folders(
             );
             return Vec::new();
         }
-        YamlValue::Seq(items) if items.len() > 1 && !many => {
+        YamlValue::Seq(items) if items.len() > 1 && limit == DataFolderLimit::One => {
             let help = "name a single folder";
             reader.add_finding(
                 Finding::error(

@@ -9,7 +9,7 @@ use super::address;
 /// The maximum number of hosts in a range; a longer one is most likely a typing error.
 const LONGEST: u32 = 1000;
 
-/// Parses a list of hosts such as `pi[1-5].local db=10.0.0.7`, and returns the name and address of each.
+/// Parses hosts such as `pi[1-5].local db=10.0.0.7` to (name, address) pairs, with ranges expanded and names derived.
 /// Hosts are separated by commas or blanks. One without `NAME=` gets a name that is derived from its address.
 ///
 /// # Errors
@@ -75,8 +75,7 @@ fn expand_range(part: &str) -> Result<Vec<(Option<&str>, String)>, Problem> {
     Ok((first..=last).map(host_with_number).collect())
 }
 
-/// Adds a host to the list, or a problem if its address or name is invalid or already used.
-/// Without a given name, it derives one from the address.
+/// Adds a host under its given or a derived name, or a problem if its address or name is invalid or already used.
 fn add_host(
     hosts: &mut Vec<(HostName, String)>,
     problems: &mut Vec<Problem>,

@@ -5,23 +5,24 @@ use std::ops::Range;
 use super::edit::EditError;
 use super::yaml_tree::{self, MapEntry, YamlNode, YamlValue};
 
-/// Returns the text without `host` and its overrides, and with `by` under each key that lists hosts.
+/// Returns the inventory text without `host` and its overrides, and with `by` in its place in each list of hosts.
 /// `is_host_list_key` takes a service and one of its keys, and says whether the key can list hosts.
 ///
 /// # Errors
 /// When an entry comes from an alias or a merged map, or can't be removed without changing others.
 pub fn replace_host(
     text: &str,
-    (host, by): (&str, &str),
+    host: &str,
+    by: &str,
     is_host_list_key: &dyn Fn(&str, &str) -> bool,
 ) -> Result<String, EditError> {
     let mut text = text.to_owned();
+    let swap = HostSwap { host, by };
     // One place after another, each found again in the text as it is by then.
     for _ in 0..=text.len() {
         let (root, _) =
             yaml_tree::parse_yaml(&text).map_err(|finding| EditError::NotYaml(finding.cause))?;
-        let Some((path, change)) = next_replacement(&text, &root, (host, by), is_host_list_key)?
-        else {
+        let Some((path, change)) = next_replacement(&text, &root, swap, is_host_list_key)? else {
             return Ok(text);
         };
         let (range, new) = change;
@@ -38,6 +39,13 @@ pub fn replace_host(
     Err(EditError::Unsafe(host.to_owned()))
 }
 
+/// The name of a host to take out of the inventory, and the name of the host that takes its place in lists.
+#[derive(Clone, Copy)]
+struct HostSwap<'a> {
+    host: &'a str,
+    by: &'a str,
+}
+
 /// A change of the inventory's text: the key that it concerns, the byte range to replace, and the new text.
 type TextReplacement = (String, (Range<usize>, String));
 
@@ -45,13 +53,14 @@ type TextReplacement = (String, (Range<usize>, String));
 fn next_replacement(
     text: &str,
     root: &YamlNode,
-    (host, by): (&str, &str),
+    swap: HostSwap<'_>,
     is_host_list_key: &dyn Fn(&str, &str) -> bool,
 ) -> Result<Option<TextReplacement>, EditError> {
+    let host = swap.host;
     if let Some(hosts) = root.entry("hosts")
         && hosts.node.entry(host).is_some()
     {
-        return remove_entry(text, (&hosts.node, host), &format!("hosts.{host}")).map(Some);
+        return remove_entry(text, &hosts.node, host, &format!("hosts.{host}")).map(Some);
     }
     let services = root.entry("services").map(|entry| &entry.node);
     for service in services.into_iter().flat_map(YamlNode::entries) {
@@ -60,13 +69,13 @@ fn next_replacement(
             if entry.key == "hosts" && entry.node.entry(host).is_some() {
                 let alone = entry.node.entries().len() == 1;
                 let taken = match alone {
-                    true => remove_entry(text, (&service.node, "hosts"), &path),
-                    false => remove_entry(text, (&entry.node, host), &format!("{path}.{host}")),
+                    true => remove_entry(text, &service.node, "hosts", &path),
+                    false => remove_entry(text, &entry.node, host, &format!("{path}.{host}")),
                 };
                 return taken.map(Some);
             }
             if is_host_list_key(&service.key, &entry.key)
-                && let Some(change) = replace_in_list(text, entry, (host, by), &path)?
+                && let Some(change) = replace_in_list(text, entry, swap, &path)?
             {
                 return Ok(Some((path, change)));
             }
@@ -76,7 +85,7 @@ fn next_replacement(
     for app in apps.into_iter().flat_map(YamlNode::entries) {
         let path = format!("apps.{}.on", app.key);
         if let Some(entry) = app.node.entry("on")
-            && let Some(change) = replace_in_list(text, entry, (host, by), &path)?
+            && let Some(change) = replace_in_list(text, entry, swap, &path)?
         {
             return Ok(Some((path, change)));
         }
@@ -88,9 +97,10 @@ fn next_replacement(
 fn replace_in_list(
     text: &str,
     entry: &MapEntry,
-    (host, by): (&str, &str),
+    swap: HostSwap<'_>,
     path: &str,
 ) -> Result<Option<(Range<usize>, String)>, EditError> {
+    let HostSwap { host, by } = swap;
     let named =
         |node: &YamlNode, name: &str| matches!(&node.value, YamlValue::Scalar(s) if s.text == name);
     let items: Vec<&YamlNode> = match &entry.node.value {
@@ -121,7 +131,8 @@ fn replace_in_list(
 /// Returns the change that removes a map entry with its comma or lines; fails if it is missing or comes from an alias.
 fn remove_entry(
     text: &str,
-    (map, key): (&YamlNode, &str),
+    map: &YamlNode,
+    key: &str,
     path: &str,
 ) -> Result<TextReplacement, EditError> {
     let unsafe_here = || EditError::Unsafe(path.to_owned());
@@ -182,7 +193,7 @@ mod tests {
 
     fn after(text: &str) -> Result<String, String> {
         let lists = |_: &str, key: &str| ["servers", "on"].contains(&key);
-        replace_host(text, ("b", "d"), &lists).map_err(|error| error.to_string())
+        replace_host(text, "b", "d", &lists).map_err(|error| error.to_string())
     }
 
     #[test]

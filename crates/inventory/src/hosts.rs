@@ -33,10 +33,18 @@ struct HostDraft<'n> {
     ssh: Option<(SshSettings, SourceSpan)>,
 }
 
+/// The state while `hosts:` is read: the common SSH settings, the values seen so far, and the number of local hosts.
+struct HostListState {
+    common_ssh: Option<SshSettings>,
+    seen: SeenValues,
+    /// The local hosts so far, including the one that is being read.
+    locals: u32,
+}
+
 /// Reads `hosts:`, with the common settings under `ssh:`, and reports errors.
 /// A host with errors is included, so that services can refer to it.
 pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> HostMap {
-    let common = root
+    let common_ssh = root
         .entry("ssh")
         .map(|entry| ssh::read_ssh_settings(reader, &entry.node, "`ssh`", inventory_keys::SSH));
     let mut hosts = HostMap::new();
@@ -71,8 +79,11 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
                 .with_help(help),
         );
     }
-    let mut seen = SeenValues::default();
-    let mut locals = 0;
+    let mut state = HostListState {
+        common_ssh,
+        seen: SeenValues::default(),
+        locals: 0,
+    };
     for (entry, nth) in entries.iter().zip(1..) {
         let Some(name) = read_host_name(reader, entry, nth) else {
             continue;
@@ -87,20 +98,18 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
             read_misnamed_host(reader, entry)
         };
         if draft.local {
-            locals += 1;
+            state.locals += 1;
         }
-        let host = finish_host(
-            reader,
-            &mut seen,
-            (&name, entry.key_span),
-            draft,
-            (locals, common.as_ref()),
-        );
+        let named = NamedHost {
+            name: &name,
+            span: entry.key_span,
+        };
+        let host = finish_host(reader, &mut state, named, draft);
         hosts.insert(name, host);
     }
     if let Some(entry) = root
         .entry("ssh")
-        .filter(|_| locals > 0 && locals as usize == entries.len())
+        .filter(|_| state.locals > 0 && state.locals as usize == entries.len())
     {
         let finding = Finding::warning(
             ErrorCode::KeyWithoutEffect,
@@ -113,7 +122,7 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
     hosts
 }
 
-/// Reads the name of a host. For an invalid name, it reports the error and returns a suggestion instead.
+/// Reads a host's name; reports an invalid one and returns a suggested valid name instead, or `None` if there is none.
 fn read_host_name(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -272,15 +281,14 @@ fn read_outside_address(
 /// A local host without an address gets a loopback address.
 fn finish_host(
     reader: &mut InventoryReader<'_>,
-    seen: &mut SeenValues,
+    state: &mut HostListState,
     named: NamedHost<'_>,
     draft: HostDraft<'_>,
-    (locals, common): (u32, Option<&SshSettings>),
 ) -> Host {
-    let (name, span) = named;
+    let NamedHost { name, span } = named;
     let given = draft.address;
     let address = if draft.local {
-        read_local_address(reader, given).unwrap_or_else(|| address::nth_loopback(locals))
+        read_local_address(reader, given).unwrap_or_else(|| address::nth_loopback(state.locals))
     } else {
         if !draft.addressed {
             let help = format!("add `address: {name}.local`, or its IP address");
@@ -296,16 +304,14 @@ fn finish_host(
         given.map(|(text, _)| text.to_owned()).unwrap_or_default()
     };
     if given.is_some() || draft.local {
-        seen.note_address(
-            reader,
-            (name, given.map_or(span, |(_, span)| span)),
-            &address,
-        );
+        let span = given.map_or(span, |(_, span)| span);
+        let at_address = NamedHost { name, span };
+        state.seen.note_address(reader, at_address, &address);
     }
     let connection = if draft.local {
-        local_connection(reader, seen, named, &draft)
+        local_connection(reader, &mut state.seen, name, &draft)
     } else {
-        ssh_connection(reader, &draft, common)
+        ssh_connection(reader, &draft, state.common_ssh.as_ref())
     };
     Host {
         name: name.clone(),
@@ -344,7 +350,7 @@ fn read_local_address(
 fn local_connection(
     reader: &mut InventoryReader<'_>,
     seen: &mut SeenValues,
-    (name, _): NamedHost<'_>,
+    name: &HostName,
     draft: &HostDraft<'_>,
 ) -> HostConnection {
     if let Some((_, span)) = &draft.ssh {
@@ -375,7 +381,7 @@ fn local_connection(
                 .with_help("use a path with only the letters A to Z, digits, `-`, `_` and `.`");
             reader.add_finding(finding);
         }
-        seen.note_root(reader, (name, *span), path);
+        seen.note_root(reader, NamedHost { name, span: *span }, path);
     }
     HostConnection::Local {
         root: root.map(|(path, _)| path.clone()),

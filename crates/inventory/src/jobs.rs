@@ -97,7 +97,7 @@ fn read_job(
     Some(job)
 }
 
-/// Returns the engine that a job names, or else the only one; reports an error if there is no such engine.
+/// Returns the service that a job names as `engine`, or else the only engine; otherwise reports an error: `None`.
 fn choose_engine<'a>(
     reader: &mut InventoryReader<'_>,
     job: &MapEntry,
@@ -229,7 +229,7 @@ fn read_job_option(
         "parallelism" => {
             definition.parallelism = reader.read_number(node, key, 1, 1000)?.try_into().ok()?
         }
-        "ready_within" => job.ready_within = reader.read_seconds(node, key, (30, 6 * 3600))?,
+        "ready_within" => job.ready_within = reader.read_seconds(node, key, 30, 6 * 3600)?,
         "config" => {
             let config = engine.folder.descriptor.config.as_ref();
             let keys = UpstreamKeys {

@@ -17,7 +17,7 @@ use super::model::{Cluster, Service};
 use super::nearest::quote_for_message;
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// A `config:` map to check, with all values that apply there, including inherited ones.
+/// One `config:` map of a service, host or topic to check against rules: its node, and its own and inherited values.
 struct ConfigScope<'a> {
     keys_of: KeyScope,
     node: &'a YamlNode,
@@ -53,21 +53,22 @@ pub(super) fn check_key_rules(
                 let mut values = facts[service.name.as_str()].clone();
                 values["config"] = config_to_json(&scope.config);
                 values["services"] = json!(facts);
-                check_config_scope((service, folder), &scope, &values, findings);
+                findings.extend(check_config_scope(service, folder, &scope, &values));
             }
         }
     }
 }
 
-/// Adds an error or warning for each key of one `config:` map that breaks a `refuses` or `warns` rule of the service.
+/// Returns an error or warning for each key of a `config:` map that breaks a `refuses` or `warns` rule of the service.
 fn check_config_scope(
-    (service, folder): (&Service, &ServiceFolder),
+    service: &Service,
+    folder: &ServiceFolder,
     scope: &ConfigScope<'_>,
     values: &Json,
-    findings: &mut Vec<Finding>,
-) {
-    /// Creates an error or a warning.
+) -> Vec<Finding> {
+    /// A constructor of findings: `Finding::error` or `Finding::warning`.
     type NewFinding = fn(ErrorCode, SourceSpan, String) -> Finding;
+    let mut findings = Vec::new();
     let descriptor = &folder.descriptor;
     for (rules, new_finding) in [
         (&descriptor.refuses, Finding::error as NewFinding),
@@ -92,6 +93,7 @@ fn check_config_scope(
             }
         }
     }
+    findings
 }
 
 /// Returns the `config:` maps of a service: its own, and those of hosts, which inherit its values.
@@ -217,7 +219,7 @@ fn check_key(
     }))
 }
 
-/// Evaluates a rule: `None` if it is not violated, else the crossed limit, or an empty text if it has no limit.
+/// Evaluates a rule's condition and limits: `None` if not violated, else the crossed limit, or "" if it has no limits.
 fn find_rule_violation(
     rule: &SettingConflict,
     values: &Json,

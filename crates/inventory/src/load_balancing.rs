@@ -10,7 +10,7 @@ use super::model::{Cluster, Service};
 use super::nearest::quote_list;
 use super::yaml_tree::YamlNode;
 
-/// A load-balanced endpoint of a service in the cluster.
+/// A port at which clients reach a service through the load balancer, with its service, role, name and definition.
 #[derive(Debug, Clone, Copy)]
 pub struct PlacedEndpoint<'a> {
     /// The service that it belongs to.
@@ -55,7 +55,7 @@ impl PlacedEndpoint<'_> {
 }
 
 impl Cluster {
-    /// Returns the load-balanced endpoints that exist in the security phase, even if the cluster has no load balancer.
+    /// Lists all services' load-balanced endpoints whose port is open in the security phase, even without a balancer.
     #[must_use]
     pub fn balanced_endpoints<'a>(&'a self, catalog: &'a Catalog) -> Vec<PlacedEndpoint<'a>> {
         let mut all = Vec::new();

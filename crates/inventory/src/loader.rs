@@ -45,7 +45,7 @@ pub enum InventoryError {
     Findings(Findings),
 }
 
-/// Returns the remedy for a file that can't be read; empty if there is none.
+/// Returns a `help:` line to append to a read error if the file is missing or a folder; else an empty text.
 fn help_for_read_error(path: &Path, error: &std::io::Error) -> &'static str {
     match error.kind() {
         std::io::ErrorKind::NotFound => {
@@ -137,7 +137,8 @@ fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
     Findings::new(path, &text, vec![finding])
 }
 
-/// Checks the text of an inventory. Returns the cluster with all warnings, or all errors and warnings.
+/// Parses an inventory's text, replaces variables and checks it; returns the cluster and warnings, or all findings.
+/// It also reads the local files that the inventory names.
 /// Before the cluster is planned, its apps must be added to the catalog with `Catalog::add_apps`.
 ///
 /// # Errors

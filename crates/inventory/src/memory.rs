@@ -10,7 +10,7 @@ use super::model::{Cluster, Host, RolePlacement, Service};
 use super::placed_role::{possible_hosts, roles_with_placement};
 use super::yaml_tree::{SourceSpan, YamlNode};
 
-/// The memory that an instance takes on a host: its heap and its overhead, in MiB.
+/// The heap and overhead in MiB that a service's instance takes on a host, and where the inventory sets the heap.
 struct MemoryShare<'a> {
     service: &'a Service,
     /// The inventory key for `heap`: `heap` or `cache`.
@@ -19,6 +19,14 @@ struct MemoryShare<'a> {
     overhead: u64,
     /// Where the inventory sets the heap, if it does.
     given: Option<SourceSpan>,
+}
+
+/// A role whose descriptor states its memory needs, with its service, placement and maximum instances per host.
+struct RoleWithMemory<'a> {
+    service: &'a Service,
+    placement: &'a RolePlacement,
+    needs: MemorySpec,
+    max_per_host: u16,
 }
 
 /// Reports heaps that alone or together exceed a host's `memory:`, and services for which too few hosts have room.
@@ -34,7 +42,7 @@ pub(super) fn check_memory(
         let Some(memory) = host.memory_mb else {
             continue;
         };
-        let shares = memory_shares(cluster, host, (root, catalog));
+        let shares = memory_shares(cluster, host, root, catalog);
         let memory_span = root.span_to_show(&["hosts", host.name.as_str(), "memory"]);
         let mut alone = false;
         for share in &shares {
@@ -44,12 +52,12 @@ pub(super) fn check_memory(
             alone = true;
             if !parts.contains(&span) {
                 parts.push(span);
-                findings.push(heap_too_large(share, host, (span, memory_span)));
+                findings.push(heap_too_large(share, host, span, memory_span));
             }
         }
         let sum: u64 = shares.iter().map(|share| share.heap + share.overhead).sum();
         if sum > memory && !alone {
-            findings.push(heaps_too_large(&shares, host, (sum, memory_span)));
+            findings.push(heaps_too_large(&shares, host, sum, memory_span));
         }
     }
     check_chosen_hosts(cluster, root, catalog, findings);
@@ -59,36 +67,35 @@ pub(super) fn check_memory(
 fn memory_shares<'a>(
     cluster: &'a Cluster,
     host: &Host,
-    (root, catalog): (&YamlNode, &'a Catalog),
+    root: &YamlNode,
+    catalog: &'a Catalog,
 ) -> Vec<MemoryShare<'a>> {
     let mut shares = Vec::new();
-    for (service, amount, needs, most) in roles_with_memory(cluster, catalog) {
-        if possible_hosts(amount, &cluster.hosts)
-            .0
-            .contains(&&host.name)
-        {
-            let there = match amount {
-                RolePlacement::Hosts(_) => usize::from(most),
+    for role in roles_with_memory(cluster, catalog) {
+        let (certain_hosts, _) = possible_hosts(role.placement, &cluster.hosts);
+        if certain_hosts.contains(&&host.name) {
+            let there = match role.placement {
+                RolePlacement::Hosts(_) => usize::from(role.max_per_host),
                 RolePlacement::Count(n) => usize::from(*n) / cluster.hosts.len().max(1),
             };
-            let share = || memory_share(service, &host.name, needs, (root, catalog));
+            let share = || memory_share(&role, &host.name, root, catalog);
             shares.extend(std::iter::repeat_with(share).take(there.max(1)));
         }
     }
     shares
 }
 
-/// Lists (service, placement, memory spec, maximum instances per host) for each role whose descriptor has `memory`.
-fn roles_with_memory<'a>(
-    cluster: &'a Cluster,
-    catalog: &'a Catalog,
-) -> Vec<(&'a Service, &'a RolePlacement, MemorySpec, u16)> {
+/// Lists the cluster's roles that have a placement and whose descriptor has `memory`.
+fn roles_with_memory<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<RoleWithMemory<'a>> {
     let mut all = Vec::new();
     for service in cluster.services.values() {
-        for (_, role, amount) in roles_with_placement(service, catalog) {
-            let most = role.max_per_host(service.per_host);
-            let memory = role.memory;
-            all.extend(memory.map(|memory| (service, amount, memory, most)));
+        for (_, role, placement) in roles_with_placement(service, catalog) {
+            all.extend(role.memory.map(|needs| RoleWithMemory {
+                service,
+                placement,
+                needs,
+                max_per_host: role.max_per_host(service.per_host),
+            }));
         }
     }
     all
@@ -96,11 +103,12 @@ fn roles_with_memory<'a>(
 
 /// Returns an instance's overhead and heap on a host: the inventory's heap if the role accepts one, else the minimum.
 fn memory_share<'a>(
-    service: &'a Service,
+    role: &RoleWithMemory<'a>,
     host: &HostName,
-    needs: MemorySpec,
-    (root, catalog): (&YamlNode, &Catalog),
+    root: &YamlNode,
+    catalog: &Catalog,
 ) -> MemoryShare<'a> {
+    let (service, needs) = (role.service, role.needs);
     let key = catalog.memory_key(&service.name);
     let name = service.name.as_str();
     let host_heap = service.hosts.get(host).and_then(|own| own.heap_mb);
@@ -130,7 +138,8 @@ fn memory_share<'a>(
 fn heap_too_large(
     share: &MemoryShare<'_>,
     host: &Host,
-    (span, memory_span): (SourceSpan, SourceSpan),
+    span: SourceSpan,
+    memory_span: SourceSpan,
 ) -> Finding {
     let memory = host.memory_mb.unwrap_or_default();
     let (name, key) = (&share.service.name, share.key);
@@ -153,7 +162,8 @@ fn heap_too_large(
 fn heaps_too_large(
     shares: &[MemoryShare<'_>],
     host: &Host,
-    (sum, memory_span): (u64, SourceSpan),
+    sum: u64,
+    memory_span: SourceSpan,
 ) -> Finding {
     let memory = host.memory_mb.unwrap_or_default();
     let parts = shares
@@ -190,8 +200,9 @@ fn check_chosen_hosts(
     catalog: &Catalog,
     findings: &mut Vec<Finding>,
 ) {
-    for (service, amount, needs, _) in roles_with_memory(cluster, catalog) {
-        let RolePlacement::Count(n) = amount else {
+    for role in roles_with_memory(cluster, catalog) {
+        let service = role.service;
+        let RolePlacement::Count(n) = role.placement else {
             continue;
         };
         if usize::from(*n) >= cluster.hosts.len() || service.heap_mb.is_none() {
@@ -201,7 +212,7 @@ fn check_chosen_hosts(
             let Some(memory) = host.memory_mb else {
                 return true;
             };
-            let share = memory_share(service, &host.name, needs, (root, catalog));
+            let share = memory_share(&role, &host.name, root, catalog);
             share.heap + share.overhead <= memory
         };
         let room = cluster.hosts.values().filter(fits).count();

@@ -94,7 +94,7 @@ impl Cluster {
         self.hosts.iter().filter(|(_, host)| host.leaving)
     }
 
-    /// Whether the inventory lists the host.
+    /// Whether the inventory lists the host; false for an unknown host, and for one that is leaving the cluster.
     #[must_use]
     pub fn is_listed(&self, host: &HostName) -> bool {
         self.hosts.get(host).is_some_and(|host| !host.leaving)
@@ -190,7 +190,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// Whether the inventory has it under `apps:`.
+    /// Whether this service was made from an entry under `apps:`, a user's own program or static site.
     #[must_use]
     pub fn is_app(&self) -> bool {
         self.version == APP_VERSION && self.roles.contains_key(APP_ROLE)

@@ -37,7 +37,7 @@ pub(super) fn parse_outside_address(text: &str) -> Result<OutsideAddress, Invali
     })
 }
 
-/// Reports `outside:` addresses that clash or that no service uses, and outside ports without such an address.
+/// Returns errors for `outside:` addresses that clash, and warnings for unused such addresses and outside ports.
 pub(super) fn check_outside_addresses(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],

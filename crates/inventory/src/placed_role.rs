@@ -7,7 +7,7 @@ use sdtd_model::security::SecurityPhase;
 
 use super::model::{Cluster, HostMap, RolePlacement, Service};
 
-/// A role of the cluster, with the hosts that its instances may run on.
+/// A role of a service in the cluster, with the hosts that certainly run it and those that may, for checking rules.
 pub(super) struct PlacedRole<'a> {
     pub(super) service: &'a Service,
     pub(super) name: &'a RoleName,
@@ -60,7 +60,8 @@ pub(super) fn placed_roles<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Ve
     all
 }
 
-/// Lists the roles of a service with their placement. A role that runs beside another one has that one's placement.
+/// Lists (name, spec, count or hosts) of a service's active roles; one that runs beside another has that one's hosts.
+/// Roles without a placement are left out.
 pub(super) fn roles_with_placement<'a>(
     service: &'a Service,
     catalog: &'a Catalog,
@@ -80,7 +81,7 @@ pub(super) fn roles_with_placement<'a>(
     all
 }
 
-/// Returns the hosts that certainly run an instance, and all hosts that may run one, including the certain ones.
+/// Returns (hosts that certainly run an instance, hosts that may run one); the second list includes the first.
 pub(super) fn possible_hosts<'a>(
     amount: &'a RolePlacement,
     hosts: &'a HostMap,

@@ -80,7 +80,7 @@ const LONGEST_TEXT: usize = 64 << 10;
 /// The maximum size in bytes of a file under `files:`.
 const LONGEST_FILE: u64 = 1 << 30;
 
-/// Reads the inventory keys `jvm`, `env` and `files` of a service.
+/// A reader for a service's `jvm`, `env` and `files` keys, with the descriptor and file names to check them against.
 #[derive(Clone, Copy)]
 pub(super) struct ProcessOptionReader<'a> {
     pub(super) service: &'a ServiceName,
@@ -115,7 +115,7 @@ impl ProcessOptionReader<'_> {
         all
     }
 
-    /// Reads the value of `jvm`, `env` or `files` into the options.
+    /// Reads `jvm`, `env` or `files` (also from the disk), replaces that part of `into`, and reports invalid values.
     pub(super) fn read_option(
         &self,
         reader: &mut InventoryReader<'_>,
@@ -282,7 +282,7 @@ pub(super) fn check_variable_name(reader: &mut InventoryReader<'_>, entry: &MapE
     is_valid
 }
 
-/// Returns the name of the second JVM option in a text that wrongly contains two, such as `-Dc` in `-Da=b -Dc=d`.
+/// Returns the second JVM option's name in a text that wrongly has two, such as `-Dc` in `-Da=b -Dc=d`; else `None`.
 /// A value may contain options itself, as in `-Dworker.options=-Xmx1g -Xms1g`.
 fn find_second_option(text: &str) -> Option<&str> {
     let (first, rest) = text.split_once(" -")?;
@@ -323,7 +323,7 @@ pub(super) fn extra_file_names(service: &YamlNode) -> BTreeSet<&str> {
         .collect()
 }
 
-/// Reads `files:`. Reports and leaves out files with an invalid name, or that can't be read.
+/// Reads `files:`, each a text or a local file to load. Reports and leaves out invalid names and unreadable files.
 fn read_files(reader: &mut InventoryReader<'_>, node: &YamlNode) -> BTreeMap<String, ExtraFile> {
     let mut files = BTreeMap::new();
     for entry in reader.map_entries(node, "`files`") {
@@ -341,7 +341,7 @@ fn read_files(reader: &mut InventoryReader<'_>, node: &YamlNode) -> BTreeMap<Str
     files
 }
 
-/// Reads an entry of `files:`: a multi-line value or `{ text: … }` is the content, any other a local path to read.
+/// Reads an entry of `files:`: its text (multi-line or `{ text: … }`), else the local file; reports an unreadable one.
 fn read_file(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> Option<ExtraFile> {
     let (node, what) = (&entry.node, quote_for_message(&entry.key));
     let given = match &node.value {

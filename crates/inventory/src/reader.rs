@@ -22,14 +22,14 @@ pub struct ReadContext<'a> {
     pub folder: &'a Path,
 }
 
-/// Reads values from the YAML tree. Invalid ones are reported as findings, and read as `None`.
+/// Reads typed values from an inventory's YAML nodes, and collects an error for each invalid one, which gives `None`.
 pub(super) struct InventoryReader<'a> {
     pub(super) context: ReadContext<'a>,
     pub(super) findings: Vec<Finding>,
 }
 
 impl InventoryReader<'_> {
-    /// Adds a finding.
+    /// Adds an error or warning to those collected about the inventory.
     pub(super) fn add_finding(&mut self, finding: Finding) {
         self.findings.push(finding);
     }
@@ -110,7 +110,7 @@ impl InventoryReader<'_> {
         }
     }
 
-    /// Reads a single value as text, and reports an empty one.
+    /// Reads a single one-line value as text; reports a blank one or any other node, and returns `None` then.
     pub(super) fn read_nonempty_text<'n>(
         &mut self,
         node: &'n YamlNode,
@@ -239,7 +239,8 @@ impl InventoryReader<'_> {
         &mut self,
         node: &YamlNode,
         key: &str,
-        (least, most): (u64, u64),
+        least: u64,
+        most: u64,
     ) -> Option<u64> {
         let what = quote_for_message(key);
         let text = self.read_text(node, &what)?;

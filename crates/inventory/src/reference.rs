@@ -7,7 +7,9 @@ use super::inventory_keys::{
     APP, HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE, ROUTE, SECRETS, SSH, TOP,
     TOPIC, USER,
 };
-use super::service_options::{ServiceOption, ServiceOptionType, service_options, setting_help};
+use super::service_options::{
+    DataFolderLimit, ServiceOption, ServiceOptionType, service_options, setting_help,
+};
 
 const HEAD: &str = "\
 # The inventory
@@ -109,7 +111,7 @@ pub fn inventory_reference(catalog: &Catalog) -> String {
     out
 }
 
-/// Appends a Markdown table of inventory keys.
+/// Appends a heading and a Markdown table of inventory keys, with the type and help text of each.
 fn write_key_table(out: &mut String, title: &str, keys: &[InventoryKey]) {
     out.push_str(&format!(
         "\n## {title}\n\n| key | value | meaning |\n|---|---|---|\n"
@@ -119,7 +121,7 @@ fn write_key_table(out: &mut String, title: &str, keys: &[InventoryKey]) {
     }
 }
 
-/// Formats a row of a table of keys.
+/// Formats an inventory key as a row of a Markdown table: its name, the values that it accepts, and its help.
 fn table_row(name: &str, takes: String, help: &str) -> String {
     format!(
         "| `{name}` | {} | {} |\n",
@@ -184,8 +186,8 @@ fn describe_option_type(option: &ServiceOption<'_>) -> String {
         ServiceOptionType::Heap => "a size",
         ServiceOptionType::Config => "keys and values",
         ServiceOptionType::Ports => "ports by name",
-        ServiceOptionType::Data(false) => "a folder",
-        ServiceOptionType::Data(true) => "a folder, or a list",
+        ServiceOptionType::Data(DataFolderLimit::One) => "a folder",
+        ServiceOptionType::Data(DataFolderLimit::Several) => "a folder, or a list",
         ServiceOptionType::Hosts => "keys by host",
         ServiceOptionType::Process(what) => return describe_key_type(what),
         ServiceOptionType::Roles => "keys by role",

@@ -10,6 +10,14 @@ use super::nearest::{did_you_mean, quote_for_message, quote_list};
 use super::reader::{InventoryReader, describe_value};
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
+/// The limits for placing a role: its rule for the number of instances, the cluster's hosts, and the maximum per host.
+#[derive(Clone, Copy)]
+pub(super) struct PlacementLimits<'a> {
+    pub(super) count: &'a CountRule,
+    pub(super) hosts: &'a HostMap,
+    pub(super) per_host: u16,
+}
+
 /// Finds a host by its name. Reports an unknown one, with a suggestion.
 pub(super) fn find_host(
     reader: &mut InventoryReader<'_>,
@@ -97,13 +105,17 @@ fn read_host_names(
     is_valid.then(|| found.into_iter().map(|(name, _)| name).collect())
 }
 
-/// Reads a role's count or list of hosts, and checks it against its limits and the hosts; reports errors as `None`.
+/// Reads a role's count or list of hosts, and checks it against the limits; reports an error and returns `None` if bad.
 pub(super) fn read_role_placement(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
-    count: &CountRule,
-    (hosts, per_host): (&HostMap, u16),
+    limits: PlacementLimits<'_>,
 ) -> Option<RolePlacement> {
+    let PlacementLimits {
+        count,
+        hosts,
+        per_host,
+    } = limits;
     let key = entry.key.as_str();
     let amount = match &entry.node.value {
         YamlValue::Seq(items) => {
@@ -138,7 +150,7 @@ pub(super) fn read_role_placement(
             return None;
         }
     };
-    match placement_problem(&amount, count, (hosts.len(), per_host)) {
+    match placement_problem(&amount, count, hosts.len(), per_host) {
         None => Some(amount),
         // Without hosts every count is too high, and the missing hosts are a finding already.
         Some(_) if hosts.is_empty() => None,
@@ -158,7 +170,8 @@ pub(super) fn read_role_placement(
 pub fn placement_problem(
     amount: &RolePlacement,
     count: &CountRule,
-    (hosts, per_host): (usize, u16),
+    hosts: usize,
+    per_host: u16,
 ) -> Option<(String, String)> {
     let CountRule::Key {
         name,
@@ -236,10 +249,14 @@ pub fn placement_problem(
 /// Returns a role's default count, reduced to fit the hosts; reports a missing or unusable one and returns `None`.
 pub(super) fn default_placement(
     reader: &mut InventoryReader<'_>,
-    count: &CountRule,
     span: SourceSpan,
-    (hosts, per_host): (&HostMap, u16),
+    limits: PlacementLimits<'_>,
 ) -> Option<RolePlacement> {
+    let PlacementLimits {
+        count,
+        hosts,
+        per_host,
+    } = limits;
     let CountRule::Key { name, min, .. } = count else {
         return None;
     };
@@ -255,7 +272,7 @@ pub(super) fn default_placement(
     if hosts.is_empty() {
         return None;
     }
-    match placement_problem(&amount, count, (hosts.len(), per_host)) {
+    match placement_problem(&amount, count, hosts.len(), per_host) {
         None => Some(amount),
         Some((cause, _)) => {
             let help = format!("add hosts, or write the number under this service: `{name}: …`");

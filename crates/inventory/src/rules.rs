@@ -110,7 +110,7 @@ struct OpenPort<'a> {
 }
 
 impl OpenPort<'_> {
-    /// Whether the inventory sets this port, instead of the descriptor's default.
+    /// Whether the inventory sets this port instead of the descriptor's default; always true for an app's port.
     fn is_set_by_user(&self) -> bool {
         self.of.ports.contains_key(self.name) || self.of.is_app()
     }
@@ -176,7 +176,7 @@ fn opened_ports<'a>(
     own_ports.chain(balancer_ports).collect()
 }
 
-/// Reports ports that two instances open, or may open, on the same host.
+/// Adds an error to `findings` for each port that two instances or load-balanced endpoints may open on the same host.
 fn check_ports(
     placed: &[PlacedRole<'_>],
     endpoints: &[PlacedEndpoint<'_>],

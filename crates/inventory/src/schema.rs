@@ -7,7 +7,8 @@ use sdtd_catalog::{Catalog, ServiceDescriptor};
 
 use super::inventory_keys::{self, FILE, HOST, InventoryKey, InventoryKeyType, TOP, TOPIC};
 use super::service_options::{
-    MOST_PER_HOST, ServiceOption, ServiceOptionType, override_keys, role_keys, service_options,
+    DataFolderLimit, MOST_PER_HOST, ServiceOption, ServiceOptionType, override_keys, role_keys,
+    service_options,
 };
 
 /// Creates the JSON Schema (draft 2020-12) of an inventory, with the services of a catalog.
@@ -38,7 +39,7 @@ fn definition_reference(name: &str) -> Json {
     json!({ "$ref": format!("#/$defs/{name}") })
 }
 
-/// Returns the schema of a map that accepts only these keys.
+/// Returns the JSON Schema of a map that accepts only these keys, each with its type and help, and needs `required`.
 fn object_schema(keys: &[InventoryKey], required: &[&str], catalog: &Catalog) -> Json {
     let properties = keys.iter().map(|key| {
         (
@@ -88,7 +89,7 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
         }),
         InventoryKeyType::OneOf(values) => or_variable(json!({ "enum": values })),
         InventoryKeyType::Config => definition_reference("config"),
-        InventoryKeyType::Folders => folders_schema(true),
+        InventoryKeyType::Folders => folders_schema(DataFolderLimit::Several),
         InventoryKeyType::Options => {
             let option = json!({ "type": "string", "pattern": r"^[-@]|\$\{" });
             json!({ "anyOf": [option, { "type": "array", "items": option }] })
@@ -150,11 +151,11 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
     }
 }
 
-/// Returns the schema of a folder or a list of folders, with one item at most unless `many` is set.
-fn folders_schema(many: bool) -> Json {
+/// Returns the JSON Schema of `data:`: an absolute path, or a list of them that is as long as `limit` allows.
+fn folders_schema(limit: DataFolderLimit) -> Json {
     let folder = json!({ "type": "string", "pattern": r"^/|\$\{" });
     let mut list = json!({ "type": "array", "items": folder, "minItems": 1 });
-    if !many {
+    if limit == DataFolderLimit::One {
         list["maxItems"] = json!(1);
     }
     json!({ "anyOf": [folder, list] })
@@ -234,7 +235,7 @@ fn service_option_schema(
             let properties: Map<String, Json> = ports.chain(endpoints).map(port_schema).collect();
             json!({ "type": "object", "additionalProperties": false, "properties": properties })
         }
-        ServiceOptionType::Data(many) => folders_schema(many),
+        ServiceOptionType::Data(limit) => folders_schema(limit),
         ServiceOptionType::Hosts => {
             let mut overrides = object_schema(&override_keys(descriptor), &[], catalog);
             if let Some(schema) = overrides["properties"].get_mut(inventory_keys::CONFIG) {
@@ -258,7 +259,7 @@ fn service_option_schema(
     }
 }
 
-/// Returns the schema of a key that takes a number of instances or a list of hosts.
+/// Returns the JSON Schema of a role's count key: a number within the role's limits, a list of hosts or a variable.
 /// Several roles may share a key: the values of all of them are accepted.
 fn count_schema(descriptor: &ServiceDescriptor, key: &str) -> Json {
     let (mut any, mut default_of) = (Vec::new(), None);

@@ -40,7 +40,7 @@ pub fn redact_inventory(text: &str, variables: &InventoryVariables) -> RedactedI
     RedactedInventory { secrets, text }
 }
 
-/// A search for the values in an inventory's text that look like secrets and must be masked, with their positions.
+/// Collects the values of an inventory that look like secrets, and their byte ranges in its text, to mask them.
 struct SecretSearch<'a> {
     variables: &'a InventoryVariables,
     secrets: Vec<String>,
@@ -86,7 +86,7 @@ impl SecretSearch<'_> {
         }
     }
 
-    /// Collects the secrets of an entry, whose key says how sensitive its value is.
+    /// Collects the secrets of an entry; a key such as `password` or `config` raises the sensitivity of its value.
     fn search_entry(&mut self, entry: &MapEntry, place: ValueSensitivity) {
         let place = match place {
             _ if is_secret_key(&entry.key) => ValueSensitivity::Secret,

@@ -18,7 +18,7 @@ use super::yaml_tree::{self, YamlNode};
 /// The default of `certificate_life` in seconds: five years, since only deploys renew certificates.
 const CERTIFICATE_LIFE: u64 = 1825 * DAY;
 
-/// Reads `security:`, `certificate_life:` and `users:`; reports their errors, those of `secrets:`, and unfit services.
+/// Reads `security:`, `certificate_life:` and `users:`; reports errors, also of `secrets:` and of unsupported services.
 pub(super) fn read_security(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -60,7 +60,7 @@ pub(super) fn read_security(
     }
     let life = root
         .entry("certificate_life")
-        .and_then(|entry| reader.read_seconds(&entry.node, &entry.key, (60, 3650 * DAY)));
+        .and_then(|entry| reader.read_seconds(&entry.node, &entry.key, 60, 3650 * DAY));
     ClusterSecurity {
         switch,
         certificate_life: life.unwrap_or(CERTIFICATE_LIFE),
@@ -89,7 +89,7 @@ fn read_switch(reader: &mut InventoryReader<'_>, root: &YamlNode) -> SecuritySwi
     }
 }
 
-/// Reports a version and upstream keys of a service that don't go with `security: on`.
+/// Reports a service's version if it is too old for `security: on`, and `config:` keys that security sets itself.
 fn report_conflicts(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,

@@ -53,7 +53,7 @@ impl ClusterSecurity {
         self.switch == SecuritySwitch::Unset
     }
 
-    /// Whether the text of a file contains the value of a variable in the secrets, also an escaped one.
+    /// Whether a text contains the value of any variable from the secrets file, as it is or escaped.
     #[must_use]
     pub fn has_secret_in(&self, text: &str) -> bool {
         self.secret_values

@@ -18,16 +18,16 @@ use super::model::{HostMap, HostOverride, RolePlacement, Service};
 use super::nearest::{quote_for_message, quote_list};
 use super::process_options::{ProcessOptionReader, ProcessOptions, extra_file_names};
 use super::reader::{InventoryReader, describe_value};
-use super::role_placement;
+use super::role_placement::{self, PlacementLimits};
 use super::service_options::{
-    MOST_PER_HOST, PER_HOST, ServiceOption, ServiceOptionType, allows_several_folders,
-    allows_several_per_host, override_keys, service_options,
+    MOST_PER_HOST, PER_HOST, ServiceOption, ServiceOptionType, allows_several_per_host,
+    data_folder_limit, override_keys, service_options,
 };
 use super::setting_values::read_setting;
 use super::version_hint::suggest_version;
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// Creates a service with default version and settings, and without instances.
+/// Creates a service with the default version, its settings and dependencies, and without instances.
 pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Service {
     let version = folder.descriptor.default_version().unwrap_or_default();
     let settings = folder.descriptor.settings_of_version(version);
@@ -50,8 +50,8 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
     }
 }
 
-/// The service whose inventory keys are read, with its descriptor and the cluster's hosts.
-struct OptionOwner<'a> {
+/// The context for reading one service's inventory keys: its name, catalog folder, extra files and the cluster's hosts.
+pub(super) struct OptionOwner<'a> {
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
     hosts: &'a HostMap,
@@ -88,21 +88,69 @@ impl OptionOwner<'_> {
             sibling_keys: sibling_keys.into_iter().collect(),
         }
     }
+
+    /// Reads one key into `service` and reports errors; skips `version`, `per_host`, `on` and descriptor settings.
+    fn read_service_option(
+        &self,
+        reader: &mut InventoryReader<'_>,
+        entry: &MapEntry,
+        takes: ServiceOptionType<'_>,
+        service: &mut Service,
+    ) {
+        let node = &entry.node;
+        match takes {
+            ServiceOptionType::Package => service.package = reader.read_path(node, "`package`"),
+            ServiceOptionType::Count => read_count(reader, self, entry, service),
+            ServiceOptionType::Heap => service.heap_mb = reader.read_size_mb(node, &entry.key),
+            ServiceOptionType::Config => {
+                let options = service_options(self.descriptor());
+                let keys = self.upstream_keys(options.iter().map(|option| option.name));
+                service.config = config::read_config(reader, node, &keys);
+            }
+            ServiceOptionType::Ports => {
+                service.ports = read_ports(reader, self, node, &service.settings)
+            }
+            ServiceOptionType::Data(limit) => service.data = read_folders(reader, node, limit),
+            ServiceOptionType::Hosts => service.hosts = read_host_overrides(reader, self, node),
+            ServiceOptionType::Process(_) => {
+                self.process_option_reader()
+                    .read_option(reader, entry, &mut service.process);
+            }
+            ServiceOptionType::Roles => {
+                service.process_by_role = self.process_option_reader().read_by_role(reader, node);
+            }
+            // `read_service` reads these itself, since other keys depend on them.
+            ServiceOptionType::Version
+            | ServiceOptionType::Setting(_)
+            | ServiceOptionType::PerHost
+            | ServiceOptionType::On => {}
+        }
+    }
+}
+
+/// Returns the context for reading the service `name`, with the names of the files under `files:` in its `node`.
+pub(super) fn option_owner<'a>(
+    name: &'a ServiceName,
+    folder: &'a ServiceFolder,
+    hosts: &'a HostMap,
+    node: &'a YamlNode,
+) -> OptionOwner<'a> {
+    OptionOwner {
+        name,
+        folder,
+        hosts,
+        files: extra_file_names(node),
+    }
 }
 
 /// Reads a service's settings, options and placement of roles, with defaults for all that is left out. Reports errors.
 pub(super) fn read_service(
     reader: &mut InventoryReader<'_>,
-    node: &YamlNode,
-    (name, folder, span): (&ServiceName, &ServiceFolder, SourceSpan),
-    hosts: &HostMap,
+    service_entry: &MapEntry,
+    owner: OptionOwner<'_>,
 ) -> Service {
-    let owner = OptionOwner {
-        name,
-        folder,
-        hosts,
-        files: extra_file_names(node),
-    };
+    let (node, span) = (&service_entry.node, service_entry.key_span);
+    let (name, folder, hosts) = (owner.name, owner.folder, owner.hosts);
     let mut service = default_service(name, folder);
     let options = service_options(&folder.descriptor);
     let entries = match node.value {
@@ -131,7 +179,7 @@ pub(super) fn read_service(
             ServiceOptionType::On => {
                 on = role_placement::read_host_selection(reader, &entry.node, hosts)
             }
-            takes => read_service_option(reader, &owner, entry, (takes, &mut service)),
+            takes => owner.read_service_option(reader, entry, takes, &mut service),
         }
     }
     // After `files:`, to which they add theirs.
@@ -162,12 +210,12 @@ pub(super) fn read_service(
             // Where the other role is, which is known once that is placed.
             CountRule::SameHostsAs(_) | CountRule::SameHostsAsService(_) => {}
             count => {
-                if let Some(amount) = role_placement::default_placement(
-                    reader,
+                let limits = PlacementLimits {
                     count,
-                    span,
-                    (hosts, spec.max_per_host(service.per_host)),
-                ) {
+                    hosts,
+                    per_host: spec.max_per_host(service.per_host),
+                };
+                if let Some(amount) = role_placement::default_placement(reader, span, limits) {
                     service.roles.insert(role.clone(), amount);
                 }
             }
@@ -180,7 +228,7 @@ pub(super) fn read_service(
     service
 }
 
-/// Reports a number or list where a service needs a map, and suggests the key that was most likely meant.
+/// Reports a service that is given as a single value or list instead of a map, and suggests the key most likely meant.
 fn report_short_form(
     reader: &mut InventoryReader<'_>,
     owner: &OptionOwner<'_>,
@@ -199,45 +247,7 @@ fn report_short_form(
     reader.report_wrong_type(node, &format!("service `{}`", owner.name), "a map", &help);
 }
 
-/// Reads the value of one key into the service. Does nothing for `version`, `per_host`, `on` and descriptor settings.
-fn read_service_option(
-    reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
-    entry: &MapEntry,
-    (takes, service): (ServiceOptionType<'_>, &mut Service),
-) {
-    let node = &entry.node;
-    match takes {
-        ServiceOptionType::Package => service.package = reader.read_path(node, "`package`"),
-        ServiceOptionType::Count => read_count(reader, owner, entry, service),
-        ServiceOptionType::Heap => service.heap_mb = reader.read_size_mb(node, &entry.key),
-        ServiceOptionType::Config => {
-            let options = service_options(owner.descriptor());
-            let keys = owner.upstream_keys(options.iter().map(|option| option.name));
-            service.config = config::read_config(reader, node, &keys);
-        }
-        ServiceOptionType::Ports => {
-            service.ports = read_ports(reader, owner, node, &service.settings)
-        }
-        ServiceOptionType::Data(many) => service.data = read_folders(reader, node, many),
-        ServiceOptionType::Hosts => service.hosts = read_host_overrides(reader, owner, node),
-        ServiceOptionType::Process(_) => {
-            owner
-                .process_option_reader()
-                .read_option(reader, entry, &mut service.process);
-        }
-        ServiceOptionType::Roles => {
-            service.process_by_role = owner.process_option_reader().read_by_role(reader, node);
-        }
-        // `read_service` reads these itself, since other keys depend on them.
-        ServiceOptionType::Version
-        | ServiceOptionType::Setting(_)
-        | ServiceOptionType::PerHost
-        | ServiceOptionType::On => {}
-    }
-}
-
-/// Reads the version and the settings of a service. Reports values that are invalid, conflict or have no effect.
+/// Reads the version and the descriptor's settings into `service`. Reports invalid, conflicting and ineffective values.
 fn read_settings(
     reader: &mut InventoryReader<'_>,
     owner: &OptionOwner<'_>,
@@ -345,7 +355,7 @@ fn check_setting_combinations(
     }
 }
 
-/// Reports a setting for the first ID of a role's instances if it is out of range.
+/// Reports the entry if it sets the first numeric ID of a role's instances, and is not from 0 to the role's last ID.
 fn check_first_number(
     reader: &mut InventoryReader<'_>,
     owner: &OptionOwner<'_>,
@@ -371,7 +381,7 @@ fn check_first_number(
     }
 }
 
-/// Reads `per_host:`, how many instances of a role a host may have. Returns 1 if it is invalid or has no effect.
+/// Reads `per_host:`, how many instances of a role a host may have; reports an invalid or useless one and returns 1.
 fn read_per_host(
     reader: &mut InventoryReader<'_>,
     owner: &OptionOwner<'_>,
@@ -415,12 +425,12 @@ fn read_count(
         report_meaningless_key(reader, entry, meant.iter().map(|(_, role)| &role.when));
         return;
     };
-    if let Some(amount) = role_placement::read_role_placement(
-        reader,
-        entry,
-        &spec.count,
-        (owner.hosts, spec.max_per_host(service.per_host)),
-    ) {
+    let limits = PlacementLimits {
+        count: &spec.count,
+        hosts: owner.hosts,
+        per_host: spec.max_per_host(service.per_host),
+    };
+    if let Some(amount) = role_placement::read_role_placement(reader, entry, limits) {
         service.roles.insert((*role).clone(), amount);
     }
 }
@@ -526,7 +536,7 @@ fn read_host_overrides(
     node: &YamlNode,
 ) -> BTreeMap<sdtd_model::id::HostName, HostOverride> {
     let known = override_keys(owner.descriptor());
-    let many = allows_several_folders(owner.descriptor());
+    let folder_limit = data_folder_limit(owner.descriptor());
     let mut overrides = BTreeMap::new();
     for entry in reader.map_entries(node, &format!("`hosts` of `{}`", owner.name)) {
         let Some(host) = role_placement::find_host(reader, &entry.key, entry.key_span, owner.hosts)
@@ -547,7 +557,7 @@ fn read_host_overrides(
                     let keys = owner.upstream_keys(known.iter().map(|key| key.name));
                     host_override.config = config::read_config(reader, &field.node, &keys);
                 }
-                "data" => host_override.data = read_folders(reader, &field.node, many),
+                "data" => host_override.data = read_folders(reader, &field.node, folder_limit),
                 _ => owner.process_option_reader().read_option(
                     reader,
                     field,

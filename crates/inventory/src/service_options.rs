@@ -29,8 +29,8 @@ pub(super) enum ServiceOptionType<'a> {
     Config,
     /// Ports by name.
     Ports,
-    /// A folder; also a list of folders, if the value is true.
-    Data(bool),
+    /// A folder, or a list of folders if the limit allows several.
+    Data(DataFolderLimit),
     /// Overrides by host.
     Hosts,
     /// JVM options, environment variables or files for its processes.
@@ -39,6 +39,13 @@ pub(super) enum ServiceOptionType<'a> {
     Roles,
     /// A setting that the descriptor defines.
     Setting(&'a SettingSpec),
+}
+
+/// How many folders a service accepts under `data:`: one, or several.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DataFolderLimit {
+    One,
+    Several,
 }
 
 /// The inventory key for the number of a role's instances on each host, and its maximum.
@@ -104,11 +111,14 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
         );
     }
     if data {
-        let many = allows_several_folders(descriptor);
-        let more = if many { ", or a list of them" } else { "" };
+        let limit = data_folder_limit(descriptor);
+        let more = match limit {
+            DataFolderLimit::One => "",
+            DataFolderLimit::Several => ", or a list of them",
+        };
         add(
             "data",
-            ServiceOptionType::Data(many),
+            ServiceOptionType::Data(limit),
             &format!("The data folder on the hosts{more}."),
         );
     }
@@ -140,7 +150,7 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
     options
 }
 
-/// Returns the description of `roles:` for the inventory reference.
+/// Returns the help text of a service's `roles:` key, which lists the keys that a role accepts and the roles' names.
 fn roles_key_help(descriptor: &ServiceDescriptor) -> String {
     let names = descriptor.roles.keys().map(|role| format!("`{role}`"));
     let names: Vec<String> = names.collect();
@@ -231,7 +241,7 @@ pub(super) fn role_keys(descriptor: &ServiceDescriptor) -> Vec<InventoryKey> {
     process_keys(descriptor, ROLE)
 }
 
-/// Whether any role of the service runs Java.
+/// Whether any role of the service runs Java, and so accepts options under `jvm:`.
 pub(super) fn takes_jvm_options(descriptor: &ServiceDescriptor) -> bool {
     let mut roles = descriptor.roles.values();
     roles.any(|role| role.run.jvm_options_before.is_some())
@@ -258,16 +268,21 @@ fn has_data(descriptor: &ServiceDescriptor) -> bool {
     descriptor.roles.values().any(|role| role.data.is_some())
 }
 
-/// Whether `data:` may list several folders: each role with data accepts several, or only adds a suffix to the first.
-pub(super) fn allows_several_folders(descriptor: &ServiceDescriptor) -> bool {
-    descriptor
+/// Returns how many folders `data:` may list: several if each role with data accepts that or only suffixes the first.
+pub(super) fn data_folder_limit(descriptor: &ServiceDescriptor) -> DataFolderLimit {
+    let allows_several = descriptor
         .roles
         .values()
         .filter_map(|role| role.data.as_ref())
-        .all(|data| data.several_folders || !data.suffix.is_empty())
+        .all(|data| data.several_folders || !data.suffix.is_empty());
+    if allows_several {
+        DataFolderLimit::Several
+    } else {
+        DataFolderLimit::One
+    }
 }
 
-/// Returns the description of a role's count for the inventory reference.
+/// Returns the help text of a role's count key, with its limits, default and condition; empty if it has no such key.
 fn count_help(role: &RoleName, spec: &RoleSpec) -> String {
     let CountRule::Key {
         default,
@@ -304,7 +319,7 @@ fn describe_condition(when: &SettingCondition) -> String {
     format!(" Only with `{when}`.")
 }
 
-/// Returns the description of `ports:` for the inventory reference.
+/// Lists a service's port names with their defaults, including the load balancer's, as one text for the help.
 fn ports_help(descriptor: &ServiceDescriptor) -> String {
     let ports = descriptor.roles.values().flat_map(|role| &role.ports);
     let ports: IndexSet<String> = ports

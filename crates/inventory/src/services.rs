@@ -15,7 +15,7 @@ use super::service;
 use super::version_hint::is_older_version;
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 
-/// The services by name.
+/// The services of a cluster by name, in the order written or, once sorted, in the order of their dependencies.
 pub type ServiceMap = IndexMap<ServiceName, Service>;
 
 /// Reads `services:`, adds needed services without processes, aligns and checks versions, and sorts by dependency.
@@ -74,8 +74,8 @@ pub(super) fn read_services(
             );
             continue;
         };
-        let service =
-            service::read_service(reader, &entry.node, (&name, folder, entry.key_span), hosts);
+        let owner = service::option_owner(&name, folder, hosts, &entry.node);
+        let service = service::read_service(reader, entry, owner);
         services.insert(name, service);
     }
     add_dependencies(reader, entries, &mut services);

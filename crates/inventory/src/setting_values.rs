@@ -64,7 +64,7 @@ pub(super) fn read_setting(
     }
 }
 
-/// Reads a list of texts that are not empty; reports any other value.
+/// Reads a list of non-empty texts; reports any other value or the first invalid item, and returns `None` then.
 pub(super) fn read_texts(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,

@@ -36,7 +36,7 @@ pub(super) fn read_ssh_settings(
             "key" => ssh.key = reader.read_path(node, "`key`"),
             "config" => ssh.config = reader.read_path(node, "`config`"),
             "kex" => ssh.kex = read_key_exchange(reader, node),
-            _ => ssh.persist = reader.read_seconds(node, "persist", (SHORTEST, DAY)),
+            _ => ssh.persist = reader.read_seconds(node, "persist", SHORTEST, DAY),
         }
     }
     ssh
@@ -64,7 +64,7 @@ fn read_key_exchange(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Optio
     Some(text.to_owned())
 }
 
-/// Reads the login name, and reports an invalid one.
+/// Reads the SSH login name; reports an invalid one and returns `None`.
 fn read_user(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String> {
     let text = reader.read_nonempty_text(node, "`user`")?;
     if !is_login_name(text) {

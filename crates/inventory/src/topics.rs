@@ -22,7 +22,7 @@ const COPIES: u16 = 3;
 /// The topic setting for the number of replicas that must be in sync to accept a write.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
-/// The service that stores topics, and the number of its servers.
+/// The service that stores topics: its name, its catalog folder, and its number of servers with the key that sets it.
 struct TopicService<'a> {
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
@@ -212,7 +212,8 @@ fn read_topic(
         }
     }
     if is_valid {
-        check_replication(reader, entry, (&topic, topic_service), root);
+        let findings = check_replication(entry, &topic, topic_service, root);
+        reader.findings.extend(findings);
     }
     topic
 }
@@ -228,13 +229,14 @@ fn number_bounds(key: &str) -> Option<(i64, i64)> {
         })
 }
 
-/// Reports a topic with more replicas than servers, or whose `min.insync.replicas` can stop writes.
+/// Returns errors for more replicas than servers or fewer than `min.insync.replicas`; a warning if none is to spare.
 fn check_replication(
-    reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
-    (topic, topic_service): (&DesiredTopic, Option<&TopicService<'_>>),
+    topic: &DesiredTopic,
+    topic_service: Option<&TopicService<'_>>,
     root: &YamlNode,
-) {
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
     let replicas = topic.replication.unsigned_abs();
     if let Some((count_key, n)) =
         topic_service.and_then(|topic_service| topic_service.servers.as_ref())
@@ -253,7 +255,7 @@ fn check_replication(
         let finding = Finding::error(ErrorCode::SettingsConflict, span, cause)
             .with_related(service, format!("{n} here"))
             .with_help(format!("write `replication: {n}`, or raise `{count_key}`"));
-        reader.add_finding(finding);
+        findings.push(finding);
     }
     let given = entry
         .node
@@ -264,7 +266,7 @@ fn check_replication(
         .get(MIN_IN_SYNC)
         .and_then(|text| text.parse::<u16>().ok());
     let (Some(given), Some(wanted)) = (given, wanted) else {
-        return;
+        return findings;
     };
     if wanted > replicas {
         let cause = format!(
@@ -276,7 +278,7 @@ fn check_replication(
                 "write {} or less, or raise `replication`",
                 (replicas - 1).max(1)
             ));
-        reader.add_finding(finding);
+        findings.push(finding);
     } else if wanted == replicas && replicas > 1 {
         let cause = format!(
             "writes to topic `{}` stop as soon as one of its {replicas} replicas is down",
@@ -284,6 +286,7 @@ fn check_replication(
         );
         let finding = Finding::warning(ErrorCode::SettingsConflict, given.span_to_show(), cause)
             .with_help(format!("write {}, or raise `replication`", replicas - 1));
-        reader.add_finding(finding);
+        findings.push(finding);
     }
+    findings
 }

@@ -28,7 +28,7 @@ struct OpenNode {
     size: usize,
 }
 
-/// Builds a [`YamlNode`] tree from YAML events, and collects findings.
+/// Builds a [`YamlNode`] tree from parser events: expands aliases and merge keys, limits the size, collects findings.
 #[derive(Default)]
 pub(super) struct TreeBuilder {
     stack: Vec<OpenNode>,
@@ -180,7 +180,7 @@ impl TreeBuilder {
         (self.root.unwrap_or_else(empty), self.findings)
     }
 
-    /// Returns the innermost map if the next node is one of its keys.
+    /// Returns the innermost open collection if it is a map that expects a key next; else `None`.
     fn map_awaiting_key(&mut self) -> Option<&mut OpenNode> {
         let frame = self.stack.last_mut()?;
         (matches!(frame.node.value, YamlValue::Map(_)) && frame.key.is_none()).then_some(frame)

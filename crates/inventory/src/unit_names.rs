@@ -11,7 +11,7 @@ use super::model::{Cluster, Service};
 use super::placed_role::{possible_hosts, roles_with_placement};
 use super::yaml_tree::YamlNode;
 
-/// The name of a systemd unit that a host may have, with its service and role.
+/// The name of a systemd unit that may exist, with its service, role and host, to find clashing names.
 struct UnitName<'a> {
     name: String,
     service: &'a Service,
@@ -19,7 +19,7 @@ struct UnitName<'a> {
     host: &'a HostName,
 }
 
-/// Reports roles whose instances would have the same unit name on a host, and so share files and logs.
+/// Returns an error for each pair of roles whose instances may get the same systemd unit name on a host.
 pub(super) fn find_unit_name_clashes(
     cluster: &Cluster,
     root: &YamlNode,
@@ -51,7 +51,7 @@ pub(super) fn find_unit_name_clashes(
     findings
 }
 
-/// Lists the unit names of all roles on all their possible hosts.
+/// Lists the systemd unit name of each instance that any role may have on each of its possible hosts.
 fn list_units<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<UnitName<'a>> {
     let mut units = Vec::new();
     for service in cluster.services.values() {

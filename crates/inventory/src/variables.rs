@@ -20,7 +20,7 @@ pub(super) enum ReferencePolicy {
     Keep,
 }
 
-/// Replaces variables such as `${NAME}` in all values below a node, and reports unknown ones.
+/// Replaces `${NAME}` variables in all values below a node, in place; adds errors for unknown and malformed ones.
 /// Keys stay as they are, and `$$` becomes a dollar sign.
 pub(super) fn substitute_variables(
     node: &mut YamlNode,

@@ -12,7 +12,8 @@ fn version_numbers(text: &str) -> Vec<u64> {
     text.split('.').filter_map(|n| n.parse().ok()).collect()
 }
 
-/// Returns a text that suggests a supported version: with the same digits, else the next higher one, else the newest.
+/// Returns a hint at a supported version: with the same digits, else the next higher, else the newest; `None` if none.
+/// For a text without numbers, it suggests a similar spelling.
 /// It never suggests a downgrade if a higher version exists.
 pub(super) fn suggest_version<'a>(
     text: &str,

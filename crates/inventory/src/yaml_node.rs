@@ -72,7 +72,7 @@ impl YamlNode {
             .try_fold(self, |node, key| node.entry(key).map(|entry| &entry.node))
     }
 
-    /// Returns the position to show for a path of keys. If a key is missing, it is that of the last existing one.
+    /// Returns the position that an error about a path of keys points at; if a key is missing, that of the last found.
     /// Of an entry, it is the value if that is a text or list on the key's line, else the key.
     #[must_use]
     pub fn span_to_show(&self, path: &[&str]) -> SourceSpan {

@@ -64,7 +64,7 @@ pub fn parse_yaml(text: &str) -> Result<(YamlNode, Vec<Finding>), Box<Finding>> 
     Ok(builder.finish(text))
 }
 
-/// Converts a single value to a node's value: null if written as `null`, `~` or nothing, else a text.
+/// Converts a YAML scalar to a node's value: null for an unquoted `null`, `~` or nothing, else a text.
 fn scalar_value(text: String, style: ScalarStyle) -> YamlValue {
     let quoted = style != ScalarStyle::Plain;
     match text.as_str() {
@@ -118,7 +118,7 @@ fn syntax_error(text: &str, error: &ScanError) -> Box<Finding> {
         .into()
 }
 
-/// Describes a YAML syntax error.
+/// Formats a parser error as `this is not YAML: …`, without its position.
 fn describe_syntax_error(error: &ScanError) -> String {
     format!("this is not YAML: {}", error.info())
 }

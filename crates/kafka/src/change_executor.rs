@@ -44,7 +44,7 @@ impl ChangeExecutor for KafkaDriver {
     ) -> Option<ChangeProgress> {
         match &change.change {
             ServiceChange::Replicas(moving) => {
-                reassignment::describe_progress(&client_of_service(request), moving).await
+                reassignment::fetch_move_progress(&client_of_service(request), moving).await
             }
             _ => None,
         }

@@ -23,7 +23,7 @@ const REQUEST: Duration = Duration::from_secs(10);
 /// The first and the longest pause between two calls while polling.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(250));
 
-/// The connection to one broker. It is locked during a request, and empty until the first one.
+/// A shared slot for the connection to one broker; it is locked during a request, and empty until the first one.
 type PooledConnection = Arc<tokio::sync::Mutex<Option<BrokerConnection>>>;
 
 /// The brokers, controller and open connections that a client knows.
@@ -68,7 +68,7 @@ impl KafkaClient {
         Self { identity, ..self }
     }
 
-    /// Returns the settings with which librdkafka connects to the same brokers; they may contain a private key.
+    /// Returns librdkafka's settings for this cluster: bootstrap servers and, with TLS, certificates and private key.
     pub fn librdkafka_settings(&self) -> Vec<(String, String)> {
         let bootstrap = self.bootstrap_servers();
         let mut settings = vec![("bootstrap.servers", bootstrap.as_str())];
@@ -204,7 +204,7 @@ impl KafkaClient {
         sent
     }
 
-    /// Sends a request to this address, in no version above `cap`. Sends it again if a reused connection breaks.
+    /// Sends a request to an address in a version up to `cap`, on a pooled connection; reconnects once if that broke.
     pub(crate) async fn send_to_endpoint<R: Request>(
         &self,
         at: &BrokerEndpoint,
@@ -231,7 +231,7 @@ impl KafkaClient {
         done
     }
 
-    /// Calls `look` until it returns a value. Fails on a lasting error, or after `limit` with the text of `what`.
+    /// Polls `look` until it returns `Some`; fails on a non-retriable error, or after `limit` with the text of `what`.
     pub(crate) async fn poll_until_found<T, F>(
         &self,
         limit: Duration,

@@ -260,7 +260,7 @@ impl KafkaClient {
     }
 }
 
-/// Creates the request for the settings of these resources. Keys are only named if there is exactly one.
+/// Creates a `DescribeConfigs` request for these resources: for one key if exactly one is given, else for all keys.
 fn describe_configs_request(
     resources: &[&ConfigResource],
     keys: &[&str],

@@ -178,7 +178,7 @@ impl BrokerConnection {
             .map_err(|e| self.malformed_response(api_name::<ApiVersionsRequest>(), e.to_string()))
     }
 
-    /// Sends a request and returns the response's body. If that fails, the connection is marked as broken.
+    /// Sends a request and returns the undecoded response body, checking its correlation ID; a failure sets `broken`.
     async fn exchange_frames<R: Request>(
         &mut self,
         request: &R,

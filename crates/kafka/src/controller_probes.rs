@@ -25,12 +25,12 @@ pub fn controllers_of(driver_request: DriverRequest<'_>) -> impl Iterator<Item =
     all.filter(|member| is_controller(member))
 }
 
-/// Whether a member is a KRaft controller, which is known by its controller port.
+/// Whether an instance is a KRaft controller, that is, whether it has a controller port.
 pub fn is_controller(member: &InstanceView) -> bool {
     member.port_for_probes(CONTROLLER).is_some()
 }
 
-/// Returns the state of the controller quorum as its leader reports it; cached if the request has a cache.
+/// Asks the controllers for the quorum's state and returns the leader's answer; uses the request's cache, if any.
 ///
 /// # Errors
 /// When no controller answers that it leads.

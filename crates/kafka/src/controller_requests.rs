@@ -55,7 +55,7 @@ impl KafkaClient {
     }
 }
 
-/// Whether an error suggests that another broker is the controller now, so that the request may be sent again.
+/// Whether the controller may have changed, so a retry is due: `NOT_CONTROLLER`, no connection, or an unknown broker.
 /// A timeout of the request itself does not, since the change may be under way. One of the version request before it
 /// does, since a host that is off accepts connections through a tunnel and stays silent.
 fn may_have_moved(error: &BrokerError) -> bool {

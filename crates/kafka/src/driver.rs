@@ -7,7 +7,8 @@ use sdtd_driver::{
     UncleanElections, Users, ValueDiscovery, Voters,
 };
 
-/// The driver for Kafka. It answers probes in `health_probe.rs` and makes changes in `change_executor.rs`.
+/// The stateless Kafka driver: it probes health, and manages topics, users, replicas, voters, settings and messages.
+/// It answers probes in `health_probe.rs` and makes changes in `change_executor.rs`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KafkaDriver;
 

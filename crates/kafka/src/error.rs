@@ -170,7 +170,7 @@ impl BrokerError {
     }
 }
 
-/// A part of a request, such as one topic, that the broker refused, with its error code and message.
+/// A broker's error for one part of a request, such as a topic: what was refused, the error code and the message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerRefusal {
     /// What was refused, such as a topic or a partition.

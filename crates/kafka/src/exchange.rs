@@ -91,7 +91,7 @@ pub trait MessageExchange: Send + Sync {
     }
 }
 
-/// Writes and reads messages through a [`KafkaClient`], which also works through SSH tunnels.
+/// A `MessageExchange` that writes and reads test messages through a [`KafkaClient`], so also through SSH tunnels.
 pub struct ThinClient<'a>(pub &'a KafkaClient);
 
 #[async_trait::async_trait]
@@ -113,7 +113,7 @@ impl MessageExchange for ThinClient<'_> {
     }
 }
 
-/// Writes messages through one exchange and reads them through another.
+/// A `MessageExchange` that writes messages through one client and reads them through another.
 #[cfg_attr(not(feature = "rdkafka"), allow(dead_code))]
 pub struct MixedExchange<W, R> {
     /// The exchange that writes.
@@ -239,7 +239,7 @@ impl ThinClient<'_> {
     }
 }
 
-/// Repeats a request until `until` while it is refused for a temporary reason, such as a leader election.
+/// Repeats a request until the deadline while it is refused for a temporary reason, such as a leader election.
 async fn retry_until<T, F: Future<Output = Result<T>>>(
     until: Instant,
     mut ask: impl FnMut() -> F,
@@ -291,7 +291,7 @@ pub(crate) fn record_batch(payload: &[u8]) -> std::result::Result<Bytes, String>
     Ok(out.freeze())
 }
 
-/// Splits the first record batch off fetched records; `None` if they end within it, as a fetch may.
+/// Removes the first record batch from `records` and returns it; `None` if it is incomplete, as in a fetch it may be.
 pub(crate) fn take_complete_batch(
     records: &mut Bytes,
 ) -> std::result::Result<Option<Bytes>, String> {

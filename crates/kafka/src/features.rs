@@ -157,7 +157,7 @@ async fn plan_raise(
         .collect())
 }
 
-/// Creates the change that raises features to these levels, and describes it.
+/// Creates the plan's change that raises feature levels, with the text `raise NAME OLD -> NEW`; applies nothing.
 fn raise_change(
     driver_request: DriverRequest<'_>,
     now: &FeatureLevels,
@@ -178,7 +178,7 @@ async fn nodes_that_lack_levels(
     driver_request: DriverRequest<'_>,
     wanted: &FeatureLevels,
 ) -> Vec<String> {
-    let version_query = |(what, port): (&'static str, &'static str)| {
+    let version_query = |what: &'static str, port: &'static str| {
         move |member: &InstanceView| {
             let at = BrokerEndpoint::new(
                 &member.address,
@@ -198,10 +198,10 @@ async fn nodes_that_lack_levels(
             }
         }
     };
-    let brokers = brokers_of(driver_request).map(version_query(("broker", CLIENT)));
+    let brokers = brokers_of(driver_request).map(version_query("broker", CLIENT));
     let mut answers = join_all(brokers).await;
     let controllers = controller_probes::controllers_of(driver_request)
-        .map(version_query(("controller", CONTROLLER)));
+        .map(version_query("controller", CONTROLLER));
     answers.extend(join_all(controllers).await);
     answers.into_iter().flatten().collect()
 }

@@ -79,7 +79,7 @@ pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<P
     )))
 }
 
-/// Whether this very broker answers at an address. Only it can answer a request for its own settings.
+/// Whether the broker with this ID answers at an address; tested by asking there for its settings, which only it has.
 async fn is_broker_at(
     driver_request: DriverRequest<'_>,
     id: i32,
@@ -93,7 +93,7 @@ async fn is_broker_at(
         .is_ok()
 }
 
-/// Probes whether enough responsive replicas stay in sync for acks=all while this broker and its companions stop.
+/// Probes whether partitions keep `min.insync.replicas` on live brokers if this broker and those stopping with it stop.
 /// Partitions without a replica to spare do not block a broker that stops alone.
 pub async fn probe_min_isr(
     client: &KafkaClient,
@@ -124,8 +124,7 @@ pub async fn probe_min_isr(
     )
 }
 
-/// Probes whether an unhealthy broker may stop: each partition of which it is an in-sync follower is fully in sync.
-/// The other brokers of these partitions must also answer.
+/// Probes whether an unhealthy broker may stop: partitions it follows in sync are healthy, and their brokers answer.
 pub async fn probe_stop_of_unhealthy_broker(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,

@@ -26,7 +26,7 @@ pub struct PartitionHealth {
     pub broken_topics: BTreeMap<String, i16>,
 }
 
-/// A partition as it was observed, with its topic.
+/// A topic's name with the metadata of one of its partitions: leader, replicas, and which are in sync or offline.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionState {
     /// The topic.
@@ -35,7 +35,7 @@ pub struct PartitionState {
     pub partition: PartitionMetadata,
 }
 
-/// A partition because of which a broker must not be stopped now.
+/// A partition whose state forbids stopping a broker now, for example because it is under-replicated.
 pub type StopBlocker = PartitionState;
 
 impl PartitionState {

@@ -71,7 +71,7 @@ async fn probe_has_controller(
     })
 }
 
-/// Returns the active controller: the leader of the KRaft quorum, or the broker that ZooKeeper elected.
+/// Fetches the active controller's ID (the KRaft leader, or the broker elected in ZooKeeper); `None` if there is none.
 async fn active_controller(
     client: &KafkaClient,
     request: DriverRequest<'_>,
@@ -101,8 +101,8 @@ async fn probe_is_registered(
     })
 }
 
-/// Returns the member's role, such as `broker 2`; `NotYet` for a broker that is not registered.
-/// The active controller is `controller 1`, and another one `voter 3`.
+/// Probes the member's role: `Yes` with `controller ID` (active), `broker ID` or `voter ID`; `NotYet` if unregistered.
+/// Only brokers have to be registered.
 async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(request) else {
         return Ok(missing_number());
@@ -122,7 +122,7 @@ async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<
     Ok(ProbeAnswer::Yes(Some(format!("{role} {id}"))))
 }
 
-/// Probes whether the member is in sync, and returns the words "in sync" to show.
+/// Probes whether a broker's replicas, or a controller's metadata log, are in sync; `Yes` has the text "in sync".
 async fn probe_health(request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let answer = gates::probe_in_sync(request).await?;
     Ok(if answer.is_yes() {

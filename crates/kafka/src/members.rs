@@ -34,7 +34,7 @@ pub(super) fn brokers_of(driver_request: DriverRequest<'_>) -> impl Iterator<Ite
     all.filter(|member| is_broker(member))
 }
 
-/// Whether a member is a broker, which is known by its client port.
+/// Whether an instance is a Kafka broker, that is, whether it has a client port.
 pub(super) fn is_broker(member: &InstanceView) -> bool {
     member.port_for_probes(CLIENT).is_some()
 }
@@ -59,7 +59,7 @@ pub(super) fn client_of_brokers<'a>(
         .with_identity(identity.cloned())
 }
 
-/// Returns the IDs of all brokers that should be registered.
+/// Returns the node IDs of the service's brokers according to the request, without asking the cluster.
 pub(super) fn expected_broker_ids(driver_request: DriverRequest<'_>) -> Vec<i32> {
     node_ids(brokers_of(driver_request))
 }

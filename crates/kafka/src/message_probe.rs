@@ -192,7 +192,7 @@ async fn delete_old_probe_topics(
     }
 }
 
-/// Returns the probe topics that are older than `age` at `now` (seconds since 1970), according to their names.
+/// Returns the names of temporary test topics older than `age` at `now` (Unix seconds), by the time in their names.
 pub(crate) fn old_probe_topics(metadata: &ClusterMetadata, now: u64, age: Duration) -> Vec<&str> {
     let creation_time = |name: &str| {
         let digits = name.strip_prefix(PREFIX)?;

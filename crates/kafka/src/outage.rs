@@ -105,7 +105,7 @@ async fn assess_stops(client: &KafkaClient, stops: PlannedStops<'_>) -> Result<O
     Ok(outage)
 }
 
-/// Fetches the cluster's metadata, with retries; `None` if no broker accepts connections.
+/// Fetches the cluster's metadata, retrying for up to 25 s; `None` if no broker accepts connections.
 /// Then no client is served. A late answer does not mean that.
 async fn metadata_if_serving(client: &KafkaClient) -> Result<Option<ClusterMetadata>> {
     let fetch_if_listening = || async {

@@ -96,7 +96,7 @@ impl KafkaClient {
         )
     }
 
-    /// Returns the ID of the active controller: the KRaft quorum's leader, or the broker that ZooKeeper elected.
+    /// Fetches the active controller's ID (the KRaft leader, or the broker elected in ZooKeeper); `None` if none is.
     ///
     /// # Errors
     /// When no broker answers.

@@ -21,7 +21,7 @@ use super::exchange::{MessageExchange, OutgoingMessage, not_read_back, partition
 pub const OFFSETS: &str = "__consumer_offsets";
 const POLL: Duration = Duration::from_millis(200);
 
-/// Writes and reads messages through librdkafka, as most users' clients do.
+/// A `MessageExchange` that writes and reads test messages through librdkafka, connecting directly to the brokers.
 pub struct RdkafkaExchange {
     config: ClientConfig,
     producer: OnceCell<FutureProducer>,

@@ -48,7 +48,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 #[async_trait]
 impl Voters for KafkaDriver {
-    /// Returns which of these running controllers lack a vote or have an old address, or that voters can't change.
+    /// Asks the quorum which of these controllers lack a vote or have an old address; `Fixed` if voters can't change.
     async fn voter_status(
         &self,
         request: DriverRequest<'_>,
@@ -73,7 +73,7 @@ enum VoterChangeStep {
     Never(String),
 }
 
-/// Returns which of these controllers lack a vote or are listed with an old address, or that voters can't change.
+/// Asks the quorum which of these controllers lack a vote or have an old address; `Fixed` if voters can't change.
 ///
 /// # Errors
 /// When no controller answers that it leads.
@@ -136,7 +136,7 @@ fn has_vote(quorum: &ControllerQuorum, id: i32) -> bool {
     voter.is_some_and(|voter| observer_in_place_of(quorum, voter).is_none())
 }
 
-/// Returns the observer that replaced a voter after it was emptied: the same node ID with another directory ID.
+/// Returns the newer observer with a voter's node ID but another directory ID, as after a disk wipe; else `None`.
 fn observer_in_place_of<'a>(quorum: &'a ControllerQuorum, voter: &Voter) -> Option<&'a Voter> {
     let (other, _) = quorum.observer(voter.id)?;
     let newer = other.last_fetch > voter.last_fetch && Some(voter.id) != quorum.leader;

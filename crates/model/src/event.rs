@@ -23,7 +23,7 @@ pub struct Event {
     pub kind: EventKind,
 }
 
-/// What a run reports: its start and end, phases, hosts, packages, plan, waves, steps, waits, checks and messages.
+/// The type and data of a run's event: start, end, phase, host, package, plan, wave, step, wait, check or message.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum EventKind {
@@ -293,7 +293,7 @@ impl Problem {
     }
 }
 
-/// The result of a run: exit code, headline, problems, and the state of hosts and instances.
+/// The result of a run: exit code, headline, problems, the state of hosts and instances, next steps and duration.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct RunSummary {
     /// The exit code that follows.

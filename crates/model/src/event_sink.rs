@@ -135,7 +135,7 @@ pub struct CollectedEvents {
 }
 
 impl CollectedEvents {
-    /// Creates a sink and the collection that its events go to.
+    /// Creates an event sink and the in-memory collection that its events go to.
     #[must_use]
     pub fn new() -> (EventSink, Self) {
         let (sink, receiver) = event_channel();

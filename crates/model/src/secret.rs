@@ -46,7 +46,7 @@ static ELEMENT: LazyLock<Regex> = LazyLock::new(|| {
 /// A user and a password in an address.
 static LOGIN: LazyLock<Regex> = LazyLock::new(|| compile_pattern(r"://[^/\s@]+@"));
 
-/// Compiles one of this module's patterns.
+/// Compiles a fixed regular expression; panics if it is invalid.
 fn compile_pattern(text: &str) -> Regex {
     Regex::new(text).expect("the patterns of this module are good")
 }
@@ -109,7 +109,7 @@ pub fn mask_all(text: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Replaces the secrets in an inventory's text with stars of the same length, so that positions stay valid.
+/// Replaces the values of secret keys and passwords in URLs in YAML text with as many stars, so positions stay valid.
 #[must_use]
 pub fn star_out_secrets(lines: &str) -> String {
     let mut out = lines.to_owned();
@@ -140,7 +140,8 @@ pub fn secret_values(text: &str) -> Vec<String> {
     values
 }
 
-/// Lists a secret without its quotes, and the passwords inside it; omits booleans, short numbers and masked texts.
+/// Lists the texts to mask for a secret: itself without quotes, and passwords inside it; no booleans or short numbers.
+/// Texts that are masked already are omitted too.
 #[must_use]
 pub fn secret_parts(value: &str) -> Vec<String> {
     let inner = INNER.captures_iter(value).filter_map(|found| {
@@ -154,7 +155,7 @@ pub fn secret_parts(value: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether a secret can be searched for in other texts: not a boolean, a small number or masked.
+/// Whether a secret is worth masking in other texts: not a boolean, `none`, `null`, up to 5 digits or masked already.
 fn is_searchable_secret(value: &str) -> bool {
     let is_truth = matches!(
         value.to_lowercase().as_str(),

@@ -119,13 +119,13 @@ pub struct SecurityRecord {
 }
 
 impl SecurityRecord {
-    /// Whether no instance has TLS, so that there is nothing to record.
+    /// Whether no instance has TLS: the state is plaintext and no previous state remains.
     #[must_use]
     pub fn is_plain(&self) -> bool {
         self.state.is_plain() && self.previous.is_none()
     }
 
-    /// Returns the state in which sdtd reaches all instances: of two, the earlier phase or that with one authority.
+    /// Returns the current or previous state that works with all instances: earlier phase, then fewer authorities.
     #[must_use]
     pub fn common_state(&self) -> &SecurityState {
         let both = [&self.state].into_iter().chain(&self.previous);
@@ -151,7 +151,7 @@ pub struct CertificateSpec {
 }
 
 impl CertificateSpec {
-    /// Returns when the certificate expires.
+    /// Returns when the certificate expires, in seconds since 1970.
     #[must_use]
     pub fn expires_at(&self) -> u64 {
         self.issued_at.saturating_add(self.life)

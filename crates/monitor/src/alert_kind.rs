@@ -11,8 +11,8 @@ pub(crate) const FORECAST_DISK_FRACTION: f64 = 0.4;
 /// The busy fraction of a CPU from which a host is overloaded.
 pub(crate) const BUSY_CPU_FRACTION: f64 = 0.85;
 
-/// The kind of an alert: a failed host or instance, bad partitions, a high metric, a full disk, lag, overload, drift
-/// or a failed backup. Causes come before their symptoms.
+/// An alert's kind: a failed host or instance, bad partitions, a high metric, disk, lag, CPU, drift or a failed backup.
+/// Causes come before their symptoms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AlertKind {
     /// A host does not answer.
@@ -41,7 +41,7 @@ pub enum AlertKind {
     BackupFailed,
 }
 
-/// The texts and the delay of a kind of alert. In the texts, `{subject}` and `{value}` stand for those of the alert.
+/// A kind of alert's message and advice, with `{subject}` and `{value}` to fill in, and the delay before it is sent.
 #[derive(Debug, Clone, Copy)]
 pub struct AlertDefinition {
     /// What is wrong.
@@ -69,7 +69,7 @@ impl AlertKind {
         Self::BackupFailed,
     ];
 
-    /// Returns the texts and the delay of this kind.
+    /// Returns this kind's message, its advice, and how long the condition must hold before somebody is notified.
     #[must_use]
     pub fn definition(self) -> AlertDefinition {
         let (delay_s, sentence, help) = match self {

@@ -125,7 +125,7 @@ impl Alert {
     }
 }
 
-/// That an alert has begun or is over.
+/// An alert that has begun or is over, about which somebody is to be notified.
 #[derive(Debug, Clone, PartialEq)]
 pub struct AlertChange {
     /// The alert.
@@ -312,7 +312,7 @@ fn host_alert(kind: AlertKind, host: &HostSnapshot, fraction: f64) -> Alert {
     }
 }
 
-/// Creates an alert about an instance.
+/// Creates an alert about an instance, with its host and a cause.
 fn instance_alert(kind: AlertKind, instance: &InstanceSnapshot, cause: &str) -> Alert {
     Alert {
         host: Some(instance.id.host.clone()),
@@ -379,7 +379,7 @@ fn list_partition_alerts(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Ale
     offline.into_iter().chain(degraded)
 }
 
-/// Returns an alert with the number and the topics of the affected partitions; `None` if there are none.
+/// Returns an alert with the number of affected partitions and up to five of their topics; `None` if there are none.
 fn find_partition_alert(
     snapshot: &ClusterSnapshot,
     kind: AlertKind,

@@ -79,7 +79,7 @@ impl BrokerSampler {
         (1 + partitions as u64 / 60).min(4)
     }
 
-    /// Takes and records a full sample, and returns the end offsets in it.
+    /// Asks the broker for its topics, offsets and groups, records that sample, and returns the end offsets in it.
     async fn record_full_sample(
         &self,
         client: &dyn MessageClient,

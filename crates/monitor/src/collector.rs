@@ -47,7 +47,7 @@ impl ClusterSnapshot {
         usages.any(|usage| usage.is_locked)
     }
 
-    /// Returns why a host or an instance does not answer; `None` if it does.
+    /// Returns the recorded reason why the host or instance of this name does not answer; `None` if it is not missing.
     #[must_use]
     pub fn find_silence_cause(&self, source: &str) -> Option<&str> {
         let missing = self.missing.iter().find(|missing| missing.source == source);
@@ -145,7 +145,7 @@ pub struct HostReport {
     pub missing: Vec<MissingSource>,
 }
 
-/// Samples hosts and brokers in background tasks, which end when it is dropped.
+/// Samples hosts, instances and brokers in background tasks until it is dropped, and builds snapshots of the cluster.
 #[derive(Default)]
 pub struct Collector {
     hosts: Vec<Arc<HostSampler>>,
@@ -253,7 +253,7 @@ impl Collector {
         }
     }
 
-    /// Returns what has been sampled so far, without asking any host.
+    /// Returns the last samples of all hosts, instances, topics and groups, without asking any host.
     #[must_use]
     pub fn snapshot(&self) -> ClusterSnapshot {
         self.snapshot_with_reports(self.report_hosts())

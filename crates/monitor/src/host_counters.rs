@@ -92,7 +92,7 @@ impl<'a> LineFields<'a> {
 }
 
 impl HostCounters {
-    /// Adds what one line of the script's output says, and ignores a line that it does not know.
+    /// Parses a line of the sampling script (CPU, memory, disk, network, process) into the counters, or ignores it.
     pub fn add_line(&mut self, line: &str) {
         let Some((source, text)) = line.split_once(':') else {
             return;

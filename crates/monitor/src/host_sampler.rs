@@ -161,7 +161,7 @@ pub(crate) async fn connect_prober_to_host(
     prober
 }
 
-/// Asks the running script for one sample, and parses it.
+/// Asks the sampling script that runs on a host for its present counters, and parses them; fails if it has ended.
 async fn read_counters(script: &mut InteractiveScript) -> Result<HostCounters, HostError> {
     script.send_lines("\n").await?;
     let mut counters = HostCounters::default();
@@ -178,7 +178,7 @@ fn script_ended() -> HostError {
     HostError::Lost("the script that samples it has ended".to_owned())
 }
 
-/// Returns `sample.sh` with the units and data folders of these instances; without data, sdtd's own folder counts.
+/// Returns the script that samples a host, set to these instances' units and data folders (or else `state_folder`).
 fn build_sampling_script(
     instances: &[InstanceView],
     state_folder: &str,

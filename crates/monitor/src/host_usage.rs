@@ -69,7 +69,7 @@ pub struct ProcessUsage {
 }
 
 impl HostUsage {
-    /// Computes the usage between two samples; `None` unless the second one is later.
+    /// Computes the usage of CPU, memory, disk, network and units between two samples; `None` unless `after` is later.
     pub(crate) fn between(before: &HostCounters, after: &HostCounters) -> Option<Self> {
         let seconds = Some(after.uptime - before.uptime).filter(|seconds| *seconds > 0.0)?;
         let mut usage = Self {
@@ -146,7 +146,7 @@ fn data_disks(counters: &HostCounters) -> impl Iterator<Item = (&(u64, u64), &Di
         })
 }
 
-/// Adds up the CPU and memory of these processes between two samples, and ignores those that have ended.
+/// Sums the CPU and memory of these live processes between two samples, and tells if they run, are frozen or are gone.
 fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -> ProcessUsage {
     let mut sum = ProcessUsage::default();
     for pid in pids {

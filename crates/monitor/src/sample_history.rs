@@ -130,7 +130,7 @@ impl<T> SampleHistory<T> {
         content.samples.len() >= count || content.error.is_some()
     }
 
-    /// Describes the source under this name if its last sample failed; else `None`.
+    /// Returns the source as missing, with this name, the error and its last sample's age, if it fails; else `None`.
     pub fn as_missing(&self, name: &dyn fmt::Display) -> Option<MissingSource> {
         let content = self.lock();
         Some(MissingSource {

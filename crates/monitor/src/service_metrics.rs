@@ -19,7 +19,7 @@ pub(crate) struct MetricsSample {
     exported: IndexMap<String, f64>,
 }
 
-/// One entry of a role's `metrics:` for one instance, with its last two samples.
+/// Samples one instance's metrics with a probe that its role defines under `metrics:`, and keeps the last two samples.
 pub(crate) struct MetricsSampler {
     pub instance: InstanceView,
     pub history: SampleHistory<MetricsSample>,
@@ -64,7 +64,7 @@ impl MetricsSampler {
         self.spec.limits.clone()
     }
 
-    /// Returns the newest numbers that the pattern `export` found; nothing while the probe fails.
+    /// Returns the newest numbers that Prometheus gets under the service's own names; nothing while the probe fails.
     pub fn exported_values(&self) -> IndexMap<String, f64> {
         let window = self.history.current_window();
         window.map_or_else(IndexMap::new, |window| window.newest.exported.clone())

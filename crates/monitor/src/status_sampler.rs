@@ -13,7 +13,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// How many times as long as the probes took a healthy instance is left alone. Some probes start a program on the host.
 const PAUSE_FACTOR: u32 = 20;
 
-/// An instance with its last status.
+/// Probes an instance's role and health again and again, and keeps the last result.
 pub(crate) struct StatusSampler {
     pub instance: InstanceView,
     pub history: SampleHistory<InstanceStatus>,

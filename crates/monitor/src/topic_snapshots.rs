@@ -136,7 +136,7 @@ impl BrokerWindows {
         topics.map(|topic| self.topic_snapshot(topic)).collect()
     }
 
-    /// Adds offsets, rates and sizes from all brokers to a topic's metadata.
+    /// Builds a topic's snapshot from its metadata and the brokers' samples: offsets, rates, size and partition health.
     fn topic_snapshot(&self, topic: &TopicInfo) -> TopicSnapshot {
         let mut partitions = Vec::new();
         for info in &topic.partitions {

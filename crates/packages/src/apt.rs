@@ -80,7 +80,7 @@ impl AptSystem {
         sha256_hex(&format!("{} {} {sources:?}", self.arch, self.release))[..16].to_owned()
     }
 
-    /// Writes the host's apt configuration, keys and list of installed packages below a folder.
+    /// Writes the host's apt configuration, keys and list of installed packages below a local folder, for apt-get.
     /// Paths of keys are changed to that folder.
     fn write_configuration(&self, root: &Path) -> std::io::Result<()> {
         for (name, bytes) in &self.files {
@@ -170,7 +170,7 @@ impl PackageCache {
         created.map_err(PackageError::io(&root))
     }
 
-    /// Downloads a package with apt-get, and returns the names of the package files that the host needs.
+    /// Downloads a package and its missing dependencies into `root` with apt-get, and returns their file names.
     async fn run_apt(
         &self,
         root: &Path,
@@ -199,7 +199,7 @@ impl PackageCache {
     }
 }
 
-/// Packs the files that apt-get downloaded into one tar file, named after the package and its checksum.
+/// Packs downloaded `.deb` files into one tar file in `root`, named after the package and its checksum.
 async fn pack_debs(
     root: PathBuf,
     package: String,

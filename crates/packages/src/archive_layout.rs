@@ -67,9 +67,9 @@ fn check_tar_end(path: &Path) -> Result<(), String> {
     }
 }
 
-/// Reads a whole tar stream, and counts the path components above the program's own tree. Fails if it is damaged.
+/// Counts the leading path components (`./`, a single top folder) to strip from a tar stream; fails if it is damaged.
 ///
-/// These are a `./`, and the folder that contains the program's tree. It also fails for paths that lead out of the
+/// A top folder such as `bin` belongs to the program, and stays. It also fails for paths that lead out of the
 /// archive.
 fn count_components_to_strip(reader: impl Read) -> Result<usize, String> {
     let broken = |e: std::io::Error| format!("is damaged or incomplete: {e}");

@@ -15,7 +15,7 @@ use super::PackageError;
 /// The files of an archive: the path in the archive, and the path that each is read from.
 pub(crate) type ArchiveTree = BTreeMap<PathBuf, PathBuf>;
 
-/// Lists all files and links below a folder, by their path in it.
+/// Lists all files and links below a folder, recursively, as a map from the relative path to the full path.
 pub fn files_below(folder: &Path) -> io::Result<ArchiveTree> {
     let mut tree = ArchiveTree::new();
     let mut todo = vec![PathBuf::new()];

@@ -38,7 +38,7 @@ struct BundleManifest {
     packages: Vec<BundleEntry>,
 }
 
-/// An unpacked bundle of packages on this machine.
+/// A bundle (all packages for offline use) that is unpacked on this machine: its folder, manifest and given path.
 #[derive(Debug)]
 pub(crate) struct PackageBundle {
     /// The path that the user gave: of the bundle file, or of a folder.
@@ -190,7 +190,7 @@ impl BundleManifest {
         }
     }
 
-    /// Writes each package of a bundle file to the stream that `to` returns. Fails if one is damaged or missing.
+    /// Writes each package of a bundle file to the stream that `to` returns; fails if one is missing or damaged.
     fn extract_all(
         &self,
         file: &Path,
@@ -317,7 +317,7 @@ fn bundle_error(path: &Path, why: String) -> PackageError {
     }
 }
 
-/// Unpacks all packages into `folder`, which appears complete or not at all.
+/// Unpacks and verifies all packages of a bundle file into `folder`, which appears complete or not at all.
 fn unpack_packages(
     manifest: &BundleManifest,
     file: &Path,

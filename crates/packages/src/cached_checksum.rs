@@ -77,7 +77,7 @@ impl CachedChecksum {
         Some(cached)
     }
 
-    /// Reads the entry saved at `at`, even if `file` has changed since.
+    /// Reads the entry saved at `at`, even if `file` has changed since; `None` if it is missing or damaged.
     fn read_any(at: &Path, file: &Path) -> Option<Self> {
         let mut cached: Self = serde_json::from_slice(&fs::read(at).ok()?).ok()?;
         file.clone_into(&mut cached.file);

@@ -111,12 +111,12 @@ pub(crate) fn parse_hex(text: &str, digits: usize) -> Option<String> {
     fits.then(|| text.to_ascii_lowercase())
 }
 
-/// Returns the text in lower case if it is a SHA-512 or a SHA-256.
+/// Returns the trimmed text in lower case if it is a SHA-512 or a SHA-256 in hex; else `None`.
 fn parse_digest(text: &str) -> Option<String> {
     parse_hex(text, SHA512).or_else(|| parse_hex(text, SHA256))
 }
 
-/// Finds the SHA-512 or SHA-256 of `file` in the text of a published checksum file.
+/// Finds the SHA-512 or SHA-256 of `file` in the text of a published checksum file; `None` if it has none.
 ///
 /// Three forms are in use: `HASH  file`, `SHA512 (file) = HASH` and `file: AAAAAAAA BBBBBBBB …` over several lines. A
 /// text that is only a checksum counts too.

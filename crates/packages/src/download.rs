@@ -42,7 +42,7 @@ enum DownloadOutcome {
 }
 
 impl NetworkAccess {
-    /// Downloads a short text; fails if it is longer than 64 KiB.
+    /// Downloads a short text, such as a checksum file; fails for an error status, or if it is longer than 64 KiB.
     pub(crate) async fn fetch_text(&self, url: &str) -> Result<String, PackageError> {
         let mut response = self.request(url, &[]).await?;
         if !response.status().is_success() {

@@ -53,12 +53,12 @@ impl PackageCache {
             }
             PackageSource::Files { texts, others } => {
                 let origin = format!("catalog ({} files)", texts.len() + others.len());
-                self.pack_files((texts, others), &place, origin).await
+                self.pack_files(texts, others, &place, origin).await
             }
             PackageSource::OwnProgram => {
                 let program = find_own_program(package_request.arch)?;
                 let files = BTreeMap::from([("bin/sdtd".to_owned(), program)]);
-                self.pack_files((&BTreeMap::new(), &files), &place, source.describe())
+                self.pack_files(&BTreeMap::new(), &files, &place, source.describe())
                     .await
             }
             PackageSource::Pip(_) | PackageSource::Wheels(_) | PackageSource::Go(_)
@@ -99,7 +99,7 @@ impl PackageCache {
         }
     }
 
-    /// Downloads an upstream archive into the cache; checks its layout, and its checksum if one is known.
+    /// Downloads an archive to the cache file `place`; checks its layout and its declared or published checksum if any.
     async fn fetch_archive(
         &self,
         source: &PackageSource,
@@ -214,7 +214,8 @@ impl PackageCache {
     /// Those in `bin/` are executable, and so are local files that are executable here.
     async fn pack_files(
         &self,
-        (texts, others): (&BTreeMap<String, String>, &BTreeMap<String, PathBuf>),
+        texts: &BTreeMap<String, String>,
+        others: &BTreeMap<String, PathBuf>,
         place: &Path,
         origin: String,
     ) -> Result<PackageArchive, PackageError> {
@@ -239,7 +240,7 @@ impl PackageCache {
         store_tree(work, place, origin).await
     }
 
-    /// Builds a Java runtime from the local JDK with `jlink`, and stores it in the cache.
+    /// Builds a Java runtime with these modules from the local JDK with `jlink`, as the cache file `place`.
     async fn link_java_runtime(
         &self,
         package_request: &PackageRequest,

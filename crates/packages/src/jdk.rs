@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// A JDK on the operator's machine that has `jlink`.
+/// The folder and the version of a JDK with `jlink` on the machine that runs sdtd.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InstalledJdk {
     pub(crate) home: PathBuf,

@@ -24,7 +24,7 @@ const GOAL: &str = "org.apache.maven.plugins:maven-dependency-plugin:copy";
 /// How long Maven may write nothing: as long as a big jar may take on a slow line.
 const SILENCE: Duration = Duration::from_secs(300);
 
-/// Runs the operator's `mvn` to download jars.
+/// Runs the local `mvn` to download jars, or in offline mode to copy them from its local repository.
 #[derive(Clone, Debug)]
 pub(crate) struct MavenClient {
     pub(crate) program: PathBuf,

@@ -140,7 +140,7 @@ impl PackageCache {
                 return Ok(artifact);
             }
         }
-        let mut tried = self.searched_local_places(package_request);
+        let mut tried = self.describe_local_misses(package_request);
         let (mut errors, mut foreign) = (0, None);
         if let Some(first) = package_request.sources.first() {
             let place = first.describe_briefly();
@@ -176,7 +176,7 @@ impl PackageCache {
     }
 
     /// Returns error lines saying that the user's bundle or folder and the cache lack a package; searches no files.
-    fn searched_local_places(&self, package_request: &PackageRequest) -> Vec<FailedSource> {
+    fn describe_local_misses(&self, package_request: &PackageRequest) -> Vec<FailedSource> {
         let line = |place: String, why: &str| FailedSource {
             place,
             why: why.into(),
@@ -196,7 +196,7 @@ impl PackageCache {
         vec![user_package, line(cache, "does not have it")]
     }
 
-    /// Returns the user's own file of a package: the one that they named, that of the bundle, or one of their folder.
+    /// Finds the user's own file of a package: the named one, else in their bundle or folder; `None` without one.
     fn find_user_package(
         &self,
         package_request: &PackageRequest,
@@ -271,7 +271,7 @@ impl PackageCache {
         self.cache.join("stamps").join(format!("{key}.json"))
     }
 
-    /// Returns the package of one source from the cache, if it is there and unchanged.
+    /// Returns a source's package from the cache; `None` if it is missing, or its size or modification time changed.
     pub(super) fn cached_from(
         &self,
         package_request: &PackageRequest,

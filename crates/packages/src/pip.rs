@@ -75,7 +75,7 @@ pub(crate) async fn run_pip(arguments: &[String], folder: &Path) -> Result<(), P
     })
 }
 
-/// Unpacks the files below `folder` from each archive in the folder `work/download`, and lists them.
+/// Unpacks the files below `folder` from each tar.gz in `work/download` into `work`, and returns them as entries.
 fn unpack_folder(work: &Path, folder: &str) -> io::Result<archive_writer::ArchiveTree> {
     let mut tree = archive_writer::ArchiveTree::new();
     for download in fs::read_dir(work.join("download"))? {

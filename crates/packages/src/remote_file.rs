@@ -30,7 +30,7 @@ impl RemoteFileVersion {
         }
     }
 
-    /// Whether a partial download belongs to this address and can be continued.
+    /// Whether a partial download can be continued: it is from this address, and has an ETag or modification time.
     pub(crate) fn can_continue(&self, url: &str) -> bool {
         self.url == url && self.mark.is_some()
     }

@@ -152,7 +152,7 @@ impl PackageSource {
         }
     }
 
-    /// Describes the source briefly: for an archive, only its server.
+    /// Describes the source for progress messages: an archive only by its server's name, others by their kind.
     pub(crate) fn describe_briefly(&self) -> String {
         match self {
             Self::Archive { url, .. } => {

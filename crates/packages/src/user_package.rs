@@ -81,7 +81,7 @@ impl UserPackage {
         expected.try_for_each(|expected| sums.verify(&what, expected))
     }
 
-    /// Describes the file's origin for users: the bundle, or the path.
+    /// Describes the file's origin for users: `bundle (ORIGINAL SOURCE)` if it is from a bundle, else `file PATH`.
     pub(crate) fn describe_origin(&self, file: &Path) -> String {
         let bundled = self.bundled.as_ref().map(|(_, origin)| origin.clone());
         bundled.unwrap_or_else(|| format!("file {}", file.display()))

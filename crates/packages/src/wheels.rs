@@ -85,7 +85,7 @@ pub(crate) async fn install_wheels(
     use_hosts_interpreter(&scripts).map_err(PackageError::io(&scripts))
 }
 
-/// Makes the Python scripts in a folder, if it exists, start the hosts' interpreter instead of this machine's.
+/// Rewrites the `#!` line of each Python script in a folder, if that exists, to the hosts' `/usr/bin/python3`.
 fn use_hosts_interpreter(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder).into_iter().flatten() {
         let path = entry?.path();
@@ -103,7 +103,7 @@ fn use_hosts_interpreter(folder: &Path) -> io::Result<()> {
 /// The SHA-256 of each wheel, by the requirement that it satisfies, such as `mill==1.0`.
 type HashesByRequirement = BTreeMap<String, BTreeSet<String>>;
 
-/// Resolves a file of requirements to the same versions for all platforms, and returns the lines of their lock file.
+/// Resolves requirements with pip to the same versions for all platforms; returns a lock file's text, with hashes.
 /// The first platform decides the versions.
 ///
 /// # Errors

@@ -30,7 +30,8 @@ impl ChangedAddress {
     pub(super) fn from_fixed_value(
         input: PlanInput<'_>,
         key: &str,
-        (old, new): (&str, &str),
+        old: &str,
+        new: &str,
     ) -> Option<Self> {
         let (id, port) = key.split_once(' ')?;
         let member: InstanceId = id.parse().ok()?;
@@ -74,7 +75,7 @@ impl ChangedAddress {
     }
 }
 
-/// Describes that voters can't elect a leader since they look for each other at old addresses, with the way out.
+/// Returns the error that a role has no leader because its voters use each other's old addresses, with repair commands.
 #[must_use]
 pub fn lost_voters_problem(role: &RoleRef, changed: &[ChangedAddress]) -> Problem {
     let moved: Vec<String> = changed

@@ -18,7 +18,7 @@ use crate::host_paths::HostPaths;
 use crate::model::InstanceView;
 use crate::render_context::RenderContext;
 
-/// Returns where an instance's key, trusted authorities and the description of its certificate lie.
+/// Returns the paths of an instance's TLS files: its key, the trusted authorities, and the certificate's description.
 #[must_use]
 pub fn certificate_paths(cluster: &Cluster, member: &InstanceView) -> CertificatePaths {
     let state =
@@ -47,7 +47,8 @@ pub fn installed_certificate(
 }
 
 impl RenderContext<'_> {
-    /// Returns an instance's certificate: the installed one if it can be kept, else a new one; only paths in plaintext.
+    /// Returns the certificate that an instance should have: the installed one if reusable, else a new specification.
+    /// In the plaintext phase it has only the paths, so that old files can be removed.
     /// `None` if its role has no TLS or security was never set.
     pub(super) fn desired_certificate(
         &self,

@@ -64,7 +64,7 @@ impl RoleMetrics {
         Self(entries)
     }
 
-    /// Returns the entries of an instance's role.
+    /// Returns the metrics definitions of an instance's role.
     pub fn specs_of_instance(&self, id: &InstanceId) -> impl Iterator<Item = &MetricsSpec> {
         let role = RoleRef::of_instance(id);
         let entries = self.0.iter().filter(move |(owner, _)| *owner == role);

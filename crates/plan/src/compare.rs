@@ -112,7 +112,7 @@ impl StepCollector {
         });
     }
 
-    /// Adds the step that changes a unit's state, such as a restart; stopping may take `within` seconds.
+    /// Always adds a step that changes a unit's state, such as a restart; stopping may take `within` seconds.
     pub fn add_unit_change(&mut self, unit: &str, to: UnitChange, within: u64) {
         self.steps.push(Step::Unit {
             unit: unit.to_owned(),

@@ -63,7 +63,8 @@ pub(super) fn is_dynamic_line(keys: &DynamicKeys, line: &str) -> bool {
     key.is_some_and(|key| keys.contains(key))
 }
 
-/// The parsed fingerprint of an instance's configuration, which [`config_fingerprint`] writes.
+/// The hashes and member lists of an instance's configuration, which show whether it needs a restart or a reload.
+/// [`config_fingerprint`] writes them as text.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ConfigFingerprint {
     /// The hash of everything that requires a restart.
@@ -94,7 +95,7 @@ impl ConfigFingerprint {
         parsed
     }
 
-    /// Formats the hash without dynamic keys as the last part of a fingerprint.
+    /// Formats the hash without dynamic keys as ` ~HASH`, the last word of a fingerprint.
     pub fn static_hash_word(hash: &str) -> String {
         format!(" {STATIC_HASH_MARK}{hash}")
     }
@@ -112,7 +113,8 @@ pub(super) enum FingerprintDifference {
     OtherSettings,
 }
 
-/// Compares what requires a restart: the configuration with which an instance was started, and the desired one.
+/// Returns whether a running instance's configuration differs from the desired one: not, in dynamic keys, or in more.
+/// Only what requires a restart counts.
 /// Returns `Nothing` even if member lists, or files that need only a reload, differ.
 pub(super) fn compare_fingerprint(
     desired: &DesiredInstance,
@@ -154,7 +156,8 @@ fn static_hash_of_files(
     now.static_hash.filter(|_| now.restart == running.restart)
 }
 
-/// Returns the host's fingerprint if it lacks only the hash that earlier versions of sdtd did not write, else `text`.
+/// Returns the fingerprint to write: `text`, or the host's file `now` if that only lacks the hash without dynamic keys.
+/// Earlier versions of sdtd did not write that hash.
 pub(super) fn keep_earlier_fingerprint(text: String, now: Option<&FileFact>) -> String {
     let is_not_static_hash = |word: &&str| !word.starts_with(STATIC_HASH_MARK);
     let less: Vec<&str> = text.split_whitespace().filter(is_not_static_hash).collect();

@@ -23,7 +23,7 @@ pub fn current_instance(cluster: &Cluster, id: &InstanceId) -> InstanceId {
     }
 }
 
-/// Updates the instance at the beginning of a recorded line if its host was renamed or replaced.
+/// Returns a line `INSTANCE REST` with the instance's present host, if that was renamed or replaced; else unchanged.
 pub(super) fn line_with_current_instance(cluster: &Cluster, line: &str) -> String {
     let parsed = line.split_once(' ');
     let parsed = parsed.and_then(|(id, rest)| Some((id.parse::<InstanceId>().ok()?, rest)));

@@ -57,7 +57,7 @@ pub struct DesiredFolder {
     pub claim: FolderClaim,
 }
 
-/// A hook that must run once to initialize an instance.
+/// A hook that initializes an instance once, with its marker file, its time limit, and when it runs or is repeated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredInitStep {
     /// Its name.
@@ -87,7 +87,7 @@ pub struct CertificatePaths {
     pub description: String,
 }
 
-/// The certificate that an instance should have, or should no longer have.
+/// The paths and the content of an instance's TLS certificate; without content, its files are to be removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredCertificate {
     /// Its files.

@@ -34,7 +34,7 @@ pub struct DiagramService {
     pub talks_to: Vec<DiagramLink>,
 }
 
-/// A connection from one service to another in a diagram.
+/// A connection to another service in a diagram: that service's index and the ports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiagramLink {
     /// The other service, as its index in [`Diagram::services`].

@@ -37,7 +37,7 @@ fn changed_keys<'a, V: PartialEq>(
     all.filter(has_changed).cloned()
 }
 
-/// Returns for each unit whether it runs or starts, whether it starts at boot, and with which configuration it started.
+/// Returns by unit name the tuple (runs or is starting, starts at boot, fingerprint of its running configuration).
 fn settled_units(facts: &HostFacts) -> BTreeMap<String, (bool, bool, Option<&str>)> {
     let mut settled = BTreeMap::new();
     for (name, unit) in &facts.units {

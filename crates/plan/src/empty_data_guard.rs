@@ -2,7 +2,7 @@
 
 use sdtd_model::id::InstanceId;
 
-/// Keeps an instance from starting with an empty data folder that once held data.
+/// A data folder with its marker file, for the check that stops an instance from starting after its data were lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EmptyDataGuard {
     /// The folder.

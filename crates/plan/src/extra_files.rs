@@ -19,7 +19,9 @@ use sdtd_packages as artifact;
 use crate::desired::{DesiredFile, DesiredFolder, DesiredInstance};
 use crate::host_paths::HostPaths;
 use crate::model::FolderClaim;
-use crate::packages::{HostPackage, MissingPackage, PackageKey, PackageOffer, PackageOffers};
+use crate::packages::{
+    HostPackage, MissingPackage, PackageHost, PackageKey, PackageOffer, PackageOffers,
+};
 use crate::placement::Placement;
 
 /// The files that the inventory adds to a service, with their places on one host.
@@ -34,11 +36,7 @@ pub(super) struct ExtraFiles {
 impl ExtraFiles {
     /// Collects the files that the inventory adds to a service on a host.
     /// `config` is the folder of the service's configuration.
-    pub(super) fn new(
-        service: &Service,
-        host: &HostName,
-        (paths, config): (&HostPaths, &str),
-    ) -> Self {
+    pub(super) fn new(service: &Service, host: &HostName, paths: &HostPaths, config: &str) -> Self {
         let tree = OpaqueFiles::new(service, host).map(|opaque| opaque.unpacked_path(paths));
         Self {
             files: extra_files_on_host(service, host),
@@ -56,7 +54,7 @@ impl ExtraFiles {
         Some(format!("{folder}/{name}"))
     }
 
-    /// Returns the folder of the files that are sent like a package; empty if there are none.
+    /// Returns the folder on the host of the added files that are binary, large or secret; empty if there are none.
     pub(super) fn opaque_folder(&self) -> String {
         self.tree.clone().unwrap_or_default()
     }
@@ -164,9 +162,10 @@ pub fn removed_extra_files(
     removed
 }
 
-/// Returns the added files that a rollback restores: `before` has them, and the instance would lack them.
+/// Returns the added text files that a rollback brings back: those in `before` (path to text) that `desired` lacks.
 pub(super) fn restored_extra_files(
-    (catalog, paths): (&Catalog, &HostPaths),
+    catalog: &Catalog,
+    paths: &HostPaths,
     desired: &DesiredInstance,
     before: &BTreeMap<String, String>,
 ) -> Vec<DesiredFile> {
@@ -180,9 +179,10 @@ pub(super) fn restored_extra_files(
         .collect()
 }
 
-/// Returns the files on a host that the inventory no longer adds to an instance, with their texts.
+/// Returns (path, text) of the added text files that are still on a host, but that the instance no longer wants.
 pub(super) fn obsolete_extra_files<'a>(
-    (catalog, paths): (&Catalog, &HostPaths),
+    catalog: &Catalog,
+    paths: &HostPaths,
     desired: &'a DesiredInstance,
     facts: &'a HostFacts,
 ) -> impl Iterator<Item = (&'a String, &'a String)> {
@@ -247,7 +247,8 @@ impl OpaqueFiles {
     /// Returns the package of these files on a host: its folder, and what is still missing.
     pub(super) fn package_for_host(
         &self,
-        (paths, facts): (&HostPaths, &HostFacts),
+        paths: &HostPaths,
+        facts: &HostFacts,
         packages: &PackageOffers,
     ) -> HostPackage {
         let is_there = facts.store.contains(self.name.as_str())
@@ -289,16 +290,17 @@ impl OpaqueFiles {
 
 /// Returns the package of a service's binary, large or secret added files on a host, with its name; `None` without any.
 pub(super) fn opaque_files_package(
-    (cluster, placement): (&Cluster, &Placement),
-    (host, service, at): (&HostName, &ServiceName, (&HostPaths, &HostFacts)),
+    service: &Service,
+    placement: &Placement,
+    host: PackageHost<'_>,
     packages: &PackageOffers,
 ) -> Option<(ServiceName, HostPackage)> {
-    let runs = placement
-        .instances_on(host)
-        .any(|id| &id.service == service);
-    let wanted = cluster.services.get(service).filter(|_| runs)?;
-    let files = OpaqueFiles::new(wanted, host)?;
-    let tree = files.package_for_host(at, packages);
+    let mut instances = placement.instances_on(host.name);
+    if !instances.any(|id| id.service == service.name) {
+        return None;
+    }
+    let files = OpaqueFiles::new(service, host.name)?;
+    let tree = files.package_for_host(host.paths, host.facts, packages);
     Some((files.name, tree))
 }
 

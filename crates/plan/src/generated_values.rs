@@ -58,7 +58,7 @@ pub fn with_generated_values(
     completed
 }
 
-/// Returns the settings that can't change after the first deploy, by `<service>.<setting>`, without secrets' values.
+/// Returns the values of settings that can't change after the first deploy, by `<service>.<setting>`; none of secrets.
 /// For a fixed secret there is only an entry that says that it exists.
 #[must_use]
 pub fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<String, String> {

@@ -56,7 +56,7 @@ pub struct HeapInput<'a> {
     pub facts: &'a BTreeMap<HostName, HostFacts>,
 }
 
-/// The heap that an instance would like to have, the least that it needs, and its other memory, in MiB.
+/// An instance's memory needs in MiB: its preferred heap, its minimum heap, and its overhead besides the heap.
 #[derive(Debug, Clone, Copy)]
 struct HeapDemand {
     usual: u64,

@@ -15,7 +15,7 @@ const PYTHON_OF_RELEASE: [(&str, &str); 5] = [
 /// What the path of an interpreter has before its version.
 const INTERPRETER: &str = "/usr/bin/python";
 
-/// Returns the paths of the interpreters that a host is asked for, the oldest version first.
+/// Returns the paths `/usr/bin/python3.9` to `3.18`, which are looked for on hosts, the oldest version first.
 pub(super) fn python_interpreter_paths() -> impl Iterator<Item = String> {
     (9..=18).map(|minor| format!("{INTERPRETER}3.{minor}"))
 }

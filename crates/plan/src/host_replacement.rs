@@ -91,7 +91,7 @@ pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostNa
         .collect()
 }
 
-/// Returns the instances in the hosts' lists of data folders; renamed and replaced hosts keep their old names.
+/// Returns the instances that are recorded as having had data; renamed and replaced hosts keep their old names.
 fn instances_with_data(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
     let lines = InitializedData::data_list_texts(cluster, facts).flat_map(str::lines);
     lines
@@ -99,7 +99,7 @@ fn instances_with_data(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId>
         .collect()
 }
 
-/// Returns the instances that take the place of those on replaced hosts and have not started yet.
+/// Returns the instances on replacement hosts whose predecessors had data, and that have none themselves yet.
 #[must_use]
 pub fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
     if cluster.replaced.is_empty() {
@@ -112,7 +112,7 @@ pub fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<Insta
     taken.map(|(_, after)| after).collect()
 }
 
-/// Returns the problems that forbid the requested host replacements now; empty if there are none.
+/// Refuses host replacements if an old host runs or is back, a host is down, members change, or the new one is in use.
 pub(super) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
     let (cluster, facts) = (input.cluster, input.facts);
     if cluster.replaced.is_empty() {
@@ -160,7 +160,7 @@ pub(super) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) 
     problems
 }
 
-/// Refuses replaced hosts that the inventory lists again although they still have what their replacement runs.
+/// Returns a problem for each replaced host that is in the inventory again and still has its replacement's instances.
 fn returned_host_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
     let back = cluster
         .replaced
@@ -181,7 +181,8 @@ fn returned_host_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
     back.filter_map(describe_replacement).collect()
 }
 
-/// Refuses to replace a host whose units still run: two instances must never have the same number.
+/// Returns a problem if a host that is to be replaced is reachable and still runs units of the cluster; else `None`.
+/// Two instances must never have the same number.
 fn alive_host_refusal(cluster: &Cluster, host: &HostName, facts: &Facts) -> Option<Problem> {
     let own_facts = facts.get(host)?;
     let units = own_facts.record.iter().flat_map(|record| &record.units);

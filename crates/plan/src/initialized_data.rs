@@ -18,7 +18,7 @@ use crate::desired::DesiredInstance;
 use crate::empty_data_guard::EmptyDataGuard;
 use crate::host_paths::HostPaths;
 
-/// The data folders in the cluster that are known to have held data, one a line: the instance and the folder.
+/// The set of data folders that are known to have held data, as lines `INSTANCE FOLDER`; it reveals lost data.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InitializedData(BTreeSet<String>);
 
@@ -109,7 +109,7 @@ impl InitializedData {
         self.0.contains(&guard.list_line)
     }
 
-    /// Returns the list as it is once these instances have run with their present data folders.
+    /// Returns a copy of the list in which these instances' entries are replaced by their present guarded data folders.
     #[must_use]
     pub fn after_start<'a>(&self, desired: impl Iterator<Item = &'a DesiredInstance>) -> Self {
         let desired: Vec<&DesiredInstance> = desired.collect();

@@ -19,7 +19,7 @@ use crate::model::{FolderClaim, InstanceView};
 use crate::render_context::{RenderContext, ServiceContext};
 
 impl RenderContext<'_> {
-    /// Renders everything that an instance should have; `None` if its service, role or host no longer exists.
+    /// Renders an instance's desired files, unit, folders and init steps; `None` if its service, role or host is gone.
     ///
     /// # Errors
     /// When a template can't be rendered.

@@ -127,7 +127,7 @@ impl ObservedJob {
         self.status.restore_point.clone().or(start)
     }
 
-    /// Whether this definition is the job's accepted version.
+    /// Whether the job's latest run has this definition, and that version has passed its trial.
     #[must_use]
     pub fn has_accepted(&self, definition: &JobDefinition) -> bool {
         self.record.phase == RolloutPhase::Accepted && self.record.run.definition == *definition

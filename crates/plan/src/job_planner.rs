@@ -53,7 +53,7 @@ pub(super) fn job_stop_waves(input: PlanInput<'_>) -> Result<Vec<Wave>, PlanErro
     Ok(waves_of_changes("stop jobs", changes))
 }
 
-/// Returns the wave, if any, that starts and upgrades jobs after all other changes. A rollback has none.
+/// Returns the wave, if any, that starts new, changed, stopped or failed jobs at a plan's end; none in a rollback.
 pub(super) fn job_start_waves(input: PlanInput<'_>) -> Vec<Wave> {
     let mut changes = Vec::new();
     for (name, job) in input
@@ -154,7 +154,7 @@ fn is_engine_upgraded(input: PlanInput<'_>, engine: &ServiceName) -> bool {
         .any(|recorded| recorded.runs != wanted)
 }
 
-/// Creates a change of a job, with a description that gives no reason.
+/// Creates the change that makes an action on a job, with the engine's agent hook and a standard description.
 fn job_change(
     input: PlanInput<'_>,
     engine: &ServiceName,

@@ -62,7 +62,7 @@ pub fn plan_start_host(input: PlanInput<'_>, host: &HostName) -> Plan {
     plan_in_sequence(input, view, waves)
 }
 
-/// Creates the wave that waits for a role's gates and, if `to` is given, drains and changes its units on a host.
+/// Creates a wave that checks a role's gates on a host and, with `to`, drains and stops its instances one at a time.
 /// `None` if the host has no instance of the role.
 fn gated_wave(
     input: PlanInput<'_>,

@@ -20,7 +20,8 @@ use crate::generated_values::setting_key;
 use crate::placement::Placement;
 use crate::plan_input::{PlanInput, SettingTransition};
 
-/// A part of a plan, at whose end a migrated setting has its next value; the whole plan if no setting is migrated.
+/// A phase of a plan: the cluster at its end, and the change of a migrated setting that it makes, if any.
+/// A plan without a migration is a single phase, or has one for each security step.
 pub struct MigrationPhase<'a> {
     /// The cluster with the value that the setting has at the end of the phase.
     pub cluster: Cow<'a, Cluster>,
@@ -41,13 +42,13 @@ struct SettingInMigration<'a> {
     goal: &'a str,
 }
 
-/// Returns the key under which records keep the previous value of a setting during a migration phase.
+/// Returns `<key> from`, the key under which records keep the previous value of a setting during a migration phase.
 #[must_use]
 pub fn earlier_value_key(key: &str) -> String {
     format!("{key} from")
 }
 
-/// Returns the recorded value of a setting and, during a migration phase, the previous one.
+/// Returns a setting's recorded (value, previous value during a migration phase); `None` if no host records it.
 /// If hosts differ, a record that knows of a phase wins, then a value that the migration does not pass through, then
 /// the earliest one.
 fn recorded_migration_state(
@@ -236,7 +237,7 @@ pub fn clusters_to_ask_about(
     all
 }
 
-/// Returns the cluster with another value of a setting, and with the settings and roles that exist with it.
+/// Returns a copy of the cluster in which a migrated setting has `value`, with the roles and dependencies that follow.
 /// What the inventory no longer has comes from the records.
 fn cluster_with_value(
     cluster: &Cluster,
@@ -332,7 +333,7 @@ pub fn values_to_discover<'a>(
     all
 }
 
-/// Returns the problems that forbid the wanted migrations now, each with the way out.
+/// Returns the problems that forbid the wanted migrations now, including a request to finalize one too early.
 #[must_use]
 pub fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     let all = settings_in_migration(
@@ -361,7 +362,7 @@ pub fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     refused
 }
 
-/// Returns the problems that forbid the migration of one setting now.
+/// Refuses a setting's migration for a wrong version or settings, an unfinalized upgrade, hosts down, or other changes.
 fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) -> Vec<Problem> {
     // The setting has reached this plan's target value, so no phase runs.
     if migrating.at == migrating.goal && migrating.from.is_none() {

@@ -51,7 +51,7 @@ pub fn empty_start_refusals(
     problems
 }
 
-/// Returns the instances whose data are missing, each with the affected folders.
+/// Returns the instances on reachable hosts that had data in folders which are now empty or dropped, with the folders.
 pub(super) fn instances_with_lost_data<'a>(
     context: &RenderContext<'_>,
     desired: &'a [DesiredInstance],

@@ -46,7 +46,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Whether the plan changes nothing.
+    /// Whether the plan has no waves, so that it changes nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.waves.is_empty()
@@ -63,7 +63,7 @@ impl Plan {
     }
 }
 
-/// A group of batches that change hosts in the same way, with gates before them and readiness conditions after them.
+/// A part of a plan: steps on hosts, then driver or job changes, with gates, readiness probes and the waves it follows.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Wave {
     /// What it does, for people; unique in a plan.
@@ -109,7 +109,7 @@ pub struct Wave {
     pub jobs: Vec<JobChange>,
 }
 
-/// A role of a service.
+/// Identifies a role by its service's name and its own, written `service.role`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RoleRef {
     /// The service.
@@ -559,7 +559,7 @@ impl ClusterView {
     }
 }
 
-/// The probes and time limits of a role.
+/// A role in a [`ClusterView`]: its probes for status, verification and readiness, and its start and stop time limits.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RoleView {
     /// The role.

@@ -74,7 +74,8 @@ impl RenderContext<'_> {
         Ok(paths)
     }
 
-    /// Returns the versions in which the files of a role may have other paths, one for each set of release values.
+    /// Returns a role's version-dependent path templates, and the other versions of its service that give other values.
+    /// Versions with the same release values occur once.
     fn other_versions(
         &self,
         service_context: &ServiceContext<'_>,

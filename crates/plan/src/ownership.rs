@@ -23,7 +23,8 @@ use crate::packages;
 
 /// Gives each host with a record but no ledger one in its facts: derived from an older sdtd's record, else empty.
 pub fn derive_missing_ledgers(
-    (cluster, catalog): (&Cluster, &Catalog),
+    cluster: &Cluster,
+    catalog: &Catalog,
     facts: &mut BTreeMap<HostName, HostFacts>,
 ) {
     for (name, facts) in facts {

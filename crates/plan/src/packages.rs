@@ -21,7 +21,7 @@ use crate::host_paths::HostPaths;
 use crate::host_platform::host_platform;
 use crate::placement::Placement;
 
-/// A package file on this machine that can be sent to hosts.
+/// Describes a package archive on this machine that can be sent to hosts: its hash, its size, and how to unpack it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackageFile {
     /// The SHA-256 of the archive.
@@ -95,7 +95,7 @@ pub fn is_package_of_version(tree: &str, service: &ServiceName, version: &str) -
     rest.is_some_and(|rest| is_name_suffix(rest.trim_start_matches(|c: char| c != '-')))
 }
 
-/// A service's package on a host, which may still be missing there.
+/// A service's package on a host: its folder, and what has to be installed if the host lacks it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostPackage {
     /// Its folder on the host.
@@ -176,7 +176,8 @@ pub fn package_link(catalog: &Catalog, service: &ServiceName, paths: &HostPaths)
 
 /// Returns the packages in a host's store that belong to this cluster's services and that no other cluster uses.
 pub fn cluster_packages_in_store<'a>(
-    (cluster, catalog): (&'a Cluster, &'a Catalog),
+    cluster: &'a Cluster,
+    catalog: &'a Catalog,
     facts: &'a HostFacts,
 ) -> impl Iterator<Item = &'a String> {
     let is_own_package = move |tree: &&String| {
@@ -228,17 +229,28 @@ pub fn packages_on_hosts(
     trees
 }
 
+/// The host for which a package is chosen: its name, its paths and its facts.
+#[derive(Clone, Copy)]
+pub struct PackageHost<'a> {
+    /// Its name.
+    pub name: &'a HostName,
+    /// The paths that sdtd uses there.
+    pub paths: &'a HostPaths,
+    /// Its present state.
+    pub facts: &'a HostFacts,
+}
+
 /// Chooses a service's package on a host, reusing an intact one, and says what is missing; `None` if it has no package.
 /// An unpacked package of the wanted version is kept, wherever it came from, unless the user gave a package file: then
 /// only that file's content will do. Wheels must be those of the lock file, for the host's Python.
 #[must_use]
 pub fn package_for_host(
-    (cluster, catalog): (&Cluster, &Catalog),
-    service: &ServiceName,
-    (paths, facts): (&HostPaths, &HostFacts),
+    catalog: &Catalog,
+    wanted: &Service,
+    host: PackageHost<'_>,
     packages: &PackageOffers,
 ) -> Option<HostPackage> {
-    let wanted = cluster.services.get(service)?;
+    let (service, paths, facts) = (&wanted.name, host.paths, host.facts);
     let package = catalog
         .service_folder(service)?
         .descriptor
@@ -330,7 +342,7 @@ fn wheels_hash_of_source(source: &artifact::PackageSource) -> Option<String> {
     Some(hash[..12].to_owned())
 }
 
-/// Returns the architecture and version of Python that all hosts which need a package share; fails if they differ.
+/// Returns the architecture and Python version for which to fetch a package; fails if it has wheels and hosts differ.
 ///
 /// # Errors
 /// When the package has wheels, and hosts of this architecture have different versions of Python.
@@ -457,14 +469,13 @@ pub fn missing_packages(
         let Some(facts) = facts.get(name) else {
             continue;
         };
-        let paths = HostPaths::new(cluster, host);
+        let paths = &HostPaths::new(cluster, host);
+        let target = PackageHost { name, paths, facts };
+        let no_offers = PackageOffers::new();
         for service in packages_needed_on(name, cluster, catalog, placement) {
-            let tree = package_for_host(
-                (cluster, catalog),
-                &service,
-                (&paths, facts),
-                &PackageOffers::new(),
-            );
+            let wanted = cluster.services.get(&service);
+            let tree =
+                wanted.and_then(|wanted| package_for_host(catalog, wanted, target, &no_offers));
             let own_services = cluster
                 .services
                 .get(&service)

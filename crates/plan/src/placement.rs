@@ -51,7 +51,7 @@ impl Placement {
         all.filter(move |id| role.includes(id))
     }
 
-    /// Returns the placement in which the leaving instances count as staying.
+    /// Returns a copy of the placement with the leaving instances moved to the staying ones.
     #[must_use]
     pub fn with_leaving(&self) -> Self {
         let mut all = self.clone();
@@ -93,7 +93,8 @@ fn describe_hosts_with_instances(removed: &BTreeMap<HostName, Vec<InstanceId>>) 
 pub fn place_instances(
     cluster: &Cluster,
     catalog: &Catalog,
-    (records, initialized_data): (&[&HostRecord], &InitializedData),
+    records: &[&HostRecord],
+    initialized_data: &InitializedData,
 ) -> Placement {
     let mut recorded = BTreeMap::new();
     let mut numbers = BTreeMap::new();
@@ -122,7 +123,11 @@ pub fn place_instances(
         for (role_name, role) in folder.descriptor.roles_with(&service.settings) {
             let neighbors = placer.placement_beside(name, role);
             if let Some(amount) = neighbors.as_ref().or(service.roles.get(role_name)) {
-                placer.place_role((name, role_name, role), amount);
+                let role_ref = RoleRef {
+                    service: name.clone(),
+                    role: role_name.clone(),
+                };
+                placer.place_role(&role_ref, role, amount);
             }
         }
     }
@@ -164,11 +169,8 @@ struct InstancePlacer<'a> {
 
 impl InstancePlacer<'_> {
     /// Places and numbers a role's instances, marks those that join or leave, and records refusals of unsafe changes.
-    fn place_role(
-        &mut self,
-        (service, role_name, role): (&ServiceName, &RoleName, &RoleSpec),
-        amount: &RolePlacement,
-    ) {
+    fn place_role(&mut self, role_ref: &RoleRef, role: &RoleSpec, amount: &RolePlacement) {
+        let (service, role_name) = (&role_ref.service, &role_ref.role);
         let id = |(host, copy): &InstanceSlot| InstanceId {
             service: service.clone(),
             role: role_name.clone(),
@@ -187,10 +189,10 @@ impl InstancePlacer<'_> {
             RolePlacement::Hosts(hosts) => slots_on_hosts(hosts, most),
             RolePlacement::Count(n) => {
                 let avoided = self.hosts_to_avoid(service, role_name);
-                self.choose_slots(&existing, (usize::from(*n), most), &avoided)
+                self.choose_slots(&existing, usize::from(*n), most, &avoided)
             }
         };
-        let resized = self.check_resize((service, role_name, role), &existing, &wanted);
+        let resized = self.check_resize(role_ref, role, &existing, &wanted);
         let slots = if resized || existing.is_empty() {
             &wanted
         } else {
@@ -273,7 +275,8 @@ impl InstancePlacer<'_> {
         hosts
     }
 
-    /// Refuses hosts that would have two roles which must not share one, even if only until one of them has left.
+    /// Adds a refusal to the placement for each two instances on one host whose roles must never share a host.
+    /// That holds even if they share it only until one of them has left.
     fn refuse_shared_hosts(&mut self) {
         let staying = self.done.instances.iter().map(|(id, _)| (id, false));
         let all = staying.chain(self.done.leaving.iter().map(|(id, _)| (id, true)));
@@ -340,7 +343,8 @@ impl InstancePlacer<'_> {
     fn choose_slots(
         &self,
         existing: &[InstanceSlot],
-        (n, most): (usize, u16),
+        n: usize,
+        most: u16,
         avoided: &BTreeSet<&HostName>,
     ) -> Vec<InstanceSlot> {
         let fits = |(host, copy): &&InstanceSlot| *copy <= most && self.cluster.is_listed(host);
@@ -365,10 +369,12 @@ impl InstancePlacer<'_> {
     /// Returns whether a deployed role's members change and the role supports that; adds refusals of unsafe changes.
     fn check_resize(
         &mut self,
-        (service, name, role): (&ServiceName, &RoleName, &RoleSpec),
+        role_ref: &RoleRef,
+        role: &RoleSpec,
         existing: &[InstanceSlot],
         wanted: &[InstanceSlot],
     ) -> bool {
+        let (service, name) = (&role_ref.service, &role_ref.role);
         let there = |(host, _): &InstanceSlot| self.cluster.hosts.contains_key(host);
         let (was, shall): (BTreeSet<_>, BTreeSet<_>) =
             (existing.iter().collect(), wanted.iter().collect());
@@ -376,8 +382,7 @@ impl InstancePlacer<'_> {
             return false;
         }
         if role.scale.is_some() || role.data.is_none() {
-            let few =
-                self.too_few_members_refusal((service, name, role), (existing.len(), wanted.len()));
+            let few = self.too_few_members_refusal(role_ref, role, existing.len(), wanted.len());
             self.done.refused.extend(few);
             return true;
         }
@@ -393,9 +398,12 @@ impl InstancePlacer<'_> {
     /// Refuses to remove members if the others are too few to hold all replicas; `None` if they are enough.
     fn too_few_members_refusal(
         &self,
-        (service, name, role): (&ServiceName, &RoleName, &RoleSpec),
-        (were, stay): (usize, usize),
+        role_ref: &RoleRef,
+        role: &RoleSpec,
+        were: usize,
+        stay: usize,
     ) -> Option<Problem> {
+        let (service, name) = (&role_ref.service, &role_ref.role);
         let min_members = role.scale.as_ref()?.min_members.as_ref()?;
         let config = &self.cluster.services[service].config;
         let given = config.get(&min_members.key);
@@ -446,7 +454,7 @@ impl InstancePlacer<'_> {
         }
     }
 
-    /// Refuses to drop a service that still has instances.
+    /// Adds a refusal to the placement for each recorded instance whose service is no longer in the inventory.
     fn refuse_removed_services(&mut self) {
         for id in self.recorded.keys() {
             if !self.cluster.services.contains_key(&id.service) {

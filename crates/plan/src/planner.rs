@@ -42,7 +42,7 @@ use crate::secret_settings::fixed_secret_refusals;
 use crate::security_notes::{open_port_warning, pending_security_notes};
 use crate::security_steps::{security_change_refusal, with_security_steps};
 use crate::stage_planner::{
-    append_waves, plan_stage, scaling_pause_warning, unreachable_host_refusals,
+    StageSources, append_waves, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
 use crate::versions;
 
@@ -103,7 +103,7 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     Ok(plan)
 }
 
-/// Creates a plan from the inventory and the hosts' facts alone, without packages and drivers.
+/// Creates the deploy plan from the inventory and the hosts' facts alone, without package files or answers of drivers.
 ///
 /// # Errors
 /// As [`plan`].
@@ -162,7 +162,7 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
     }
 }
 
-/// Whether a phase is the last one of its plan.
+/// Whether a phase is the last of its plan, or an earlier one after which the hosts' facts must be predicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PhasePosition {
     /// Another phase follows, which needs the predicted facts.
@@ -222,7 +222,8 @@ fn add_phase(
             ..input
         };
         let done = with_render_context(input, &stage.placement, |input, context, trees| {
-            plan_stage(input, (context, trees), stage, refused.clone())
+            let sources = StageSources { context, trees };
+            plan_stage(input, sources, stage, refused.clone())
         })?;
         // Each stage counts the unchanged things again; the last stage covers all of them.
         plan.unchanged = done.unchanged;

@@ -36,11 +36,8 @@ pub fn planned_placement(
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> Placement {
     let records: Vec<&HostRecord> = current_instances::valid_records(cluster, facts).collect();
-    let mut placement = place_instances(
-        cluster,
-        catalog,
-        (&records, &InitializedData::from_hosts(cluster, facts)),
-    );
+    let initialized_data = InitializedData::from_hosts(cluster, facts);
+    let mut placement = place_instances(cluster, catalog, &records, &initialized_data);
     // An instance on an unreachable host joins in a later run.
     placement.joining.retain(|id| facts.contains_key(&id.host));
     placement
@@ -61,7 +58,7 @@ pub(super) fn with_final_phase<T>(
     with_render_context(input, &placement, |input, context, _| work(input, context))
 }
 
-/// Calls `work` with everything that rendering needs, generated values included.
+/// Calls `work` with the input including generated values, a render context and the hosts' packages.
 pub(super) fn with_render_context<T>(
     input: PlanInput<'_>,
     placement: &Placement,
@@ -88,7 +85,7 @@ pub(super) fn with_render_context<T>(
     )
 }
 
-/// Renders everything that the instances on reachable hosts should have.
+/// Renders the desired files, units and folders of all placed instances on reachable hosts, in parallel.
 pub(super) fn desired_instances(
     input: PlanInput<'_>,
     context: &RenderContext<'_>,
@@ -139,17 +136,19 @@ fn host_package_trees(input: PlanInput<'_>, placement: &Placement, host: &Host) 
     let Some(facts) = input.facts.get(name) else {
         return trees;
     };
-    let paths = HostPaths::new(input.cluster, host);
+    let paths = &HostPaths::new(input.cluster, host);
+    let target = packages::PackageHost { name, paths, facts };
     for service in packages::packages_needed_on(name, input.cluster, input.catalog, placement) {
-        let definitions = (input.cluster, input.catalog);
+        let wanted = input.cluster.services.get(&service);
         let tree = if input.options.is_rollback {
-            previous_package(input, &service, (&paths, facts))
+            previous_package(input, &service, paths, facts)
         } else {
-            packages::package_for_host(definitions, &service, (&paths, facts), input.packages)
+            wanted.and_then(|wanted| {
+                packages::package_for_host(input.catalog, wanted, target, input.packages)
+            })
         };
-        if !input.options.is_rollback {
-            let place = (name, &service, (&paths, facts));
-            let extra = opaque_files_package((input.cluster, placement), place, input.packages);
+        if let Some(wanted) = wanted.filter(|_| !input.options.is_rollback) {
+            let extra = opaque_files_package(wanted, placement, target, input.packages);
             trees.extend(extra.map(|(files, tree)| ((name.clone(), files), tree)));
         }
         trees.extend(tree.map(|tree| ((name.clone(), service), tree)));
@@ -161,7 +160,8 @@ fn host_package_trees(input: PlanInput<'_>, placement: &Placement, host: &Host) 
 fn previous_package(
     input: PlanInput<'_>,
     service: &ServiceName,
-    (paths, facts): (&HostPaths, &HostFacts),
+    paths: &HostPaths,
+    facts: &HostFacts,
 ) -> Option<HostPackage> {
     let link = packages::package_link(input.catalog, service, paths)?;
     let home = previous_state::previous_package_tree(paths, facts, &link)?;

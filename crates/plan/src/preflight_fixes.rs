@@ -54,7 +54,7 @@ impl PreflightFix {
         safe.then_some(Self::OwnName { name })
     }
 
-    /// Returns the file and the name of each marked block that fixes write.
+    /// Returns (file, block name) of the two marked blocks that fixes write: for swappiness, and in `/etc/hosts`.
     #[must_use]
     pub fn block_locations() -> [(String, &'static str); 2] {
         [

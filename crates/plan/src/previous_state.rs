@@ -27,7 +27,7 @@ const HEAD: &str = "# What this host had before its last change; `sdtd rollback`
 /// The line after a file whose last line has no line break. Earlier versions of sdtd skip it.
 const NO_FINAL_NEWLINE: &str = "no-final-newline";
 
-/// The files and links of a host as they were before its last change.
+/// The earlier texts of files and targets of links that a host's last change replaced, saved for a rollback.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PreviousHostState {
     /// The hash of the state to which the change led.
@@ -134,10 +134,9 @@ pub fn states_to_keep(
         let files: BTreeMap<&str, &str> = restorable_files_of_host(desired, name)
             .map(|file| (file.path.as_str(), file.text.as_str()))
             .collect();
-        let links = package_links(context, &paths, (name, trees));
+        let links = package_links(context, &paths, name, trees);
         let here = desired.iter().filter(|one| &one.member.id.host == name);
-        let taken =
-            here.flat_map(|one| obsolete_extra_files((context.catalog, &paths), one, facts));
+        let taken = here.flat_map(|one| obsolete_extra_files(context.catalog, &paths, one, facts));
         let old = |(path, text): (&&str, &&str)| {
             let old = facts.files.get(*path).filter(|old| old.text != **text)?;
             Some(((*path).to_owned(), old.text.clone()))
@@ -180,7 +179,7 @@ pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [Desire
                 file.text = text;
             }
         };
-        let restored = restored_extra_files((context.catalog, &paths), one, &previous.files);
+        let restored = restored_extra_files(context.catalog, &paths, one, &previous.files);
         one.files.extend(restored);
         one.certificate = None;
         one.files.iter_mut().chain([&mut one.unit]).for_each(was);
@@ -310,11 +309,12 @@ fn restorable_files_of_host<'a>(
         .filter(|file| !file.first_start_only && !file.is_internal)
 }
 
-/// Returns the links to the packages of a host, with their targets.
+/// Returns a host's package links, as a map from the link's path to the package folder that it should point to.
 fn package_links(
     context: &RenderContext<'_>,
     paths: &HostPaths,
-    (host, trees): (&HostName, &PackageTrees),
+    host: &HostName,
+    trees: &PackageTrees,
 ) -> BTreeMap<String, String> {
     let of_host = trees.iter().filter(|((name, _), _)| name == host);
     let link = |service| packages::package_link(context.catalog, service, paths);

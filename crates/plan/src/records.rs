@@ -74,7 +74,7 @@ pub(super) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
             let Some(old) = record.fixed.get(key).filter(|old| *old != new) else {
                 continue;
             };
-            let problem = match ChangedAddress::from_fixed_value(input, key, (old, new)) {
+            let problem = match ChangedAddress::from_fixed_value(input, key, old, new) {
                 Some(change) => change.address_change_refusal(input),
                 None => Some(Problem::new(
                     ErrorCode::FixedSettingChanged,
@@ -97,8 +97,7 @@ pub fn changed_addresses(input: PlanInput<'_>, placement: &Placement) -> Vec<Cha
     for record in records {
         for (key, new) in &fixed {
             let old = record.fixed.get(key).filter(|old| *old != new);
-            let change =
-                old.and_then(|old| ChangedAddress::from_fixed_value(input, key, (old, new)));
+            let change = old.and_then(|old| ChangedAddress::from_fixed_value(input, key, old, new));
             changed.extend(change.map(|change| (change.member.to_string(), change)));
         }
     }
@@ -155,13 +154,34 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
     all
 }
 
-/// Returns each listed host's record for a stage's start or end; all contain the addresses of the given hosts.
-pub(super) fn new_records<'a>(
+/// Whether hosts get their records at the start of a stage or at its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StageBoundary {
+    /// Before any instance changes.
+    Start,
+    /// After all changes of the stage.
+    End,
+}
+
+/// The placement, instances and hosts that new host records list.
+pub(super) struct RecordContents<'a> {
+    /// The hosts and numbers of all instances.
+    pub(super) placement: &'a Placement,
+    /// The instances whose files, data folders, units and ports their hosts record.
+    pub(super) desired: &'a [&'a DesiredInstance],
+    /// The hosts whose addresses all records keep.
+    pub(super) hosts: &'a [(&'a HostName, &'a Host)],
+}
+
+/// Builds the record (`record.json`) that each host in the inventory gets at the start or at the end of a stage.
+pub(super) fn new_records(
     input: PlanInput<'_>,
-    placement: &Placement,
-    desired: &[&DesiredInstance],
-    (hosts_with_addresses, is_stage_end): (impl Iterator<Item = (&'a HostName, &'a Host)>, bool),
+    contents: &RecordContents<'_>,
+    boundary: StageBoundary,
 ) -> BTreeMap<HostName, HostRecord> {
+    let (placement, desired) = (contents.placement, contents.desired);
+    let hosts_with_addresses = contents.hosts.iter().copied();
+    let is_stage_end = boundary == StageBoundary::End;
     let mut records = BTreeMap::new();
     let mut fixed = current_fixed_values(input, placement);
     if let Some(transition) = input.transition {

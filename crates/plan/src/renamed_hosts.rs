@@ -109,7 +109,8 @@ pub fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> 
     problems
 }
 
-/// Returns the root folder of a local host; `None` if it has none. A host with a new name could continue in it.
+/// Returns the root folder of a local host; `None` for an SSH host, or if it has none.
+/// A host with a new name could continue in it.
 #[must_use]
 pub fn local_folder(host: &Host) -> Option<String> {
     match &host.connection {

@@ -60,7 +60,7 @@ pub struct RenderCache {
     pub(super) other_versions: LazyMap<RoleRef, Arc<OtherVersions>>,
 }
 
-/// The other versions of a service in which the files of a role may have other paths.
+/// A role's version-dependent path templates and the service's other versions, to find files that these left behind.
 pub(super) struct OtherVersions {
     /// The templates of the paths that may differ.
     pub(super) paths: Vec<String>,

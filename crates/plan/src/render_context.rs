@@ -71,7 +71,7 @@ impl<'a> ServiceContext<'a> {
 }
 
 impl<'a> RenderContext<'a> {
-    /// Returns a service's folder and its settings; `None` if the catalog or the inventory lacks the service.
+    /// Returns a service's catalog folder, inventory settings and security phase; `None` for an unknown service.
     pub(super) fn service_context(&self, name: &'a ServiceName) -> Option<ServiceContext<'_>> {
         let folder = self.catalog.service_folder(name)?;
         let service = self.cluster.services.get(name)?;
@@ -136,7 +136,7 @@ impl<'a> RenderContext<'a> {
         let mut view = InstanceView {
             number,
             address: host.address.clone(),
-            local_address: bind_address(host, true),
+            local_address: own_address(host),
             outside,
             tls_ports: tls_ports(role, &ports),
             ports,
@@ -312,7 +312,7 @@ impl<'a> RenderContext<'a> {
     ) -> ExtraFiles {
         let paths = HostPaths::new(self.cluster, host);
         let config = paths.config_folder(service_context.host_folder_name());
-        ExtraFiles::new(service_context.service, &host.name, (&paths, &config))
+        ExtraFiles::new(service_context.service, &host.name, &paths, &config)
     }
 }
 
@@ -342,11 +342,18 @@ fn outside_endpoint(
     Some(host.outside.as_ref()?.endpoint_of_instance(*own_port, nth))
 }
 
-/// Returns the listen address 0.0.0.0, or with `to_reach` 127.0.0.1; for a local host always its inventory address.
-pub(super) fn bind_address(host: &Host, to_reach: bool) -> String {
-    match (&host.connection, to_reach) {
-        (HostConnection::Local { .. }, _) => host.address.clone(),
-        (HostConnection::Ssh { .. }, false) => "0.0.0.0".to_owned(),
-        (HostConnection::Ssh { .. }, true) => "127.0.0.1".to_owned(),
+/// Returns the address on which services listen: 0.0.0.0 on an SSH host, and the inventory's address on a local one.
+pub(super) fn bind_address(host: &Host) -> String {
+    match &host.connection {
+        HostConnection::Local { .. } => host.address.clone(),
+        HostConnection::Ssh { .. } => "0.0.0.0".to_owned(),
+    }
+}
+
+/// Returns the address at which a host reaches itself: 127.0.0.1 on an SSH host, the inventory's on a local one.
+pub(super) fn own_address(host: &Host) -> String {
+    match &host.connection {
+        HostConnection::Local { .. } => host.address.clone(),
+        HostConnection::Ssh { .. } => "127.0.0.1".to_owned(),
     }
 }

@@ -39,7 +39,7 @@ pub struct RoleMoves {
     pub fixed: bool,
 }
 
-/// The moves of data by role.
+/// The planned driver changes that move data and votes between members, by role.
 pub type MovesByRole = BTreeMap<RoleRef, RoleMoves>;
 
 /// A line of the hosts' list of unfinished moves: a role, its moves, and members that start empty with their refill.

@@ -134,7 +134,7 @@ pub fn scaling_stages(
     stages
 }
 
-/// Returns the stages in which members leave whose removal other roles must know of first; empty if there are none.
+/// Returns the stages that remove a role's leaving members if other roles must be told first; else none.
 /// A stage for each service that needs this one comes before: its open data would keep the members from handing theirs
 /// over.
 fn announced_leave_stages(
@@ -216,7 +216,7 @@ fn leave_and_join_stage(
     })
 }
 
-/// Adds a stage that changes one role, and returns the placement after it.
+/// Appends a stage that changes one role to the placement `next`; returns that placement without joins and leaves.
 fn push_stage(
     stages: &mut Vec<ScalingStage>,
     current_placement: &Placement,
@@ -276,13 +276,13 @@ fn roles_in_order(placement: &Placement) -> Vec<RoleRef> {
 /// Whether the members of a role join and leave one at a time, since they are listed in each other's files.
 fn changes_one_by_one(catalog: &Catalog, role: &RoleRef) -> bool {
     let role_spec = catalog.role_spec(&role.service, &role.role);
-    role_spec.is_some_and(|spec| spec.join_rules().is_some())
+    role_spec.is_some_and(|spec| spec.scalable_static_quorum().is_some())
 }
 
 /// Whether the members of a role join and leave with a vote in a list that the service itself keeps.
 fn has_voter_list(catalog: &Catalog, role: &RoleRef) -> bool {
     let role_spec = catalog.role_spec(&role.service, &role.role);
-    role_spec.is_some_and(|spec| spec.voter_list().is_some())
+    role_spec.is_some_and(|spec| spec.scalable_dynamic_quorum().is_some())
 }
 
 #[cfg(test)]

@@ -201,7 +201,7 @@ pub(super) fn fixed_secret_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     problems
 }
 
-/// Returns the secrets that each reachable host keeps.
+/// Parses the stored secrets of each reachable host; those of a host with a missing or damaged file are empty.
 pub(super) fn secrets_of_hosts<'a>(
     cluster: &'a Cluster,
     facts: &'a Facts,

@@ -13,7 +13,7 @@ use crate::plan_input::{PlanError, PlanInput};
 use crate::planning_context::{planned_placement, with_render_context};
 use crate::render_context::RenderContext;
 
-/// A port of an instance in the phase `closed`, with what a stranger can do there.
+/// An instance's port once security is fully on (`closed`), with what anyone can still do there without credentials.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PortExposure {
     /// The instance.
@@ -26,7 +26,7 @@ pub struct PortExposure {
     pub stays_open: Option<String>,
 }
 
-/// Lists all ports that the cluster has in the phase `closed`, whatever its phase is now.
+/// Lists all ports that the cluster would have with security fully on (`closed`), each with what stays open there.
 ///
 /// # Errors
 /// When a template can't be rendered.

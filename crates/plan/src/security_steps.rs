@@ -85,7 +85,7 @@ fn steps_from(
     steps
 }
 
-/// Returns the phase at which a plan ends; it stops before a step that locks out programs, unless that is finalized.
+/// Returns the security phase at which a plan ends; it stops before locking programs out, unless `action` finalizes.
 fn goal_phase(
     recorded: &SecurityRecord,
     switch: SecuritySwitch,
@@ -127,7 +127,7 @@ fn state_after_phase_step(
     })
 }
 
-/// Returns the state after the next step that replaces the authority; `None` if no such step is due.
+/// Returns the state after the next step of a CA replacement (trust new, issue with new, drop old); else `None`.
 fn state_after_authority_step(
     state: &SecurityState,
     wanted: &ClusterSecurity,
@@ -222,7 +222,7 @@ pub fn security_change_refusal(reason: &str, help: &str) -> Problem {
     .with_help(help)
 }
 
-/// Returns the security record that hosts have during a phase of a plan: its state and the previous one.
+/// Builds the security record for hosts from the cluster's security state and, during a step, its previous state.
 pub(super) fn security_record_during(security: &ClusterSecurity) -> SecurityRecord {
     SecurityRecord {
         state: security.state.clone(),

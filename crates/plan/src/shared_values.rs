@@ -85,7 +85,7 @@ impl RenderContext<'_> {
         members.cloned().unwrap_or_default()
     }
 
-    /// Returns the leaving members as templates read them (`leaving`), for roles whose removal others must know of.
+    /// Returns a service's leaving members by role for templates, only for roles whose removal others must know of.
     pub(super) fn leaving_members(
         &self,
         service_context: &ServiceContext<'_>,
@@ -164,7 +164,7 @@ impl RenderContext<'_> {
         values.collect()
     }
 
-    /// Returns all services as templates on a host read them (`services`).
+    /// Returns the template values of all services by name (`services`), including the own one, as seen on a host.
     pub(super) fn other_services(&self, host: &Host) -> BTreeMap<String, OtherServiceValues> {
         let mut services = BTreeMap::new();
         for name in self.cluster.services.keys() {
@@ -175,7 +175,7 @@ impl RenderContext<'_> {
         services
     }
 
-    /// Returns a service as templates on a host read it; `None` if the catalog has no such service.
+    /// Returns a service's template values on a host: version, settings, package, user, members; `None` if unknown.
     fn other_service(&self, name: &ServiceName, host: &Host) -> Option<OtherServiceValues> {
         let folder = self.catalog.service_folder(name)?;
         let service = self.cluster.services.get(name)?;

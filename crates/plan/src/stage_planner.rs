@@ -18,7 +18,8 @@ use crate::initialized_data::InitializedData;
 use crate::missing_data;
 use crate::model::{Batch, RoleRef, Step, UnitChange, Wave};
 use crate::operations::clean_up::{
-    push_final_operation, push_final_records, push_move_record_removal, push_unused_package_removal,
+    FinalRecordUpdate, push_final_operation, push_final_records, push_move_record_removal,
+    push_unused_package_removal,
 };
 use crate::operations::data_lists::{DataFolderLists, push_data_folder_records};
 use crate::operations::host_preparation::{push_host_preparation, record_texts};
@@ -36,11 +37,11 @@ use crate::placement::Placement;
 use crate::plan_input::{PackageTrees, PlanError, PlanInput};
 use crate::planning_context::desired_instances;
 use crate::previous_state;
-use crate::records::new_records;
+use crate::records::{RecordContents, StageBoundary, new_records};
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 use crate::scaling_stages::ScalingStage;
-use crate::start_stop::removal_batch;
+use crate::start_stop::{DataRemoval, removal_batch};
 
 /// Warns of an outage if a stage restarts members to scale a role from or to at most two members; else `None`.
 /// Of two members neither can do without the other, and of three the new one does not count until all know it.
@@ -130,13 +131,23 @@ pub(super) struct PlannedStage {
     pub(super) desired: Vec<DesiredInstance>,
 }
 
-/// Plans one stage; fails if `refused` has earlier problems, a change is not safe, or a preflight check fails.
+/// The render context and the hosts' packages from which the instances of a stage are planned.
+#[derive(Clone, Copy)]
+pub(super) struct StageSources<'a> {
+    /// The context in which templates are rendered.
+    pub(super) context: &'a RenderContext<'a>,
+    /// The package from which each host runs each service.
+    pub(super) trees: &'a PackageTrees,
+}
+
+/// Plans the waves of one stage; fails if `refused` has earlier problems, a change is unsafe, or a host check fails.
 pub(super) fn plan_stage(
     input: PlanInput<'_>,
-    (context, trees): (&RenderContext<'_>, &PackageTrees),
+    sources: StageSources<'_>,
     stage: &ScalingStage,
     mut refused: Vec<Problem>,
 ) -> Result<PlannedStage, PlanError> {
+    let StageSources { context, trees } = sources;
     let mut desired = desired_instances(input, context)?;
     let before = context_before_transition(input, context);
     let leaving = match refused.is_empty() {
@@ -214,8 +225,13 @@ fn stage_waves(
     let is_recorded = |name: &HostName| input.facts.get(name).is_some_and(|f| f.record.is_some());
     let hosts = input.cluster.hosts.iter();
     let known = hosts.filter(|(name, host)| !host.leaving || is_recorded(name));
-    let records = new_records(input, context.placement, &everybody, (known.clone(), false));
-    let records = record_texts(&records);
+    let known: Vec<_> = known.collect();
+    let contents = RecordContents {
+        placement: context.placement,
+        desired: &everybody,
+        hosts: &known,
+    };
+    let records = record_texts(&new_records(input, &contents, StageBoundary::Start));
     push_host_preparation(stage, &records, &mut found)?;
     push_replaced_host_shutdown(stage, &mut found);
     let mut previous = BTreeMap::new();
@@ -258,13 +274,22 @@ fn stage_waves(
         let staying: Vec<&DesiredInstance> = stage.desired.iter().collect();
         let known: Vec<_> = match stage.stage.is_final() {
             true => input.cluster.listed_hosts().collect(),
-            false => known.collect(),
+            false => known,
         };
-        let known = (known.into_iter(), true);
-        let last_records = new_records(input.after_transition(), &placement, &staying, known);
-        let records = (&records, &record_texts(&last_records));
-        let lists = (&initialized_data, &mut lists);
-        push_final_records(stage, title, records, lists, &mut found);
+        let contents = RecordContents {
+            placement: &placement,
+            desired: &staying,
+            hosts: &known,
+        };
+        let last_records = new_records(input.after_transition(), &contents, StageBoundary::End);
+        let last_records = record_texts(&last_records);
+        let update = FinalRecordUpdate {
+            title,
+            first_records: &records,
+            last_records: &last_records,
+            initialized_data: &initialized_data,
+        };
+        push_final_records(stage, update, &mut lists, &mut found);
     }
     for app in input.cluster.apps.keys() {
         found.move_behind_resources(app);
@@ -332,7 +357,7 @@ fn role_that_creates_data(context: &RenderContext<'_>, desired: &DesiredInstance
     }
 }
 
-/// Whether the records drop hosts: they leave the cluster, or were replaced and are clean.
+/// Whether any host must be removed from the records: it leaves the cluster, or was replaced and is clean.
 fn are_hosts_dropped_from_records(cluster: &Cluster) -> bool {
     let gone = |host: &HostReplacement| host.gone;
     cluster.leaving_hosts().next().is_some() || cluster.replaced.values().any(gone)
@@ -342,7 +367,7 @@ fn are_hosts_dropped_from_records(cluster: &Cluster) -> bool {
 fn leaving_host_cleanup(input: PlanInput<'_>) -> Vec<Batch> {
     let hosts = input.cluster.leaving_hosts();
     hosts
-        .filter_map(|(_, host)| removal_batch(input, host, false))
+        .filter_map(|(_, host)| removal_batch(input, host, DataRemoval::Delete))
         .collect()
 }
 
@@ -361,7 +386,7 @@ fn joins_single_member(
             .any(|guard| initialized_data.has_folder(guard))
 }
 
-/// Returns the context with the previous value of the setting that is migrated; `None` without a migration.
+/// Returns a render context in which the setting being migrated has its previous value; `None` without a migration.
 fn context_before_transition<'a>(
     input: PlanInput<'a>,
     context: &RenderContext<'a>,
@@ -410,7 +435,7 @@ pub(super) fn ordered_roles(input: PlanInput<'_>) -> Vec<RoleRef> {
     roles
 }
 
-/// If a data folder was added, lets the initialization steps that every data folder needs run again.
+/// Marks an instance's per-folder initialization steps to run again if it has a new, empty data folder.
 pub(super) fn repeat_init_for_new_folders(
     desired: &mut DesiredInstance,
     initialized_data: &InitializedData,

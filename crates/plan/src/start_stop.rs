@@ -148,14 +148,23 @@ pub fn plan_restart(input: PlanInput<'_>, selection: &InstanceSelection) -> Plan
     plan_in_sequence(input, view, waves)
 }
 
-/// Plans to stop the cluster and to remove everything that sdtd created on its hosts, except data if `keep_data`.
+/// Whether the data of a destroyed cluster are deleted or kept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DataRemoval {
+    /// They are deleted.
+    Delete,
+    /// They stay, with the record of what they belong to.
+    Keep,
+}
+
+/// Plans to stop the cluster and to remove all that sdtd created on its hosts; `removal` says whether data stay.
 /// It includes hosts that the inventory no longer lists.
 #[must_use]
-pub fn plan_destroy(input: PlanInput<'_>, keep_data: bool) -> Plan {
+pub fn plan_destroy(input: PlanInput<'_>, removal: DataRemoval) -> Plan {
     let view = cluster_view(input);
     let mut all = view.clone();
     all.members.extend(view.leaving.iter().cloned());
-    if !keep_data {
+    if removal == DataRemoval::Delete {
         // The data are deleted anyway, so don't wait long for an instance that waits for peers which have stopped.
         for role in &mut all.roles {
             role.stop_within = role.stop_within.min(END_WITHIN);
@@ -171,7 +180,7 @@ pub fn plan_destroy(input: PlanInput<'_>, keep_data: bool) -> Plan {
         ("remove from hosts that are not in the inventory", leaving),
         ("remove", staying),
     ] {
-        let batch_of_host = |host: &Host| removal_batch(input, host, keep_data);
+        let batch_of_host = |host: &Host| removal_batch(input, host, removal);
         let mut wave = empty_wave(title);
         wave.batches = hosts.into_iter().filter_map(batch_of_host).collect();
         if !wave.batches.is_empty() {
@@ -182,13 +191,17 @@ pub fn plan_destroy(input: PlanInput<'_>, keep_data: bool) -> Plan {
     plan
 }
 
-/// Returns the batch that removes the cluster from a host, except data if `keep_data`; `None` if nothing is left there.
-pub(super) fn removal_batch(input: PlanInput<'_>, host: &Host, keep_data: bool) -> Option<Batch> {
+/// Returns the batch that removes the cluster from a host, with or without its data; `None` if there are no steps.
+pub(super) fn removal_batch(
+    input: PlanInput<'_>,
+    host: &Host,
+    removal: DataRemoval,
+) -> Option<Batch> {
     let because = match host.leaving {
         true => "the host is no longer in the inventory",
         false => "the cluster is being destroyed",
     };
-    let steps = removal_steps(input, host, keep_data);
+    let steps = removal_steps(input, host, removal == DataRemoval::Keep);
     (!steps.is_empty()).then(|| Batch {
         host: host.name.clone(),
         instance: None,
@@ -260,7 +273,7 @@ fn removal_steps(input: PlanInput<'_>, host: &Host, keep_data: bool) -> Vec<Step
     }));
     let is_named = |step: &Step| matches!(step, Step::Remove { path, .. } if data.contains(path));
     steps.extend(removed.into_iter().filter(|step| !is_named(step)));
-    let trees = packages::cluster_packages_in_store((input.cluster, input.catalog), facts);
+    let trees = packages::cluster_packages_in_store(input.cluster, input.catalog, facts);
     steps.extend(trees.map(|tree| Step::Remove {
         path: format!("{}/{tree}", paths.package_store()),
         data: false,
@@ -418,7 +431,7 @@ fn empty_wave(title: &str) -> Wave {
     }
 }
 
-/// Adds a wave with these batches of a role, if there are any.
+/// Appends a wave titled `<what> <role>` with these batches; does nothing if there are none.
 fn push_wave(waves: &mut Vec<Wave>, what: &str, role: &RoleView, batches: Vec<Batch>) {
     if !batches.is_empty() {
         let title = format!("{what} {}", role.role);

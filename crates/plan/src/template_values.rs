@@ -18,10 +18,10 @@ use crate::finalization::pinned_settings;
 use crate::host_paths::HostPaths;
 use crate::model::{InstanceView, RoleRef};
 use crate::packages;
-use crate::render_context::{RenderContext, ServiceContext, bind_address};
+use crate::render_context::{RenderContext, ServiceContext, bind_address, own_address};
 
 impl RenderContext<'_> {
-    /// Returns the values that all templates of an instance can read.
+    /// Builds an instance's template values: cluster, host, service, instance, paths, security, members and more.
     pub(super) fn template_values(
         &self,
         service_context: &ServiceContext<'_>,
@@ -104,14 +104,14 @@ impl RenderContext<'_> {
         dependents
     }
 
-    /// Returns the host of an instance as templates read it (`host`).
+    /// Returns the template values `host`: name, addresses, rack, architecture, memory and number of CPUs.
     fn host_values(&self, host: &Host) -> HostValues {
         let facts = self.facts.get(&host.name);
         HostValues {
             name: host.name.to_string(),
             address: host.address.clone(),
-            bind: bind_address(host, false),
-            own: bind_address(host, true),
+            bind: bind_address(host),
+            own: own_address(host),
             rack: host.rack.clone().unwrap_or_default(),
             arch: facts.map(|f| f.arch.to_string()).unwrap_or_default(),
             memory_mb: self.host_memory_mb(&host.name),
@@ -119,7 +119,7 @@ impl RenderContext<'_> {
         }
     }
 
-    /// Returns the service of an instance as templates read it (`service`), with the upstream keys for its host.
+    /// Returns the template values `service`: name, version, user, settings, and `config:` with the host's overrides.
     fn service_values(
         &self,
         service_context: &ServiceContext<'_>,

@@ -15,7 +15,7 @@ use crate::finalization::{
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 
-/// Returns how a driver raises a service's features, and to which level; `None` until its version is finalized.
+/// Returns a service's rule for raising feature levels and the target level; `None` until its version is finalized.
 /// Also `None` if there is nothing to raise. `not_finalized` has the services whose version is not finalized.
 #[must_use]
 pub fn feature_raise_after_finalization<'a>(
@@ -217,7 +217,7 @@ pub fn version_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     all
 }
 
-/// Describes the versions that a plan changes.
+/// Returns a notice for each service whose recorded version differs from the wanted one, with how to keep the old one.
 /// A service without a version in the inventory follows the newest that this sdtd knows.
 fn version_change_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = Vec::new();

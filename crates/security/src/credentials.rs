@@ -28,7 +28,7 @@ const IDENTITY_LIFE: u64 = 90 * DAY;
 /// Why certificates or keys can't be parsed.
 type TlsSetupError = Box<dyn std::error::Error + Send + Sync>;
 
-/// The certificate of sdtd itself, with the authorities that it trusts.
+/// sdtd's TLS client certificate and key, with the certificates of the authorities that it trusts.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct ClientIdentity {
     /// The certificate with the subject `CN=sdtd`, and its key.
@@ -136,7 +136,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Issues sdtd's certificate for a cluster in this state. If that fails, each TLS connection fails with the reason.
+    /// Keeps the secrets, and issues sdtd's client certificate if the cluster has TLS; an error is kept for later use.
     #[must_use]
     pub fn new(secrets: ClusterSecrets, state: &SecurityState) -> Self {
         let identity = (!state.authorities.is_empty()).then(|| {

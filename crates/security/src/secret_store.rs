@@ -32,7 +32,7 @@ pub fn forbid_core_files() {
     );
 }
 
-/// The place of a cluster's secrets, with what it held when it was last read.
+/// Reads and saves a cluster's secrets, in a file or through the user's commands, and remembers what was last stored.
 #[derive(Clone)]
 pub struct SecretStore {
     source: SecretsSource,
@@ -52,7 +52,7 @@ impl SecretStore {
         })
     }
 
-    /// Returns the secrets as they are stored.
+    /// Returns the secrets as they were last read or saved, without reading them again.
     #[must_use]
     pub fn secrets(&self) -> &ClusterSecrets {
         &self.stored
@@ -217,7 +217,7 @@ fn split_path(path: &Path) -> (&Path, &str) {
     )
 }
 
-/// Returns a problem with the secrets at this place.
+/// Returns a `SecretsUnusable` problem that names the secrets' file or command, the cause, and what to do.
 fn secrets_problem(source: &SecretsSource, cause: impl std::fmt::Display, help: &str) -> Problem {
     Problem::new(
         ErrorCode::SecretsUnusable,

@@ -16,7 +16,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Returns the commands of the installed shells that a host's `sh` may be, such as `busybox sh`.
+/// Tries `dash`, `busybox sh` and `bash --posix`; returns the commands that work, plus `sh` unless that is dash.
 #[must_use]
 pub fn installed_shells() -> Vec<Vec<&'static str>> {
     let sh = fs::canonicalize("/bin/sh").unwrap();
@@ -202,19 +202,19 @@ impl ShellTest {
         command
     }
 
-    /// Starts a script.
+    /// Starts a script in the test's folder and shell, with its output piped, and does not wait for it.
     #[must_use]
     pub fn start(&self, script: &str) -> Child {
         self.command(script).spawn().unwrap()
     }
 
-    /// Runs a script to its end.
+    /// Runs a script in the test's folder and shell, waits for it, and returns its exit code and output.
     #[must_use]
     pub fn run(&self, script: &str) -> ScriptOutput {
         ScriptOutput::of(self.start(script))
     }
 
-    /// Runs a script that reads a text from its standard input.
+    /// Runs a script with `input` on its standard input, waits for it, and returns its exit code and output.
     #[must_use]
     pub fn run_with_input(&self, script: &str, input: &str) -> ScriptOutput {
         let mut child = self.command(script).stdin(Stdio::piped()).spawn().unwrap();

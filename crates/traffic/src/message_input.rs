@@ -130,7 +130,7 @@ impl MessageInput {
         Ok(())
     }
 
-    /// Counts a message and hands it to the feeder with its chosen partition.
+    /// Hands a message to the feeder with its chosen partition, counts it as sent, and restarts a late schedule.
     fn queue_message(&mut self, message: ParsedMessage) {
         let partition = match self.partition {
             PartitionChoice::ByKey => None,

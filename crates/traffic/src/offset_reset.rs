@@ -52,7 +52,7 @@ impl OffsetChange {
     }
 }
 
-/// Plans a group's new offsets, clamped to each partition's log; fails if any partition's leader does not answer.
+/// Asks the leaders and computes a group's new offsets, clamped to each log; fails if a leader does not answer.
 /// Leaves out partitions without an offset to shift or to copy.
 ///
 /// # Errors

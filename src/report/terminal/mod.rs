@@ -30,7 +30,7 @@ pub struct TerminalReporter {
 }
 
 impl std::fmt::Debug for TerminalReporter {
-    /// Shows only the output.
+    /// Formats the reporter for debugging, with its `output` as the only field.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Terminal")
             .field("out", &self.output)
@@ -56,7 +56,7 @@ impl TerminalReporter {
         Self::with_rows(ProgressRows::on_target(target, &output), output, level)
     }
 
-    /// Creates a live view that uses these rows.
+    /// Creates a reporter that shows progress in `rows`, and writes finished lines to `output` at this verbosity.
     fn with_rows(rows: ProgressRows, output: Output, level: Verbosity) -> Self {
         let formatter = EventFormatter::new(level, OutputLayout::Live);
         Self {
@@ -130,7 +130,7 @@ impl TerminalReporter {
         }
     }
 
-    /// Removes all rows, and adds the status row of a new phase.
+    /// Removes all live rows, resets the counter of hosts or checks, and shows a status row that says `working`.
     fn begin_phase(&mut self) {
         self.clear_rows();
         self.counted = 0;
@@ -144,7 +144,7 @@ impl TerminalReporter {
         self.set_row(RowKey::Status, RowStyle::Spinner, "", &text);
     }
 
-    /// Shows how far a package is downloaded or built in a row of its own, and removes the status row.
+    /// Shows the progress of a package's download or build, or of a backup, in its own row; removes the status row.
     fn update_package(&self, package: &str, doing: &str, done: u64, total: Option<u64>) {
         self.rows.remove_row(&RowKey::Status);
         let key = RowKey::Package(package.to_owned());
@@ -185,7 +185,8 @@ impl TerminalReporter {
         self.set_row(RowKey::Status, RowStyle::Title, wave, &text);
     }
 
-    /// Shows a host's last step in its row, or removes the row if its batch has ended. Also updates the wave's row.
+    /// Shows a host's last step in its row, or removes the row if its batch has ended; also drops its wait rows.
+    /// Then it updates the wave's row.
     fn update_step(&mut self, wave: &str, host: &HostName, step: &str) {
         let key = RowKey::Host(host.clone());
         let at = format!("@{host}");
@@ -199,7 +200,7 @@ impl TerminalReporter {
         self.update_wave(wave);
     }
 
-    /// Removes the rows of a finished wave, with those of its hosts and waits.
+    /// Removes the status row of a finished wave, and the live rows of its hosts and waits.
     fn end_wave(&mut self, wave: &str) {
         self.remove_waits(|of, _| of == wave);
         let progress = self.formatter.progress();
@@ -227,7 +228,7 @@ impl TerminalReporter {
             .remove_rows_if(|key| matches!(key, RowKey::Waiting(..)) && !waits.contains_key(key));
     }
 
-    /// Removes all rows.
+    /// Removes all live rows from the terminal, and forgets the waits that they showed.
     fn clear_rows(&mut self) {
         self.waits.clear();
         self.rows.remove_rows_if(|_| true);

@@ -45,7 +45,7 @@ pub(super) enum RowStyle {
 /// The progress bar of each live row.
 type ProgressBars = BTreeMap<RowKey, ProgressBar>;
 
-/// The live rows at the bottom of the terminal.
+/// The spinners and progress bars that are redrawn at the bottom of the terminal, by key, with their animation thread.
 pub(super) struct ProgressRows {
     multi: MultiProgress,
     bars: Arc<Mutex<ProgressBars>>,
@@ -61,7 +61,7 @@ impl ProgressRows {
         rows
     }
 
-    /// Creates rows on another target. Without an animating thread, they only change with events.
+    /// Creates an empty set of live rows that draws to `target`, in color if `output` is; no thread animates them.
     pub fn on_target(target: ProgressDrawTarget, output: &Output) -> Self {
         let multi = MultiProgress::with_draw_target(target);
         Self {
@@ -84,7 +84,7 @@ impl ProgressRows {
         self.multi.suspend(write)
     }
 
-    /// Creates a row, or changes its text. Does nothing for a new host if there are 12 rows of hosts.
+    /// Creates or updates a live row's name, text and spinner or bar; does nothing for a new host if 12 are shown.
     pub fn set_row(&self, key: RowKey, style: RowStyle, name: String, text: String) {
         let Some(bar) = self.find_or_add_bar(key) else {
             return;
@@ -126,7 +126,7 @@ impl ProgressRows {
         Some(bar)
     }
 
-    /// Returns the template of a progress bar for a layout.
+    /// Returns the `indicatif` style that draws a title, spinner or byte progress row, in color if the output has it.
     fn bar_style(&self, style: RowStyle) -> ProgressStyle {
         let template = match (style, self.colour) {
             (RowStyle::Title, false) => "{spinner} {prefix}{elapsed:>4}  {wide_msg}",
@@ -148,7 +148,7 @@ impl ProgressRows {
             .tick_chars("⠋⠙⠹⠸⠼⠴⠦⠧⠇⠏ ")
     }
 
-    /// Removes a row.
+    /// Removes the live row with this key from the terminal, if there is one.
     pub fn remove_row(&self, key: &RowKey) {
         let bar = lock_bars(&self.bars).remove(key);
         if let Some(bar) = bar {

@@ -65,7 +65,7 @@ impl Seen {
         let done = self
             .host
             .remote
-            .run_steps(&places, (1, steps), &mut tell)
+            .run_steps(&places, 1, steps, &mut tell)
             .await;
         done.unwrap_or_else(|e| panic!("{}: {e}", self.host.kind));
         for (n, answer) in answers {
@@ -186,7 +186,7 @@ impl Seen {
         let done = self
             .host
             .remote
-            .run_steps(&self.host.places(), (1, &steps), &mut tell)
+            .run_steps(&self.host.places(), 1, &steps, &mut tell)
             .await;
         done.unwrap_or_else(|e| panic!("{}: {e}", self.host.kind));
         assert!(bad.is_empty(), "{script}: {bad:?}");
@@ -206,7 +206,7 @@ impl Seen {
         let done = self
             .host
             .remote
-            .run_steps(&self.host.places(), (1, &steps), &mut |_, _| {})
+            .run_steps(&self.host.places(), 1, &steps, &mut |_, _| {})
             .await;
         done.unwrap_or_else(|e| panic!("{}: {e}", self.host.kind));
         self.host.remote.close().await;

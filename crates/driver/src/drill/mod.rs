@@ -27,7 +27,7 @@ pub trait LoadTest: Send + Sync {
         load: &LoadSpec,
     ) -> Result<Box<dyn PreparedLoad>, Problem>;
 
-    /// Waits for a healthy service, reads a load's topic with each replica made leader, and returns the verdict.
+    /// Waits for a healthy service, makes each replica leader in turn, and checks the topic against the load's record.
     ///
     /// # Errors
     /// When there is no record of the load, or the service does not answer. Lost messages are no error: the verdict
@@ -62,7 +62,7 @@ pub struct LoadSpec {
     pub may_lose: bool,
 }
 
-/// A load that is ready to start. It no longer needs the connections that were used to prepare it.
+/// A load test (a producer and a consumer) that is ready to run, independent of the connections that prepared it.
 #[async_trait]
 pub trait PreparedLoad: Send {
     /// Returns the event that reports the start: the load's ID, topic, partitions and rate.
@@ -101,7 +101,7 @@ pub struct LoadSummary {
     pub took_ms: u64,
 }
 
-/// The finished load to check, and the criteria for a good verdict.
+/// The parameters for judging a finished load test: its record file, the fault's time, and the criteria for passing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadCheck {
     /// The record of the finished load.

@@ -202,7 +202,7 @@ pub fn create_record_file(path: &Path, header: &LoadRecordHeader) -> io::Result<
     Ok(file)
 }
 
-/// Writes received entries to the record file, flushing and counting small groups, until all senders are dropped.
+/// Appends received entries to the record file in synced groups and updates `counters`, until all senders are dropped.
 ///
 /// # Errors
 /// When the file can't be written. `counters.broken` is then set, so that the other threads notice.

@@ -24,21 +24,23 @@ use super::package_upload::PackageUpload;
 use super::step_result::{HookResult, StepResult};
 use super::step_script::HostStatePaths;
 
-/// Answers for a port, from the cluster's state, the host, the port and the text sent; `None` if nothing listens.
+/// A test's callback that answers a request to a fake host's port; it returns `None` if nothing listens there.
+/// It gets the cluster's state, the host, the port and the text sent.
 pub type PortResponder =
     Arc<dyn Fn(&FakeCluster, &HostName, u16, &str) -> Option<String> + Send + Sync>;
 
-/// Returns a hook's result, from the cluster's state, the host and the hook's path.
+/// A test's callback that gives a hook's result on a fake host, from the cluster's state, the host and the hook's path.
 pub type HookResponder = Arc<dyn Fn(&FakeCluster, &HostName, &str) -> HookResult + Send + Sync>;
 
-/// Decides whether a step fails, from the cluster's state before the step, the host and the step.
+/// A test's callback that injects a fault into a step on a fake host; it returns `None` to let the step run.
+/// It gets the cluster's state before the step, the host and the step.
 pub type StepFault =
     Arc<dyn Fn(&FakeCluster, &HostName, &Step) -> Option<StepFaultKind> + Send + Sync>;
 
-/// Called when a unit starts, to change the host's state as the started service would.
+/// A test's callback for each start or restart of a unit, which changes the fake host's state as the service would.
 pub type UnitStarter = Arc<dyn Fn(&mut FakeHostState, &HostName, &str) + Send + Sync>;
 
-/// The way in which a step fails on a fake host.
+/// A fault injected into a step on a fake host: the step fails, or the connection breaks before or after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StepFaultKind {
     /// The step reports a failure; nothing was changed.
@@ -49,7 +51,7 @@ pub enum StepFaultKind {
     LostAfter,
 }
 
-/// The state of all fake hosts of a test, and the functions that answer for their ports and hooks.
+/// The state of all fake hosts of a test, the log of their steps, and callbacks for ports, hooks and faults.
 #[derive(Default)]
 pub struct FakeCluster {
     /// The hosts.
@@ -290,7 +292,8 @@ impl FakeHost {
     pub fn run_steps(
         &self,
         state_paths: &HostStatePaths,
-        (first, steps): (usize, &[Step]),
+        first: usize,
+        steps: &[Step],
         report: &mut (dyn FnMut(usize, StepResult) + Send),
     ) -> Result<(), HostError> {
         for (offset, step) in steps.iter().enumerate() {
@@ -314,7 +317,7 @@ impl FakeHost {
                 }
                 _ => {}
             }
-            let refused = hook_failure(&cluster, &self.host, step);
+            let refused = run_one_time_hook(&cluster, &self.host, step);
             cluster.done.push(format!("{}: {step}", self.host));
             let starter = cluster.starter.clone();
             let Some(state) = cluster.hosts.get_mut(&self.host) else {
@@ -369,7 +372,7 @@ impl FakeHost {
         Ok(sent)
     }
 
-    /// Opens a stream to a fake port, which answers one request.
+    /// Opens an in-memory stream on which the test's responder answers one request; fails if nothing listens there.
     ///
     /// # Errors
     /// When nothing listens there or the host is off.
@@ -399,7 +402,7 @@ impl FakeHost {
         Ok(Box::pin(near))
     }
 
-    /// Returns what the test's function answers for a hook, or success if there is none.
+    /// Returns the result that the test's hook callback gives for an instance's hook; exit code 0 without a callback.
     #[must_use]
     pub fn run_hook(&self, member: &InstanceView, hook: &str) -> HookResult {
         let cluster = self.lock_cluster();
@@ -465,7 +468,7 @@ impl FakeHost {
         running_host(&self.lock_cluster(), &self.host).map(|_| ())
     }
 
-    /// Imitates scripts that reboot the host, report its boot, find damaged packages or fail. Others only succeed.
+    /// Fakes a script by its text: reboots the host, prints its boot count or a damaged file, or fails; else exits 0.
     ///
     /// # Errors
     /// When the host is off, or its commands are cut off.
@@ -518,7 +521,7 @@ impl FakeHost {
     }
 }
 
-/// Returns the host's own name with its address; empty if the host can't resolve it.
+/// Returns a map from the fake host's own name to `127.0.1.1`; empty if the host can't resolve its name.
 fn hostname_entry(state: &FakeHostState, host: &HostName) -> BTreeMap<String, String> {
     let hosts = state.files.get("/etc/hosts");
     let line = format!("127.0.1.1 {host}");
@@ -556,7 +559,7 @@ fn clone_pair<K: Clone, V: Clone>((key, value): (&K, &V)) -> (K, V) {
 }
 
 /// Runs the hook of a one-time step that is not done yet; returns the step's result if the hook fails, else `None`.
-fn hook_failure(cluster: &FakeCluster, host: &HostName, step: &Step) -> Option<StepResult> {
+fn run_one_time_hook(cluster: &FakeCluster, host: &HostName, step: &Step) -> Option<StepResult> {
     let Step::Once { hook, marker, .. } = step else {
         return None;
     };

@@ -163,7 +163,7 @@ impl FakeHostState {
         }
     }
 
-    /// Sets `vm.swappiness`, the only kernel setting of fake hosts, if it has the expected value.
+    /// Changes the fake `vm.swappiness` from `before` to `after`; `Ok` if it is that already, `Stale` if it is neither.
     fn set_sysctl(&mut self, before: &str, after: &str) -> StepResult {
         let now = self.swappiness.map(|n| n.to_string()).unwrap_or_default();
         if now == after {
@@ -219,7 +219,8 @@ impl FakeHostState {
         }
     }
 
-    /// Writes, replaces or removes the marked block `name` in a file.
+    /// Writes the marked block `name` into a fake file, or removes it for `None`; `Stale` if its markers are broken.
+    /// Creates the file if it is missing.
     fn replace_block(&mut self, path: &str, name: &str, after: Option<&str>) -> StepResult {
         let empty_file = || FileFact {
             text: String::new(),
@@ -271,7 +272,7 @@ impl FakeHostState {
             && (self.store.is_empty() || !"/opt/sdtd/store/".starts_with(&below))
     }
 
-    /// Removes a path with everything below it, its units and packages too; returns whether there was anything.
+    /// Removes a fake path with all below it, also units and packages, and updates the ledger; true if it existed.
     fn remove_path(&mut self, state_paths: &HostStatePaths, path: &str) -> bool {
         let below = format!("{path}/");
         let is_inside = |p: &str| p == path || p.starts_with(&below);
@@ -311,7 +312,7 @@ fn changed_if(yes: bool) -> StepResult {
     }
 }
 
-/// Returns an empty file with this owner.
+/// Returns an empty fake file with this owner and mode `0644`.
 fn empty_file(owner: String) -> FileFact {
     FileFact {
         text: String::new(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::assignable::{AssignableBroker, AssignedPartition, AssignmentGoal};
 
-/// A partition with the brokers that have its replicas now, and those chosen to have them.
+/// A partition during the assignment: its current and its chosen brokers, and how many racks or hosts it must span.
 pub(super) struct PartitionAssignment<'a> {
     /// The partition as it is now.
     pub(super) given: &'a AssignedPartition,
@@ -104,7 +104,7 @@ impl<'a> AssignmentState<'a> {
         self.ids.binary_search(&id).ok()
     }
 
-    /// Whether at least two brokers are in the same rack or on the same host, so that replicas must be kept apart.
+    /// Whether at least two of the brokers that stay are in the same rack or on the same host.
     pub(super) fn has_shared_units(&self) -> bool {
         self.units < self.ids.len()
     }
@@ -122,7 +122,7 @@ impl<'a> AssignmentState<'a> {
         self.held[slot].len()
     }
 
-    /// Returns the lowest and the highest number of replicas that a broker has in an even assignment.
+    /// Returns the average number of replicas per broker, rounded (down, up): the bounds of an even assignment.
     pub(super) fn even_loads(&self) -> (usize, usize) {
         let total: usize = self.held.iter().map(Vec::len).sum();
         let brokers = self.ids.len().max(1);
@@ -152,7 +152,7 @@ impl<'a> AssignmentState<'a> {
         count_distinct(self.parts[n].chosen.iter().map(|s| self.unit[*s]))
     }
 
-    /// Whether partition `n` has a replica in the same rack or host as a broker, ignoring that on `without`.
+    /// Whether a chosen replica of partition `n` is in the rack or host of broker `slot`, ignoring `without`.
     pub(super) fn shares_unit(&self, n: usize, slot: usize, without: Option<usize>) -> bool {
         let unit = self.unit[slot];
         let mut other_slots = self.parts[n].chosen.iter().filter(|s| Some(**s) != without);
@@ -197,7 +197,7 @@ fn replica_list(part: &PartitionAssignment<'_>) -> Vec<usize> {
     list
 }
 
-/// Returns a name for the broker's rack or host, or one for the broker alone if neither is known.
+/// Returns the key of a broker's failure domain: `unit RACK_OR_HOST`, or `broker ID` if neither is known.
 fn unit_name(broker: &AssignableBroker) -> String {
     match &broker.unit {
         Some(unit) => format!("unit {unit}"),

@@ -9,7 +9,7 @@
 use std::ops::RangeInclusive;
 
 use super::assignment_state::AssignmentState;
-use super::even::best_shift;
+use super::even::{ShiftRestriction, best_shift};
 use super::shift_edges::{ReplicaShift, ShiftEdges};
 
 /// The cost of a broker with too many or too few replicas, which exceeds that of any chain of moves.
@@ -96,7 +96,7 @@ fn edge_cost(
     edges.cheapest_cost(from, to)
 }
 
-/// Finds a cycle of brokers along which moving replicas has a negative cost; `None` if there is none.
+/// Finds a cycle of broker slots along which moving replicas saves copies or evens out loads; `None` if there is none.
 fn find_saving_cycle(
     assignment: &AssignmentState<'_>,
     edges: &ShiftEdges,
@@ -158,7 +158,7 @@ fn cycle_among_predecessors(before: &[usize]) -> Option<Vec<usize>> {
     None
 }
 
-/// Moves one replica along each edge of a cycle. If one can't be moved, undoes all and returns `false`.
+/// Moves a replica between each two brokers of a cycle; if one can't be moved, undoes all and returns `false`.
 fn apply_cycle(
     assignment: &mut AssignmentState<'_>,
     edges: &mut ShiftEdges,
@@ -175,8 +175,16 @@ fn apply_cycle(
     for ((from, to), cost) in pairs.into_iter().zip(costs) {
         let used: Vec<usize> = done.iter().map(|shift| shift.partition).collect();
         let found = cost.and_then(|cost| {
-            let fresh = best_shift(assignment, from, to, Some((cost, &used)));
-            fresh.or_else(|| best_shift(assignment, from, to, Some((cost, &[]))))
+            let unused = ShiftRestriction {
+                cost,
+                excluded: &used,
+            };
+            let any = ShiftRestriction {
+                cost,
+                excluded: &[],
+            };
+            let fresh = best_shift(assignment, from, to, Some(unused));
+            fresh.or_else(|| best_shift(assignment, from, to, Some(any)))
         });
         let Some(partition) = found else {
             for shift in done.into_iter().rev() {

@@ -28,7 +28,7 @@ pub(super) fn even_out_loads(assignment: &mut AssignmentState<'_>, edges: &mut O
     }
 }
 
-/// Returns the next move from a fuller to an emptier broker; `None` if none would help.
+/// Returns a replica move that brings brokers' replica counts closer to `least..=most`; `None` if none would help.
 fn next_shift(
     assignment: &AssignmentState<'_>,
     edges: Option<&ShiftEdges>,
@@ -82,14 +82,23 @@ fn next_shift(
     None
 }
 
+/// Limits the search for a partition to move: the move must have a given cost, and some partitions are excluded.
+#[derive(Clone, Copy)]
+pub(super) struct ShiftRestriction<'a> {
+    /// The cost that the move must have: the change in replicas to copy.
+    pub(super) cost: i32,
+    /// The indexes of partitions that must not be chosen.
+    pub(super) excluded: &'a [usize],
+}
+
 /// Returns the index of the best partition to move from slot `from` to slot `to`; `None` if none can be moved.
-/// `at` restricts the choice to a given cost and excludes partitions. The cheapest move wins, then the one that
+/// `restriction` limits the choice, if it is given. The cheapest move wins, then the one that
 /// spreads replicas over more racks, then the topic that is spread worst, then what evens out the bytes.
 pub(super) fn best_shift(
     assignment: &AssignmentState<'_>,
     from: usize,
     to: usize,
-    at: Option<(i32, &[usize])>,
+    restriction: Option<ShiftRestriction<'_>>,
 ) -> Option<usize> {
     let steps = assignment
         .load_of(from)
@@ -98,7 +107,7 @@ pub(super) fn best_shift(
     let ideal = assignment.bytes[from].saturating_sub(assignment.bytes[to]) / steps;
     let rank_move = |n: usize| {
         let cost = assignment.shift_cost(n, from, to)?;
-        if at.is_some_and(|(wanted, used)| wanted != cost || used.contains(&n)) {
+        if restriction.is_some_and(|only| only.cost != cost || only.excluded.contains(&n)) {
             return None;
         }
         let part = &assignment.parts[n];
@@ -109,7 +118,7 @@ pub(super) fn best_shift(
         Some((cost, !parted, worse, part.given.bytes.abs_diff(ideal), n))
     };
     let held_partitions = &assignment.held[from];
-    if at.is_none() && held_partitions.len() > SAMPLE {
+    if restriction.is_none() && held_partitions.len() > SAMPLE {
         let sample = held_partitions
             .iter()
             .step_by(held_partitions.len().div_ceil(SAMPLE));

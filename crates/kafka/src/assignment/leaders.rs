@@ -29,7 +29,7 @@ pub(super) fn even_out_leaders(
     while hand_over_leaderships(lists, &mut led, &mut count) {}
 }
 
-/// Moves leaderships from brokers with many to brokers with at least two fewer. Returns whether any moved.
+/// Reorders replica `lists` to even out preferred leaders, and updates `led` and `count`; returns whether any changed.
 fn hand_over_leaderships(
     lists: &mut [Vec<usize>],
     led: &mut [Vec<usize>],

@@ -38,7 +38,7 @@ pub use obstacle::{MoveObstacle, disk_space_obstacles};
 use assignment_state::AssignmentState;
 use shift_edges::ShiftEdges;
 
-/// The partitions whose replicas change, and how much has to be copied.
+/// The result of a replica assignment: the partition moves, and how many replicas and bytes they copy.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AssignmentOutcome {
     /// The partitions that change, sorted by the bytes to copy (the most first), then by name.

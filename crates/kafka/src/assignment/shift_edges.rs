@@ -5,7 +5,7 @@ use super::assignment_state::AssignmentState;
 /// How many different costs a move can have: -1, 0 and 1.
 const COSTS: usize = 3;
 
-/// The move of a replica: the index of its partition, the slot of the old broker, and that of the new one.
+/// A move of one partition's replica from one broker to another, during an assignment; all are given by index.
 #[derive(Clone, Copy)]
 pub(super) struct ReplicaShift {
     pub(super) partition: usize,
@@ -20,6 +20,15 @@ enum CountChange {
     Add,
     /// They are subtracted.
     Subtract,
+}
+
+/// Whether the scratch marks of racks or hosts are set or cleared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum UnitMark {
+    /// They are set.
+    Set,
+    /// They are cleared.
+    Clear,
 }
 
 /// Counts, for each pair of brokers and each cost, how many replicas could move from the one to the other.
@@ -38,7 +47,7 @@ const HAD: u8 = 1;
 const CHOSEN: u8 = 2;
 
 impl ShiftEdges {
-    /// Counts the possible moves of all replicas.
+    /// Creates the table that counts the possible replica moves for each pair of brokers and each cost.
     pub(super) fn new(assignment: &AssignmentState<'_>) -> Self {
         let brokers = assignment.ids.len();
         let mut edges = Self {
@@ -75,7 +84,7 @@ impl ShiftEdges {
             .iter()
             .for_each(|slot| self.marks[*slot] |= CHOSEN);
         for from in &part.chosen {
-            self.mark_other_units(assignment, partition, *from, true);
+            self.mark_other_units(assignment, partition, *from, UnitMark::Set);
             let own_unit = assignment.unit[*from];
             let bound = tight && !self.others[own_unit];
             let saved = usize::from(!part.had_replica_on(*from));
@@ -92,20 +101,21 @@ impl ShiftEdges {
                     self.counts[at] -= 1;
                 }
             }
-            self.mark_other_units(assignment, partition, *from, false);
+            self.mark_other_units(assignment, partition, *from, UnitMark::Clear);
         }
         let marked = part.old.iter().flatten().chain(&part.chosen);
         marked.for_each(|slot| self.marks[*slot] = 0);
     }
 
-    /// Sets or clears the marks for the racks or hosts of a partition's replicas, except that on `from`.
+    /// Sets or clears the scratch marks of the racks or hosts with a partition's replicas, except the one on `from`.
     fn mark_other_units(
         &mut self,
         assignment: &AssignmentState<'_>,
         partition: usize,
         from: usize,
-        is_marked: bool,
+        mark: UnitMark,
     ) {
+        let is_marked = mark == UnitMark::Set;
         let other_slots = assignment.parts[partition]
             .chosen
             .iter()
@@ -118,7 +128,7 @@ impl ShiftEdges {
         (from * self.brokers + to) * COSTS
     }
 
-    /// Returns the lowest cost of moving any replica from one broker to another; `None` if none can move.
+    /// Returns the lowest cost (-1 to 1 replicas to copy) of moving a replica between two brokers; `None` if none can.
     pub(super) fn cheapest_cost(&self, from: usize, to: usize) -> Option<i32> {
         let at = self.index_of(from, to);
         let counts = &self.counts[at..at + COSTS];

@@ -23,7 +23,7 @@ const LOOK: Duration = Duration::from_secs(10);
 /// How long to wait for a healthy cluster after the original leaders were restored.
 const PUT_BACK: Duration = Duration::from_secs(30);
 
-/// Waits for a healthy cluster, reads a load's topic with each replica made leader, and returns the verdict.
+/// Checks a finished load for lost messages: awaits a healthy cluster, then reads with each replica made leader.
 /// It restores the preferred leaders afterwards. An unhealthy cluster is read only once.
 ///
 /// # Errors
@@ -156,7 +156,7 @@ async fn read_topic(client: &KafkaClient, record: &LoadRecord) -> TopicReadResul
     reading
 }
 
-/// Fetches the message at a position and returns its producer's ID and epoch; `None` if that fails.
+/// Fetches the message at a position from its leader, and returns its producer's ID and epoch; `None` if that fails.
 async fn find_writer(
     client: &KafkaClient,
     topic: &str,

@@ -29,7 +29,7 @@ const THROTTLES: [&str; 5] = [
     FETCHING,
 ];
 
-/// The state of a cluster at one moment: what each broker reports, ongoing moves, and all settings.
+/// A cluster's state for a health check: each broker's metadata, the controllers, ongoing moves, and all settings.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterSnapshot {
     /// The IDs of the brokers that should be there.
@@ -48,7 +48,7 @@ pub struct ClusterSnapshot {
     pub now: u64,
 }
 
-/// Lists everything in a snapshot that is not healthy, such as missing brokers or leftover throttles.
+/// Lists a snapshot's problems with brokers, partitions and controllers, ongoing moves, and leftover throttles.
 #[must_use]
 pub fn find_cluster_problems(state: &ClusterSnapshot) -> Vec<String> {
     let mut wrong = Vec::new();

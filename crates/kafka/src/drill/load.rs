@@ -84,7 +84,7 @@ pub async fn check_reachable(driver_request: DriverRequest<'_>) -> Result<(), Pr
     ))
 }
 
-/// Creates the topic of a load, and waits until all brokers know its leaders.
+/// Creates a load's topic with drill settings (lossy ones if `may_lose`), and waits until all brokers know its leaders.
 async fn create_topic(
     client: &KafkaClient,
     metadata: &ClusterMetadata,
@@ -103,7 +103,7 @@ async fn create_topic(
     Ok(())
 }
 
-/// A load that is ready to start, with its parameters, the header of its record, and the connection settings.
+/// A drill's prepared test traffic, ready to start: its parameters, record file header and connection settings.
 struct KafkaLoad {
     load: LoadSpec,
     header: LoadRecordHeader,
@@ -122,7 +122,7 @@ impl PreparedLoad for KafkaLoad {
         }
     }
 
-    /// Runs the load until it is stopped or its time is over, and returns the totals.
+    /// Writes, reads and records test messages in a blocking thread until stopped or out of time; returns the totals.
     async fn run(self: Box<Self>, stop: StopSignal) -> Result<LoadSummary, Problem> {
         // librdkafka blocks in its calls, and the disk does.
         let work = tokio::task::spawn_blocking(move || self.run_load(&stop));
@@ -185,7 +185,7 @@ impl KafkaLoad {
     }
 }
 
-/// The thread that reads the topic while the producer writes to it.
+/// The handle and stop flag of the thread that reads a drill's topic while the producer writes to it.
 struct ConcurrentReader {
     over: Arc<AtomicBool>,
     thread: JoinHandle<()>,

@@ -5,7 +5,7 @@ use sdtd_model::digest::sha256_hex;
 /// The first word of every message.
 const WORD: &str = "sdtd-drill";
 
-/// Whether a stored message is one of this load, one of another load, or something else.
+/// The kind of a message in a drill's topic: intact and of this run, intact and of another run, or damaged or foreign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StoredMessage {
     /// An intact message of this load, with its sequence number.

@@ -69,7 +69,7 @@ pub struct MessageWriter {
     pub epoch: i16,
 }
 
-/// The input of the verdict on a load: its record, what was read from the topic afterwards, and the criteria.
+/// The input for judging a drill's test traffic: its record file, later reads of the topic, and the pass criteria.
 #[derive(Debug, Clone)]
 pub struct LoadEvidence<'a> {
     /// The record of the load.
@@ -86,7 +86,8 @@ pub struct LoadEvidence<'a> {
     pub stalls: bool,
 }
 
-/// Computes the verdict on a load from its record and the topic's content. Does not look at the cluster's health.
+/// Judges a drill's test traffic from its record and the topic's content: lost or duplicate messages, and too few.
+/// Does not look at the cluster's health.
 #[must_use]
 pub fn judge_load(evidence: &LoadEvidence<'_>) -> LoadVerdict {
     let record = evidence.record;
@@ -303,7 +304,7 @@ const DURING: &str = "during";
 const AFTER: &str = "after";
 const WHOLE: &str = "whole";
 
-/// Returns statistics of the whole load and, if there was a fault, of the time before, during and after it.
+/// Returns message counts and pauses for the whole load and, if there was a fault, for before, during and after it.
 fn summarize_phases(evidence: &LoadEvidence<'_>) -> Vec<LoadPhase> {
     let record = evidence.record;
     let (began, ended) = (record.header.began, record.end_ms());

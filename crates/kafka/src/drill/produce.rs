@@ -34,7 +34,7 @@ pub struct PendingMessage {
     sent: u64,
 }
 
-/// Writes librdkafka's delivery reports to the load's record.
+/// The librdkafka callback context of a drill's producer, which passes delivery reports to the record file's writer.
 struct DeliveryContext {
     entries: Sender<LoadRecordEntry>,
     clock: LoadClock,
@@ -173,7 +173,7 @@ pub fn produce_messages(
     Ok(ended)
 }
 
-/// Sends the message with this sequence number, without waiting for its acknowledgement.
+/// Builds and queues the test message with this sequence number, round-robin over the partitions; does not wait.
 fn send_message(
     producer: &LoadProducer,
     shared: &SharedLoadState,

@@ -31,7 +31,7 @@ const LATE: Duration = Duration::from_secs(10);
 /// How long to wait before starting a failed consumer again.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Discards librdkafka's log messages and errors.
+/// A librdkafka consumer context that discards log messages and errors.
 struct SilentContext;
 
 impl ClientContext for SilentContext {

@@ -60,7 +60,7 @@ pub async fn effective_settings(
         .collect())
 }
 
-/// Lists settings that differ from what a drill needs. A higher `min.insync.replicas` is fine.
+/// Describes each topic setting that is missing or differs from a drill's needs; a higher min ISR is fine.
 #[must_use]
 pub fn unsuitable_settings(have: &BTreeMap<String, String>, replication: usize) -> Vec<String> {
     let parse_number = |text: &str| text.parse::<i64>().unwrap_or(0);

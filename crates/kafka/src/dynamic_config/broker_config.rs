@@ -80,7 +80,7 @@ impl SingleBrokerClient {
         }
     }
 
-    /// Changes one setting and waits until the broker uses it. If the broker refuses a number, may go there in steps.
+    /// Changes a broker setting and waits until it applies; may reach a refused number in doubling or halving steps.
     /// It does so if a restart would not set that number either. Any other refusal is an error.
     async fn change_setting(&self, alter: &SettingAlteration) -> Result<()> {
         let mut now = alter.from.clone();

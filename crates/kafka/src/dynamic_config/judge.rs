@@ -28,7 +28,7 @@ impl BrokerSetting {
     }
 }
 
-/// A change of one setting of a running broker: the value to set or remove, and whether a restart can't replace it.
+/// A live change of one broker setting: key, old and new value, and whether a restart would fail to make it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingAlteration {
     /// The key of the setting.
@@ -131,7 +131,7 @@ struct SettingComparison<'a> {
 }
 
 impl<'a> SettingComparison<'a> {
-    /// Collects the values of a setting from all its keys and sources.
+    /// Creates the comparison for one setting: collects its broker, cluster-wide, start-up and wanted values.
     fn for_key(
         broker_settings: &BTreeMap<String, BrokerSetting>,
         dynamic_config: &DynamicConfig,

@@ -40,7 +40,7 @@ pub(super) struct BrokerPool {
 }
 
 impl BrokerPool {
-    /// Creates a pool whose requests may take 5 seconds.
+    /// Creates a pool for these brokers, with 5 s per request. It connects to each when it is first used.
     pub fn new(dialer: Arc<dyn Dialer>, brokers: &[BrokerAddress]) -> Self {
         let endpoints = brokers
             .iter()
@@ -56,7 +56,7 @@ impl BrokerPool {
         }
     }
 
-    /// Returns a pool with connections of its own and another time limit, for requests that brokers hold back.
+    /// Returns a copy of the pool with separate connections and another time limit, for long requests such as fetches.
     pub fn with_own_connections(&self, timeout: Duration) -> Self {
         let client = KafkaClient::new(Arc::clone(&self.dialer), Vec::new()).with_timeout(timeout);
         Self {
@@ -81,7 +81,7 @@ impl BrokerPool {
             .await
     }
 
-    /// Calls `ask` for one more broker every 200 ms, and returns the first success; fails if all fail or one is forbidden.
+    /// Calls `ask` for one more broker every 200 ms; returns the first success; fails if all fail or access is denied.
     pub async fn ask_any<T, F: Future<Output = Result<T>>>(
         &self,
         ask: impl Fn(i32) -> F,

@@ -40,7 +40,7 @@ const DELIVERY_TIME: Duration = Duration::from_secs(1);
 /// The isolation level that hides messages of open transactions and lists aborted ones.
 const READ_COMMITTED: i8 = 1;
 
-/// Passes the messages of a topic to `sink` as the options say; as a member it also joins, commits and leaves.
+/// Reads a topic's committed messages into `sink`; if the options name a group, also joins it, commits and leaves.
 pub(super) async fn consume_topic(
     pool: &BrokerPool,
     options: &ConsumerOptions,
@@ -128,7 +128,7 @@ impl PartitionCursor {
                 .is_some_and(|failure| failure.is_overdue)
     }
 
-    /// Notes why a request failed after taking `took`. The time of an earlier failure is kept.
+    /// Stores the cause of a failed read; the failure counts as begun `took` ago, unless an earlier one still lasts.
     fn record_failure(&mut self, took: Duration, cause: String) {
         match &mut self.failure {
             Some(failure) => failure.cause = cause,
@@ -267,7 +267,7 @@ impl TopicConsumer<'_> {
         );
     }
 
-    /// Reads until the consumer is done or its group rebalances; fails at the end if partitions were unavailable.
+    /// Reads assigned partitions into the sink until done, stopped or a rebalance; fails if some stayed unavailable.
     async fn read_assigned(
         &mut self,
         mut membership: Option<&mut GroupMembership>,
@@ -464,7 +464,7 @@ impl TopicConsumer<'_> {
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Marks partitions that have failed for the time limit, with a note if following, and has leaders refreshed.
+    /// Marks partitions failing for too long as overdue (telling the sink if following), and requests fresh leaders.
     fn mark_overdue_partitions(&mut self) {
         for (partition, cursor) in &mut self.cursors {
             let Some(failure) = &mut cursor.failure else {
@@ -507,7 +507,7 @@ fn describe_offset_jump(partition: &TopicPartition, wanted: i64, found: i64) -> 
     }
 }
 
-/// Passes messages to the sink and advances `offset`, until the time `until`; returns `Break` if the sink has enough.
+/// Decodes fetched records, passes them to the sink and advances `offset` until the deadline; `Break` if it has enough.
 fn deliver_records(
     data: PartitionData,
     offset: &mut i64,

@@ -101,7 +101,7 @@ impl GroupMembership {
         }
     }
 
-    /// Takes part in one rebalance, assigns all partitions if it is the group's leader, and returns its own.
+    /// Joins and syncs the group once, assigning partitions if leader; returns its own with their committed offsets.
     async fn try_join(&mut self, topic: &str) -> Result<AssignedOffsets> {
         let group = self.identity.group.clone();
         let coordinator = self.pool.find_coordinator(&group).await?;
@@ -210,7 +210,7 @@ impl GroupMembership {
         self.rebalance.is_requested() || self.heartbeats.try_join_next().is_some()
     }
 
-    /// Stops the heartbeats and commits the delivered offsets; follows a moving coordinator for `timeout`.
+    /// Stops the heartbeats and commits the delivered offsets, retrying temporary errors for `timeout`.
     pub async fn release_assignment(&mut self, timeout: Duration) -> Result<()> {
         self.heartbeats.shutdown().await;
         let offsets = self.delivered.send_replace(PartitionOffsets::new());

@@ -20,7 +20,7 @@ const EARLIEST: i64 = -2;
 const LIST_OFFSETS_VERSION: i16 = 7;
 
 impl BrokerPool {
-    /// Returns the offset of a position in each of these partitions that the broker leads, within the stored range.
+    /// Asks a broker for the offset of a position in each of these partitions it leads, clamped to the stored range.
     pub async fn resolve_position(
         &self,
         broker: i32,
@@ -52,7 +52,7 @@ impl BrokerPool {
         Ok(offsets)
     }
 
-    /// Returns the offsets of the stored messages in each of these partitions that the broker leads.
+    /// Asks a broker for the range from earliest to end offset of each of these partitions that it leads.
     pub async fn fetch_offset_ranges(
         &self,
         broker: i32,

@@ -68,7 +68,7 @@ impl PartitionQueue {
     }
 }
 
-/// Writes messages to the partitions of one topic, each exactly once and in order.
+/// An idempotent producer that batches messages and writes them to one topic's partitions, exactly once and in order.
 pub(super) struct TopicProducer<'a> {
     options: &'a ProducerOptions,
     pool: BrokerPool,
@@ -331,7 +331,7 @@ impl<'a> TopicProducer<'a> {
     }
 }
 
-/// Returns the time limit of one request: a third of the producer's, so that a new leader gets its chance.
+/// Returns the time limit of one produce request: a third of `options.timeout`, which leaves time for retries.
 fn request_timeout(options: &ProducerOptions) -> Duration {
     options.timeout / 3
 }

@@ -63,7 +63,7 @@ pub async fn apply_change(client: &KafkaClient, change: &ReplicaChange) -> Resul
     }
 }
 
-/// Waits until all partitions are in sync, then makes the first replica of each its leader.
+/// Waits until all partitions of the cluster are in sync, elects their preferred leaders, and waits until they lead.
 ///
 /// # Errors
 /// When the cluster refuses, or partitions are not in sync or not led by their first replica in time.

@@ -22,7 +22,7 @@ pub(super) fn create_batch(moves: Vec<MovedPartition>, throttle_rate: Option<u64
     }
 }
 
-/// Splits moves into throttled batches of limited bytes and count; those that copy nothing come last, unthrottled.
+/// Splits moves into batches of limited bytes and count, throttled if given a rate; those copying nothing come last.
 pub(super) fn split_into_batches(
     moves: Vec<MovedPartition>,
     throttle_rate: Option<u64>,

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use sdtd_plan::service_change::{ReplicaChange, ReplicationThrottle};
 use sdtd_plan::{ResourceChange, ServiceChange};
 
-/// Returns the change that removes all throttles that these changes set; `None` if they set none.
+/// Returns the change that removes all replication throttles of an interrupted run's changes; `None` if they have none.
 pub(super) fn throttle_removal(interrupted: &[ResourceChange]) -> Option<ReplicaChange> {
     let throttle = joint_throttle(interrupted);
     (!throttle.is_empty()).then_some(ReplicaChange::RemoveThrottle(throttle))
 }
 
-/// Returns the change that cancels all moves of these changes and removes their throttles; `None` if none moves.
+/// Returns the change that cancels an interrupted run's moves and removes its throttles; `None` if it had no moves.
 pub(super) fn cancellation(interrupted: &[ResourceChange]) -> Option<ReplicaChange> {
     let mut partitions: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for change in replica_changes(interrupted) {

@@ -30,13 +30,13 @@ use super::resource_change::replica_change;
 
 pub use apply::{apply_change, change_replication, restore_all_preferred_leaders};
 pub use foreign_moves::{foreign_reassignments_problem, planned_replicas};
-pub use observation::describe_progress;
+pub use observation::fetch_move_progress;
 pub use planning::probe_is_empty;
 pub use throttle::{FETCHING, RATES, SENDING};
 
 #[async_trait]
 impl ReplicaPlacement for KafkaDriver {
-    /// Lists the changes that bring replicas to where the goal wants them; empty if they are there already.
+    /// Asks the cluster, and plans the replica moves, min ISR changes and elections for a goal; empty if it is met.
     async fn plan_replica_moves(
         &self,
         request: DriverRequest<'_>,
@@ -49,7 +49,7 @@ impl ReplicaPlacement for KafkaDriver {
         Ok(changes.collect())
     }
 
-    /// Lists the changes that restore the replicas of brokers that start empty: throttle, copying, leaders.
+    /// Plans the throttle, copying and leader elections for brokers that start empty; fails if a disk is too small.
     async fn plan_refill(
         &self,
         request: DriverRequest<'_>,

@@ -108,13 +108,13 @@ impl OngoingReassignment {
 }
 
 impl PartitionsObservation<'_> {
-    /// Returns two numbers that change when there is progress: pending partitions, and replicas in sync.
+    /// Returns (the number of pending partitions, their total of in-sync replicas); a change in either means progress.
     pub(super) fn progress_mark(&self) -> (usize, usize) {
         let in_sync = |p: &PendingPartition<'_>| p.state.partition.isr.len();
         (self.pending.len(), self.pending.iter().map(in_sync).sum())
     }
 
-    /// Returns the new replicas that are not in sync yet, in the form of Kafka's throttle settings.
+    /// Returns the newly added replicas that are not in sync yet, by topic, as throttle entries `PARTITION:BROKER`.
     pub(super) fn replicas_behind(&self) -> ThrottledReplicas {
         let mut all = ThrottledReplicas::new();
         for one in &self.pending {
@@ -206,7 +206,7 @@ pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartiti
 }
 
 /// Fetches how many partitions and bytes of a move are done and left; `None` for other changes or without an answer.
-pub async fn describe_progress(
+pub async fn fetch_move_progress(
     client: &KafkaClient,
     change: &ReplicaChange,
 ) -> Option<ChangeProgress> {

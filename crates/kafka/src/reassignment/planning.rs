@@ -44,7 +44,7 @@ pub(super) struct KnownCluster {
     dirs: BTreeMap<i32, Vec<LogDir>>,
 }
 
-/// Plans the `min.insync.replicas` changes, batches of moves and leader elections for a goal; fails on obstacles.
+/// Asks the cluster, and plans min ISR changes, batches of moves and leader elections for a goal; fails on obstacles.
 ///
 /// # Errors
 /// When the cluster does not answer, a member is unknown, or there are obstacles, such as moves by somebody else.
@@ -309,7 +309,7 @@ fn foreign_reassignments<'a>(
         .collect()
 }
 
-/// Returns the goal's replica count for a topic, or else its own raised to `at_least`; `None` if neither applies.
+/// Returns the goal's replica count for a topic, else the larger of its current one and `at_least`; `None` keeps it.
 fn desired_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> Option<usize> {
     let named = wanted.replication.get(&topic.name).copied();
     let named = named.or(wanted.internal.filter(|_| topic.internal));
@@ -319,7 +319,7 @@ fn desired_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> 
     Some(named.map(usize::from).or(raised)?.max(1))
 }
 
-/// Whether the goal's minimum number of replicas applies to a topic: not if it is internal, or named in the goal.
+/// Whether the goal has a minimum replica count that applies to a topic: one that is neither internal nor named in it.
 fn may_raise_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> bool {
     wanted.at_least.is_some() && !topic.internal && !wanted.replication.contains_key(&topic.name)
 }

@@ -79,7 +79,7 @@ fn missing_bytes_by_broker(
     lacking
 }
 
-/// Returns all replicas of these brokers in the form of moves, since they are copied from other brokers again.
+/// Returns a move for each partition with a replica on these empty brokers, which copies it back from the others.
 fn refill_moves(known_cluster: &KnownCluster, ids: &[i32]) -> Vec<MovedPartition> {
     let (bytes, under_way) = (
         partition_sizes(known_cluster),

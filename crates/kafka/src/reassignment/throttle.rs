@@ -200,7 +200,7 @@ impl CurrentThrottleRate {
     }
 }
 
-/// Fetches the throttle rates that apply to a broker, by setting; `None` where none is set.
+/// Fetches a broker's leader and follower throttle rates, each with its key; `None` where no dynamic value is set.
 async fn fetch_throttle_rates(
     client: &KafkaClient,
     broker: i32,
@@ -236,7 +236,7 @@ async fn alter_configs_if_any(
         .await
 }
 
-/// Returns the replicas in one of a topic's lists of throttled replicas.
+/// Parses the `PARTITION:BROKER` entries of the throttle setting `key`; empty unless it is set on the topic itself.
 fn throttled_replicas(entries: &[ConfigEntry], key: &str) -> BTreeSet<String> {
     let is_topic_setting = |e: &&ConfigEntry| e.name == key && e.source == ConfigSource::Topic;
     let value = entries

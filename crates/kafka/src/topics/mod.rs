@@ -33,7 +33,7 @@ impl Topics for KafkaDriver {
         Ok(topic_list::list_topics(&client_of_service(request)).await?)
     }
 
-    /// Lists the changes that topics need, or an `Ensure` for each if no broker answers; fails if one is refused.
+    /// Plans the changes that `topics` need; defers the comparison if no broker answers; fails on fewer partitions.
     async fn compare_topics(
         &self,
         request: DriverRequest<'_>,

@@ -10,7 +10,7 @@ pub fn is_same_value(wanted: &str, have: &str) -> bool {
         || are_same_lists(wanted, have)
 }
 
-/// Whether two texts are the same boolean; `a` may have capital letters.
+/// Whether `b` is `true` or `false`, and `a` is the same word in any letter case.
 fn are_same_booleans(a: &str, b: &str) -> bool {
     (b == "true" || b == "false") && a.eq_ignore_ascii_case(b)
 }
@@ -31,7 +31,7 @@ fn are_same_numbers(a: &str, b: &str) -> bool {
     }
 }
 
-/// Whether two texts are the same comma-separated list; blanks around its items do not matter.
+/// Whether two texts are the same comma-separated list, ignoring blanks around items; `false` without a comma.
 fn are_same_lists(a: &str, b: &str) -> bool {
     let split_list = |s: &str| {
         s.split(',')

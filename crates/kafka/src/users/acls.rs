@@ -26,7 +26,7 @@ const WRITE: i8 = 4;
 const DESCRIBE: i8 = 8;
 const ALLOW: i8 = 3;
 
-/// An entry that allows an operation on a resource, from a host.
+/// A Kafka ACL entry without its principal: it allows an operation on a named or prefixed resource, from a host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AclEntry {
     resource_type: i8,
@@ -59,7 +59,8 @@ impl fmt::Display for AclEntry {
     }
 }
 
-/// Returns the entries that give a login its permissions. Reading and writing imply describing.
+/// Returns the ACL entries for a login's topics, groups and transactions; a name ending in `*` becomes a prefix.
+/// Reading and writing imply describing.
 pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntry> {
     let LoginPermissions {
         read,
@@ -91,7 +92,7 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
     entries
 }
 
-/// Returns the entries with which a monitor can describe the cluster, all topics and all groups, and perhaps read.
+/// Returns a monitor's ACL entries: describe the cluster, all topics and groups; with `Messages`, read all topics too.
 pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     let mut allowed = vec![
         (CLUSTER, "kafka-cluster", DESCRIBE),

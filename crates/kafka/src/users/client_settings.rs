@@ -22,7 +22,7 @@ settings = {
 /// The first line of the settings for Java.
 const JAVA_HEAD: &str = "# Save this as client.properties, for --producer.config, --consumer.config or --command-config\n";
 
-/// Returns the settings for `kcat`, for Java clients, and for the Python package `confluent-kafka`.
+/// Returns ready-to-use SASL/TLS configuration texts, including the password, by client: `kcat`, `java` and `python`.
 pub(super) fn settings_by_client(access: &ClientAccess) -> BTreeMap<&'static str, String> {
     let ClientAccess {
         servers,

@@ -104,7 +104,7 @@ impl Users for KafkaDriver {
         ))
     }
 
-    /// Returns the settings for `kcat`, `java` and `python`.
+    /// Returns ready-to-use SASL/TLS configuration texts, with the password, by client: `kcat`, `java` and `python`.
     fn client_settings(&self, access: &ClientAccess) -> BTreeMap<&'static str, String> {
         client_settings::settings_by_client(access)
     }
@@ -146,7 +146,7 @@ pub(super) async fn apply_login(
     .await
 }
 
-/// Gives the certificates of a service the permissions of a monitor, and waits until each broker has them.
+/// Sets the ACLs of a monitoring service's certificate user according to `access`, and waits until brokers have them.
 pub(super) async fn apply_monitor_access(
     request: DriverRequest<'_>,
     service: &ServiceName,
@@ -165,7 +165,7 @@ pub(super) async fn apply_monitor_access(
     .await
 }
 
-/// Returns the user's name under which brokers know a service's instances: the subject of their certificates.
+/// Returns `CN=SERVICE`, the user name under which brokers know a service's instances by their certificates.
 fn certificate_user(service: &ServiceName) -> String {
     format!("CN={service}")
 }

@@ -25,7 +25,7 @@ pub(super) const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).expect("it is no
 /// The most rounds that brokers accept.
 const MOST_ITERATIONS: u32 = 16_384;
 
-/// Derives the salted password, which brokers get instead of the password.
+/// Derives SCRAM's salted password with PBKDF2-HMAC-SHA-512; brokers get it instead of the password.
 pub(super) fn salt_password(password: &str, salt: &[u8], iterations: NonZeroU32) -> [u8; 64] {
     let mut salted = [0; 64];
     pbkdf2::derive(
@@ -38,7 +38,7 @@ pub(super) fn salt_password(password: &str, salt: &[u8], iterations: NonZeroU32)
     salted
 }
 
-/// Opens streams to brokers, and logs in on each.
+/// A dialer that wraps another, and logs in with SCRAM-SHA-512 on each broker connection that it opens.
 pub(super) struct LoginDialer {
     pub inner: Arc<dyn Dialer>,
     pub login: LoginName,
@@ -142,7 +142,7 @@ fn sign_text(key: &[u8], text: &str) -> Vec<u8> {
 
 #[async_trait]
 impl Dialer for LoginDialer {
-    /// Opens a stream on which the login is done.
+    /// Connects to a broker, logs in with SCRAM, and returns the authenticated stream.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
         Ok(self
             .log_in(host, port)

@@ -6,7 +6,7 @@ use super::UnwritableValue;
 const FORMAT: &str = "a line of this file";
 const BLANKS: [char; 2] = [' ', '\t'];
 
-/// Returns a directive's only argument: unchanged if it is valid as one argument, else quoted. Rejects line breaks.
+/// Formats a text as one argument of a configuration line: unchanged if valid, else quoted. Rejects line breaks.
 ///
 /// # Errors
 /// When the text has a line break.
@@ -19,9 +19,9 @@ pub fn write_argument(text: &str) -> Result<String, UnwritableValue> {
     })
 }
 
-/// Returns a directive's arguments: unchanged if they are valid, else each quoted if necessary. Rejects line breaks.
+/// Formats the arguments of a configuration line: unchanged if valid, else split at blanks and quoted where necessary.
 ///
-/// In an invalid text, blanks separate the arguments.
+/// Rejects line breaks.
 ///
 /// # Errors
 /// When the text has a line break.

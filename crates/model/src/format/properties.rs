@@ -51,7 +51,7 @@ fn push_escaped(out: &mut String, c: char) {
     }
 }
 
-/// Parses a properties file. If a key is repeated, its last value counts.
+/// Parses a Java properties file into unescaped keys and values. If a key is repeated, its last value counts.
 #[must_use]
 pub fn parse(text: &str) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
@@ -80,7 +80,7 @@ fn is_continued(line: &str) -> bool {
     backslashes % 2 == 1
 }
 
-/// Splits a line into key and value at the first `=`, `:` or blank that is not escaped.
+/// Splits a properties line into (key, value), both still escaped, at the first unescaped `=`, `:` or blank.
 fn split_entry(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.find(|c: char| {

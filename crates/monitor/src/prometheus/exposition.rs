@@ -9,11 +9,11 @@ use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
 use crate::host_usage::ProcessState;
 use crate::topic_snapshots::{GroupSnapshot, TopicSnapshot};
 
-/// The lines of each metric by its name, since the format wants them together.
+/// Prometheus text under construction: the lines of each metric by its name, since the format wants them together.
 #[derive(Default)]
 struct MetricFamilies(IndexMap<String, String>);
 
-/// Adds samples that have the same labels and the same beginning of their names.
+/// Adds Prometheus samples that share their labels and a name prefix to the text under construction.
 struct SampleWriter<'a> {
     families: &'a mut MetricFamilies,
     prefix: &'a str,
@@ -85,7 +85,7 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
     families.0.into_values().collect()
 }
 
-/// Adds whether a host answers, and its usage.
+/// Adds metrics for whether a host answers and, if it does, for its CPU, memory, disk, network and temperature.
 fn add_host_metrics(
     families: &mut MetricFamilies,
     host: &HostSnapshot,
@@ -223,7 +223,7 @@ fn add_topic_metrics(families: &mut MetricFamilies, prefix: &str, topic: &TopicS
     }
 }
 
-/// Adds the members of a consumer group, and its offsets and lags by partition and by topic.
+/// Adds a consumer group's number of members, and its committed offsets and lags by partition and by topic.
 fn add_group_metrics(families: &mut MetricFamilies, prefix: &str, group: &GroupSnapshot) {
     let prefix = format!("{prefix}consumergroup_");
     let label = ("consumergroup", group.name.as_str());

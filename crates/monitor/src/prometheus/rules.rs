@@ -20,7 +20,6 @@ const BEGINNING: &str = "groups:
 ";
 
 /// Formats Prometheus' alerting rules, most of them silent during runs; `topic_service` adds those for its topics.
-/// Most rules are silent during a run of sdtd.
 ///
 /// `delay_s` replaces the delays of all rules.
 #[must_use]

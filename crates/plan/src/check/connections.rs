@@ -273,7 +273,7 @@ fn describe_ports<'a>(connections: impl Iterator<Item = &'a &'a RequiredConnecti
     described.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the /24 network of all hosts, as a firewall rule takes it; `ADDRESS` if they have none in common.
+/// Returns the /24 network of all hosts for a firewall hint; the placeholder text `ADDRESS` if they share none.
 fn common_network(cluster: &Cluster) -> String {
     let mut prefixes = BTreeSet::new();
     for (_, host) in cluster.listed_hosts() {

@@ -169,7 +169,7 @@ impl ForeignThingFinder<'_> {
         })
     }
 
-    /// Returns what somebody else created where an instance needs its folders, files and unit.
+    /// Returns the files, folders and running unit of others that are in the way of an instance's own.
     /// Empty folders don't count.
     fn obstacles_of_instance(&self, desired: &DesiredInstance) -> Vec<ForeignObstacle> {
         let facts = self.facts;
@@ -203,7 +203,7 @@ impl ForeignThingFinder<'_> {
         found
     }
 
-    /// Returns what somebody else created where a host needs the links to its packages.
+    /// Returns the files or folders of others at the paths where a host needs the links to its packages.
     fn obstacles_of_packages(
         &self,
         context: &RenderContext<'_>,

@@ -54,7 +54,7 @@ fn find_unpaired_mark(facts: &HostFacts, path: &str, name: &str) -> Option<Unpai
     read_block(&facts.files.get(path)?.text, name).err()
 }
 
-/// Describes a damaged block as a passed check, which the caller turns into a failure or a warning.
+/// Creates a check that describes a block's missing mark; it is `Pass` until the caller makes it fail or warn.
 fn damaged_block_check(host: &Host, path: &str, lone: &UnpairedBlockMark) -> HostCheck {
     let UnpairedBlockMark {
         line,

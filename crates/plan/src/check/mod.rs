@@ -115,7 +115,8 @@ impl HostCheck {
     }
 }
 
-/// Makes all preflight checks that need only facts of hosts. Connections between hosts are tested separately.
+/// Returns all checks that follow from hosts' facts: ownership, system, names, ports, memory, secrets, clocks and more.
+/// Connections between hosts are tested separately.
 #[must_use]
 pub fn all_checks(context: &RenderContext<'_>, desired: &[DesiredInstance]) -> Vec<HostCheck> {
     let mut all = Vec::new();

@@ -48,7 +48,7 @@ pub(super) fn name_resolution_checks(
     all
 }
 
-/// Describes what is wrong with how a host resolves the name of another; `None` if nothing is.
+/// Describes that a host can't resolve another host's name, or resolves it to its own loopback; else `None`.
 fn wrong_resolution(host: &Host, facts: &HostFacts, other: &Host) -> Option<String> {
     let (name, of) = (&other.address, &other.name);
     match facts.resolves.get(name) {

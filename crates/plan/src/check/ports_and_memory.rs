@@ -33,7 +33,7 @@ pub(super) fn port_checks(
     taken
 }
 
-/// Whether a unit runs or is still stopping, as it may be right after an interrupted restart.
+/// Whether a unit may hold its ports: it runs or is still stopping, as right after an interrupted restart.
 fn may_hold_ports(facts: &HostFacts, unit: &str) -> bool {
     let unit = facts.units.get(unit);
     unit.is_some_and(|unit| unit.active || unit.state == "deactivating")

@@ -42,15 +42,33 @@ pub fn push_move_record_removal(stage: &StageContext<'_>, found: &mut FoundOpera
     push_final_operation(kind, "clear the list of finished moves", batches, found);
 }
 
+/// The hosts' records at the start and at the end of a stage, and the data folders, for the stage's last record update.
+#[derive(Clone, Copy)]
+pub struct FinalRecordUpdate<'a> {
+    /// The title of the operation.
+    pub title: &'a str,
+    /// The records that the hosts got at the beginning of the stage.
+    pub first_records: &'a RecordTexts,
+    /// The records that they should have at its end.
+    pub last_records: &'a RecordTexts,
+    /// The folders that hold data, including those of leaving instances.
+    pub initialized_data: &'a InitializedData,
+}
+
 /// Adds the operation that updates the records and the lists of data folders at the end of a stage, if they differ.
-/// `first_records` are the records that the hosts got at its beginning.
+/// The lists lose the folders of the instances that left.
 pub fn push_final_records(
     stage: &StageContext<'_>,
-    title: &str,
-    (first_records, last_records): (&RecordTexts, &RecordTexts),
-    (initialized_data, lists): (&InitializedData, &mut DataFolderLists<'_>),
+    update: FinalRecordUpdate<'_>,
+    lists: &mut DataFolderLists<'_>,
     found: &mut FoundOperations,
 ) {
+    let FinalRecordUpdate {
+        title,
+        first_records,
+        last_records,
+        initialized_data,
+    } = update;
     let left = stage.leaving.iter().map(|one| &one.member.id);
     let remaining = left
         .fold(initialized_data.clone(), |data, id| {
@@ -78,13 +96,13 @@ pub fn push_unused_package_removal(
     previous: &BTreeMap<HostName, PreviousHostState>,
     found: &mut FoundOperations,
 ) {
-    let definitions = (stage.context.cluster, stage.context.catalog);
+    let (cluster, catalog) = (stage.context.cluster, stage.context.catalog);
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
         let installed = stage.trees.iter().filter(|((host, _), _)| host == name);
         let installed: BTreeSet<&String> = installed.map(|(_, tree)| &tree.home).collect();
         let mut steps = StepCollector::default();
-        for tree in packages::cluster_packages_in_store(definitions, facts) {
+        for tree in packages::cluster_packages_in_store(cluster, catalog, facts) {
             let path = format!("{}/{tree}", paths.package_store());
             let state = previous.get(name);
             let is_used = installed.contains(&path)

@@ -30,7 +30,7 @@ impl RoleContext<'_> {
         found.push(operation.after([Dependency::AllServices]));
     }
 
-    /// Adds the operation that limits the speed of replication before members start empty.
+    /// Adds the operation in which a driver throttles replication before members start empty, if the role needs that.
     pub(super) fn push_refill_limits(&self, found: &mut FoundOperations) {
         let moves = self.data_moves();
         let wave = Wave {

@@ -32,7 +32,7 @@ pub fn drain_markers(hooks: &DrainHooks, state: &str) -> Vec<String> {
         .collect()
 }
 
-/// The hooks that move work away from an instance before it stops, and back after it starts.
+/// Builds the steps that run an instance's hooks to move its work away before it stops, and back after it starts.
 pub struct InstanceDrain<'a> {
     hooks: &'a DrainHooks,
     member: &'a InstanceView,

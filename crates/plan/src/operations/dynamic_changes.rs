@@ -24,7 +24,7 @@ impl RoleContext<'_> {
         drift.filter(|_| self.stage.stage.is_final())
     }
 
-    /// Returns `None` if a difference needs no restart, else `Some` with an optional extra explanation for people.
+    /// Decides whether changed settings need a restart: `None` if not, else `Some` with an optional explanation.
     pub(super) fn restart_reason(
         &self,
         desired: &DesiredInstance,
@@ -142,7 +142,7 @@ impl RoleContext<'_> {
     }
 }
 
-/// Returns the change after which no dynamic value of an instance overrides its new file.
+/// Returns the driver change that removes an instance's dynamic settings, which would override its new file.
 fn dynamic_value_removal(config: &DynamicConfig, action: &DriverAction) -> ResourceChange {
     let text = "remove dynamic settings that would override its file";
     config.to_change(action, text)

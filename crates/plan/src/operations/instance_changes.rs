@@ -54,7 +54,7 @@ impl InstanceChange {
         }
     }
 
-    /// Returns the words for this change in the title of a wave, such as `restart`.
+    /// Returns the verb phrase for this change in the title of a wave, such as `restart` or `add members to`.
     pub(super) fn title(self) -> &'static str {
         match self {
             Self::Tidy => "update files of",

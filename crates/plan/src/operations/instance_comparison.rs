@@ -19,7 +19,7 @@ use super::instance_changes::InstanceChange;
 use super::security_changes::certificate_step;
 use super::stage_context::{RoleContext, StageContext};
 
-/// The steps that an instance needs, with the reasons and what happens to it.
+/// The result of comparing an instance with its host: the kind of change (such as a restart), steps and reasons.
 pub(super) struct InstanceComparison {
     /// What happens to the instance.
     pub(super) change: InstanceChange,
@@ -239,7 +239,7 @@ impl InstanceComparison {
     }
 }
 
-/// Whether a running instance must read its files again.
+/// Whether files that need only a reload differ from those that the running instance has read, by their fingerprints.
 fn needs_reload(desired: &DesiredInstance, unit: &UnitFact) -> bool {
     let mut files = desired.files.iter();
     let can_reload = files.any(|file| file.on_change == FileChangeAction::Reload);

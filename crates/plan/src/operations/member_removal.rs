@@ -15,7 +15,7 @@ use super::instance_changes::InstanceChange;
 use super::stage_context::{RoleContext, StageContext, unit_batch};
 use super::{FoundOperations, Operation, OperationKind};
 
-/// Whether other members of a role leave after these.
+/// Whether the members being removed are the last of their role to leave, after which the service unregisters them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RemovalOrder {
     /// Others leave after them.
@@ -28,7 +28,7 @@ impl RoleContext<'_> {
     /// Adds the operation that restarts a leaving member of a static quorum if it leads and at least three remain.
     /// Another member then leads, and the others can remove the leaving one from their files.
     pub(super) fn push_leadership_move(&self, found: &mut FoundOperations) {
-        if self.spec.join_rules().is_none() || !self.uses_rolling_checks() {
+        if self.spec.scalable_static_quorum().is_none() || !self.uses_rolling_checks() {
             return;
         }
         let because = "it is being removed and must not be the leader";
@@ -45,7 +45,7 @@ impl RoleContext<'_> {
 
     /// Adds the operation that stops leaving members and deletes their files and data, unless they are listed voters.
     pub(super) fn push_member_removal(&self, found: &mut FoundOperations) {
-        if self.spec.voter_list().is_none() {
+        if self.spec.scalable_dynamic_quorum().is_none() {
             let leaving = self.leaving_members();
             found.push(self.member_removal(
                 OperationKind::RemoveMembers,
@@ -65,7 +65,7 @@ impl RoleContext<'_> {
     ) -> Operation {
         let batches = leaving.iter().map(|one| self.removal_batch(one));
         let scale = self.spec.scale.as_ref();
-        let before = match self.spec.join_rules() {
+        let before = match self.spec.scalable_static_quorum() {
             None => scale.map(|scale| scale.before_removal.clone()),
             // The others must have a quorum without it.
             Some(_) if self.member_count() == 1 => Some(vec![Probe::Quorum]),

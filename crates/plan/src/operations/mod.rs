@@ -283,7 +283,7 @@ pub struct FoundOperations {
 }
 
 impl FoundOperations {
-    /// Moves the operations that change the instances of an app behind the changes of topics and users.
+    /// Makes the operations that change an app's instances wait for, and sort after, changes of topics and users.
     pub fn move_behind_resources(&mut self, app: &ServiceName) {
         let of_app = Dependency::Service(app.clone());
         for operation in &mut self.operations {

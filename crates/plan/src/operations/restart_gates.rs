@@ -16,19 +16,19 @@ impl<'a> RoleContext<'a> {
     /// Whether the role's gates apply to restarts: false for one or two members that are listed in each other's files.
     /// No gate could prevent that their restart interrupts the service.
     pub(super) fn uses_rolling_checks(&self) -> bool {
-        self.spec.join_rules().is_none() || self.has_enough_members_for_gates()
+        self.spec.scalable_static_quorum().is_none() || self.has_enough_members_for_gates()
     }
 
     /// Returns the probes that a joining member must pass; `None` unless members are listed in each other's files.
     pub(super) fn join_probes(&self) -> Option<Vec<Probe>> {
-        let join_rules = self.spec.join_rules()?;
+        let join_rules = self.spec.scalable_static_quorum()?;
         Some(match self.has_enough_members_for_gates() {
             true => join_rules.joined.clone(),
             false => join_rules.second_joined.clone(),
         })
     }
 
-    /// Whether this stage adds a third voting member to two.
+    /// Whether this stage grows the role from two members to three.
     /// When one of the two restarts, it could elect the third, which the other does not know yet.
     fn grows_from_two_to_three(&self) -> bool {
         let stage = self.stage.stage;
@@ -37,13 +37,14 @@ impl<'a> RoleContext<'a> {
         is_own_stage && joins && self.member_count() == MEMBERS_FOR_GATES
     }
 
-    /// Returns the gates before a member restarts: the role's own, or others for a quorum below or growing to three.
+    /// Returns the probes to pass before a member restarts: the role's own, or special ones in a small static quorum.
+    /// They are special for one or two members, and while the third one joins.
     pub(super) fn probes_before_restart(&self) -> Vec<Probe> {
         if self.grows_from_two_to_three() {
             // Either all members form a quorum, or the others do, with a leader that this member does not know.
             return vec![Probe::AnyOf(vec![Probe::Quorum, Probe::QuorumOfOthers])];
         }
-        let join_rules = self.spec.join_rules();
+        let join_rules = self.spec.scalable_static_quorum();
         let Some(join_rules) = join_rules.filter(|_| !self.has_enough_members_for_gates()) else {
             let roll_options = &self.stage.input.options.roll_options;
             return roll_options.probes_before_restart(self.spec).to_vec();
@@ -59,7 +60,7 @@ impl<'a> RoleContext<'a> {
 
     /// Returns the probes that a restarted member must pass, relaxed while its role goes between two and three members.
     pub(super) fn ready_probes(&self) -> Vec<Probe> {
-        if let Some(join_rules) = self.spec.join_rules()
+        if let Some(join_rules) = self.spec.scalable_static_quorum()
             && !self.leaving_members().is_empty()
             && self.member_count() + 1 == MEMBERS_FOR_GATES
         {

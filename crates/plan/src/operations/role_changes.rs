@@ -12,7 +12,7 @@ use super::instance_comparison::InstanceComparison;
 use super::stage_context::RoleContext;
 use super::{Dependency, EarlyConfiguration, FoundOperations, Operation, OperationKind};
 
-/// Adds all operations that the instances of a role need in a stage, from their start to their removal.
+/// Adds all operations that a role needs in a stage: starts, joins, reloads, restarts, votes, data moves and removals.
 pub fn push_role_changes(
     role: &RoleContext<'_>,
     lists: &mut DataFolderLists<'_>,
@@ -53,7 +53,7 @@ pub fn push_role_changes(
     role.push_member_removal(found);
 }
 
-/// The changes that the instances of a role need, each with its kind.
+/// The batches of steps and driver changes that a role's instances need, each tagged with its kind, such as restart.
 struct RoleChanges {
     /// The steps of each instance.
     batches: Vec<(InstanceChange, Batch)>,
@@ -133,7 +133,8 @@ fn extract_by_change<T>(all: &mut Vec<(InstanceChange, T)>, change: InstanceChan
     of_change.map(|(_, item)| item).collect()
 }
 
-/// Makes an operation wait on each host for the operations that record data folders there.
+/// Returns the operation, made to wait on each host until data folders of its own and needed services are recorded.
+/// A reinitialization waits for those of all services.
 /// They belong to its service and to those that it needs.
 fn after_data_records(role: &RoleContext<'_>, mut operation: Operation) -> Operation {
     let records = role.own_and_needed_services().map(Dependency::DataRecords);
@@ -145,7 +146,8 @@ fn after_data_records(role: &RoleContext<'_>, mut operation: Operation) -> Opera
     operation
 }
 
-/// Returns whether the files of starting instances are written in an earlier wave.
+/// Returns when a start's files get an earlier wave: always if its instances share a host, else if it must wait.
+/// `Never` for any change other than a start.
 fn early_configuration(role: &RoleContext<'_>, change: InstanceChange) -> EarlyConfiguration {
     if change != InstanceChange::Start {
         return EarlyConfiguration::Never;

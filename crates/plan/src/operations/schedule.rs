@@ -37,7 +37,7 @@ fn sort_key(operation: &Operation) -> (PlanSection, [usize; 2], OperationKind) {
     (operation.section, operation.position, operation.kind)
 }
 
-/// Gives operations their places one after another, and resolves their dependencies to waves.
+/// Builds the ordered list of waves: appends sorted operations, and resolves their dependencies to wave indices.
 struct Scheduler<'a> {
     facts: &'a BTreeMap<HostName, HostFacts>,
     scheduled: Vec<Operation>,
@@ -75,7 +75,8 @@ impl Scheduler<'_> {
         named.map(|(index, _)| index).collect()
     }
 
-    /// Moves a start's folder and file steps into a new operation, drops duplicates, and also enables the units there.
+    /// Moves the file and folder steps out of `start`; returns them as an earlier operation that also enables units.
+    /// Steps that an earlier wave makes are dropped.
     /// These need not wait for other services. To enable a unit, systemd reads all units again.
     fn split_off_configuration(&self, start: &mut Operation) -> Operation {
         let may_wait = |step: &Step| matches!(step, Step::Once { .. } | Step::Unit { .. });

@@ -45,7 +45,7 @@ pub(super) fn certificate_step(
     })
 }
 
-/// If the security phase changes, adds a last operation that runs the services' hooks and updates voters' addresses.
+/// If the security phase changes, adds the operation that then runs the services' hooks and updates voters' addresses.
 pub fn push_security_phase_completion(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let cluster = stage.input.cluster;
     let previous = cluster.security.previous.as_ref().map(|state| state.phase);
@@ -85,7 +85,7 @@ pub fn push_security_phase_completion(stage: &StageContext<'_>, found: &mut Foun
     );
 }
 
-/// Returns the batch that runs the hook after a phase on an instance, even if it ran before.
+/// Returns the batch that runs a service's hook after a security phase change on an instance, even if it ran before.
 fn hook_batch(
     cluster: &Cluster,
     member: &InstanceView,
@@ -118,7 +118,7 @@ fn hook_batch(
     super::host_batch(&member.id.host, vec![forget, run])
 }
 
-/// Names a stage's security step in the titles of its operations, and gives each the view in which probes can connect.
+/// Prefixes all operations' titles with the security step, if any, and sets the cluster view with which probes connect.
 pub fn mark_security_step(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let (input, placement) = (stage.input, stage.context.placement);
     let Some(title) = step_title(&input.cluster.security) else {

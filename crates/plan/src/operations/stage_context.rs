@@ -50,7 +50,7 @@ impl<'a> StageContext<'a> {
     }
 }
 
-/// A role in a stage of a plan, with its descriptor.
+/// The context for planning one role's operations in a stage: the stage, the role, its descriptor and its position.
 #[derive(Clone, Copy)]
 pub struct RoleContext<'a> {
     /// The stage.

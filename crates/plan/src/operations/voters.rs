@@ -24,13 +24,13 @@ impl<'a> RoleContext<'a> {
     pub(super) fn is_changed_in_stage(&self, id: &InstanceId) -> bool {
         let stage = self.stage.stage;
         let joins = stage.placement.joining.contains(id);
-        stage.is_final() || self.spec.voter_list().is_none() || joins
+        stage.is_final() || self.spec.scalable_dynamic_quorum().is_none() || joins
     }
 
     /// Marks all batches as joins if the role has a voter list and this is not the last stage; else does nothing.
     /// New voters have no vote yet, so they count as ready as soon as they follow the leader.
     pub(super) fn mark_joining_voters(&self, batches: &mut [(InstanceChange, Batch)]) {
-        if self.stage.stage.is_final() || self.spec.voter_list().is_none() {
+        if self.stage.stage.is_final() || self.spec.scalable_dynamic_quorum().is_none() {
             return;
         }
         for (change, batch) in batches {
@@ -39,7 +39,7 @@ impl<'a> RoleContext<'a> {
         }
     }
 
-    /// Makes a wave of joining or reinitialized voters give them their votes once they follow; others stay unchanged.
+    /// Returns the wave with driver changes that give joining or reinitialized voters their votes; else unchanged.
     pub(super) fn with_vote_changes(&self, change: InstanceChange, wave: Wave) -> Wave {
         let Some(votes) = self.dynamic_voter_list() else {
             return wave;
@@ -48,7 +48,8 @@ impl<'a> RoleContext<'a> {
         let gets_vote = |id: &InstanceId| ResourceChange::add_voter(votes, id);
         match change {
             InstanceChange::Join
-                if self.spec.voter_list().is_some() && stage.only.as_ref() == Some(self.role) =>
+                if self.spec.scalable_dynamic_quorum().is_some()
+                    && stage.only.as_ref() == Some(self.role) =>
             {
                 let joining = stage.placement.joining.iter();
                 let joining = joining.filter(|id| self.role.includes(id));
@@ -115,7 +116,7 @@ impl<'a> RoleContext<'a> {
 /// Adds the operations in which each leaving voter gives up its vote, stops and is removed, one after another.
 /// All who connect to them know the other voters by then.
 pub fn push_leaving_voter_removal(role: &RoleContext<'_>, found: &mut FoundOperations) {
-    if role.spec.voter_list().is_none() {
+    if role.spec.scalable_dynamic_quorum().is_none() {
         return;
     }
     let kind = OperationKind::RemoveVoters;

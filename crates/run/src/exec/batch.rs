@@ -12,7 +12,7 @@ use sdtd_plan::{Batch, Step, Wave};
 use crate::exec::{BatchFailure, Executor};
 
 impl Executor {
-    /// Uploads a batch's packages, also those that apt can't get there, and runs its steps; returns how many changed.
+    /// Uploads a batch's packages and runs its steps on its host; returns how many changed, or the failed step.
     ///
     /// Calls `on_uploaded` when the packages are on the host. A damaged package is uploaded again once. An apt package
     /// that the host can't download is downloaded by this machine.
@@ -101,7 +101,7 @@ impl Executor {
         }
         on_uploaded();
         let done = remote
-            .run_steps(state_paths, (first + 1, &steps), &mut |n, answer| {
+            .run_steps(state_paths, first + 1, &steps, &mut |n, answer| {
                 reporter.record_step_result(n, answer);
             })
             .await;
@@ -138,7 +138,7 @@ impl Executor {
         self.upload_file(batch, &what, upload, remote).await
     }
 
-    /// Uploads a file to the batch's host, and reports the progress to the user and to the package relay.
+    /// Uploads a package file to the batch's host, and reports the progress to the user and to the package relay.
     pub(super) async fn upload_file(
         &self,
         batch: &Batch,
@@ -213,7 +213,7 @@ impl<'a> StepReporter<'a> {
         }
     }
 
-    /// Records the result of step `number` (from 1), and emits it unless the step's package is damaged or unavailable.
+    /// Counts and emits the result of step `number` (from 1); a damaged or unavailable package is noted for a retry.
     fn record_step_result(&mut self, number: usize, answer: StepResult) {
         let batch = self.batch;
         let Some(step) = number.checked_sub(1).and_then(|n| batch.steps.get(n)) else {
@@ -287,7 +287,7 @@ fn failed_step_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Problem 
         .with_log(log)
 }
 
-/// Converts a host's error into a failed batch; `who` begins the message.
+/// Converts a host's error into a batch failure, transient if the host is unreachable; `who` begins the message.
 pub(super) fn host_failure(who: &str, error: &HostError) -> BatchFailure {
     BatchFailure {
         problem: Problem::new(error.code(), format!("{who}: {error}"))

@@ -82,7 +82,7 @@ impl CompletionTracker {
         true
     }
 
-    /// Waits until the batches before batch `n` on the same host have ended; `index` is the wave's index in the plan.
+    /// Waits until this wave's batches before batch `n` on the same host have ended; `index` is the wave's own index.
     async fn wait_for_earlier_batches(&self, wave: &Wave, index: usize, n: usize) {
         let host = &wave.batches[n].host;
         let earlier = wave.batches[..n].iter().filter(|batch| &batch.host == host);
@@ -115,12 +115,17 @@ impl CompletionTracker {
         }
     }
 
-    /// Marks a batch and its uploads as ended, which wakes the tasks that wait for them.
+    /// Marks a batch as succeeded or failed and its uploads as ended, which wakes the tasks that wait for them.
     pub(super) fn finish_batch(&self, wave: usize, batch: &Batch, has_succeeded: bool) {
         self.end_uploads(wave, &batch.host);
         if let Some((sender, _)) = self.batches[wave].get(&batch_key(batch)) {
             sender.send_replace(Some(has_succeeded));
         }
+    }
+
+    /// Marks a batch as failed and its uploads as ended, which wakes the tasks that wait for them.
+    pub(super) fn fail_batch(&self, wave: usize, batch: &Batch) {
+        self.finish_batch(wave, batch, false);
     }
 
     /// Marks the batches of a wave that have not ended as failed; `index` is the wave's index in the plan.
@@ -130,7 +135,7 @@ impl CompletionTracker {
                 .get(&batch_key(batch))
                 .is_some_and(|(_, state)| state.borrow().is_none())
             {
-                self.finish_batch(index, batch, false);
+                self.fail_batch(index, batch);
             }
         }
     }
@@ -190,7 +195,7 @@ impl Executor {
         report
     }
 
-    /// Runs a wave after those it depends on, and emits the outcome; skips it if one failed or the run is interrupted.
+    /// Runs a wave after those it needs, emits the outcome and ends it; skips it after a failure or an interrupt.
     async fn run_wave(
         self: &Arc<Self>,
         plan: &Arc<Plan>,
@@ -304,7 +309,7 @@ impl Executor {
         problems
     }
 
-    /// Runs a batch after earlier work on its host and records the result; false if it fails or is skipped.
+    /// Runs a batch once earlier work on its host is done and a fork is free; records it; false if failed or skipped.
     ///
     /// It is skipped if that work failed or the run is interrupted. Packages come from peers if possible.
     pub(super) async fn run_batch_in_turn(
@@ -319,7 +324,7 @@ impl Executor {
             .await
             || self.is_stopped()
         {
-            completion.finish_batch(index, batch, false);
+            completion.fail_batch(index, batch);
             return false;
         }
         completion
@@ -331,7 +336,7 @@ impl Executor {
             end_uploads();
         }
         if self.is_stopped() {
-            completion.finish_batch(index, batch, false);
+            completion.fail_batch(index, batch);
             return false;
         }
         let result = match self.forks.acquire().await {
@@ -366,7 +371,7 @@ impl Executor {
         self.prober.view.find_instance(batch.instance.as_ref()?)
     }
 
-    /// Adds a batch's result to the report, and returns whether it succeeded; a failed host stops relaying packages.
+    /// Adds a batch's changes or failure to the report; returns whether it succeeded. A failed host relays no more.
     pub(super) fn record_batch_result(
         &self,
         batch: &Batch,
@@ -395,7 +400,7 @@ impl Executor {
         }
     }
 
-    /// Applies a wave's driver changes in order and returns how many failed; a role's wave ends at the first failure.
+    /// Applies and reports a wave's driver changes; returns how many failed. A role's wave ends at the first failure.
     ///
     /// An interruption also ends a role's wave, and counts as a failure.
     async fn apply_resource_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
@@ -436,7 +441,7 @@ impl Executor {
         problems
     }
 
-    /// Applies a wave's changes of jobs in order, and returns how many failed. An interruption counts as a failure.
+    /// Applies and reports a wave's job changes in order, and returns how many failed. An interruption counts as one.
     async fn apply_job_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
         let mut problems = 0;
         for change in &wave.jobs {
@@ -517,7 +522,7 @@ fn continues_by_itself_problem() -> Problem {
     )
 }
 
-/// Returns for each batch of a wave, in order, whether it succeeded.
+/// Returns for each batch of a wave, in order, whether it has succeeded; false if it has not ended. Does not wait.
 fn batch_results(plan: &Plan, index: usize, completion: &CompletionTracker) -> Vec<bool> {
     let has_succeeded = |batch: &Batch| {
         let state = completion.batches[index].get(&batch_key(batch));

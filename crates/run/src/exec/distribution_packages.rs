@@ -17,7 +17,7 @@ use crate::exec::batch::host_failure;
 const WITHIN: Duration = Duration::from_secs(60);
 
 impl Executor {
-    /// Downloads to this machine the apt package that a host could not get itself for step `n`, counted from 0.
+    /// Asks a host about its apt setup, and downloads to this machine the package that it could not get for step `n`.
     ///
     /// # Errors
     /// When this machine can't get it either; `refused` is what the host said.

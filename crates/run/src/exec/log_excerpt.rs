@@ -36,12 +36,12 @@ struct LogMessage<'a> {
 }
 
 impl<'a> LogMessage<'a> {
-    /// Whether it is a traceback of Python.
+    /// Whether the message is a Python traceback, judged by its first line.
     fn is_traceback(&self) -> bool {
         self.lines[0].ends_with(TRACEBACK)
     }
 
-    /// Returns its first line, followed by the end of a traceback, or else by the first lines that name exceptions.
+    /// Returns the message's first line, and then a Python traceback's end, or else up to two lines naming exceptions.
     fn lines_to_show(&self) -> Vec<&'a str> {
         let mut rest = self.lines[1..].to_vec();
         if self.is_traceback() {
@@ -88,7 +88,7 @@ pub fn select_log_lines(log: &[String], probe_lines: &[Regex], most: usize) -> V
     chosen
 }
 
-/// Groups the lines of a log into messages: a line with a level begins one, and lines without a level belong to it.
+/// Groups log lines into messages: a line with a level, an exception or a traceback, and the lines that continue it.
 fn group_into_messages(log: &[String]) -> Vec<LogMessage<'_>> {
     let mut messages: Vec<LogMessage<'_>> = Vec::new();
     let mut is_open = false;
@@ -151,8 +151,7 @@ fn names_exception(line: &str) -> bool {
     !is_frame && words_of_line.any(|word| word.ends_with("Exception") || word.ends_with("Error"))
 }
 
-/// Returns up to `most` first and exception lines of the newest messages, shortened and in the log's order.
-/// Messages that differ only in numbers appear once.
+/// Returns up to `most` key lines of the newest messages in log order; messages that differ only in digits count once.
 fn newest_distinct_lines(messages: &[&LogMessage<'_>], most: usize) -> Vec<String> {
     let mut seen = BTreeSet::new();
     let (mut chosen, mut room) = (Vec::new(), most);

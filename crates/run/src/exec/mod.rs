@@ -62,7 +62,7 @@ impl Executor {
         self.stop.is_requested()
     }
 
-    /// Returns an executor with a wave's own view and the members that it lists; the same one if it has neither.
+    /// Returns an executor that probes with the wave's own cluster view and members; itself if the wave has neither.
     fn with_view_of_wave(self: &Arc<Self>, wave: &Wave) -> Arc<Self> {
         let view = match (wave.role.as_ref().zip(wave.members.as_ref()), &wave.view) {
             (None, None) => return Arc::clone(self),

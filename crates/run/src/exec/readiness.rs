@@ -42,7 +42,7 @@ const READ_LINES: usize = 2000;
 const BEFORE_WAIT: Duration = Duration::from_secs(30);
 
 impl Executor {
-    /// Waits until an instance's gate probes hold; fails if time is up, or a member of its role is dead or unreachable.
+    /// Waits until probes allow stopping an instance; fails on timeout, or a dead or unreachable member of its role.
     ///
     /// It also fails if a probe is broken, or the run is interrupted.
     ///
@@ -98,7 +98,7 @@ impl Executor {
         ProbeAnswer::Yes(None)
     }
 
-    /// Returns the problem of a gate that did not open, with the log of the dead instance that keeps it shut, if any.
+    /// Returns the problem that `member` was not changed as its service is unhealthy; fetches `dead`'s log, if any.
     async fn closed_gate_problem(
         &self,
         member: &InstanceView,
@@ -121,7 +121,7 @@ impl Executor {
         }
     }
 
-    /// Returns a member of the role, even `member` but not `excluded`, that fails for 25 s; may restart pid-file units.
+    /// Checks the units of `member`'s role, except `excluded`, and returns one failing for 25 s; may restart units.
     ///
     /// Some gates wait until all members are healthy.
     async fn find_failed_role_member<'a>(
@@ -181,7 +181,7 @@ impl Executor {
             .await
     }
 
-    /// Repeats `ask` until yes, or until a non-rolling wave is interrupted; fails if the instance dies or time is up.
+    /// Repeats `ask` until yes, reporting the wait; fails on a crash or timeout. Ok if a non-rolling wave is stopped.
     async fn poll_until_yes<F: Future<Output = ProbeAnswer>>(
         &self,
         wave: &Wave,
@@ -243,7 +243,7 @@ impl Executor {
         }
     }
 
-    /// Whether an instance's unit has been failing for 25 seconds. Without systemd, it restarts the unit meanwhile.
+    /// Asks the host whether a unit has been failing for 25 s, tracked in `unit_watch`; without systemd, restarts it.
     async fn check_unit_failure(
         &self,
         unit_watch: &mut FailingUnitWatch,
@@ -307,7 +307,7 @@ impl Executor {
             within: 30,
         };
         let _ = remote
-            .run_steps(state_paths, (1, &[step]), &mut |_, _| {})
+            .run_steps(state_paths, 1, &[step], &mut |_, _| {})
             .await;
     }
 
@@ -327,7 +327,7 @@ impl Executor {
             self.prober.connected_hosts.get(&member.id.host),
         ) {
             let log = remote
-                .read_log_tail(state_paths, member, (READ_LINES, since))
+                .read_log_tail(state_paths, member, READ_LINES, since)
                 .await;
             let role = self.prober.view.role_view(&member.id);
             let hidden_lines = role.map(|role| role.hidden_log_lines.as_slice());

@@ -24,7 +24,7 @@ struct UnhealthyInstances<'a> {
     before: &'a [Probe],
 }
 
-/// A wave whose instances are changed in turns, and the tracker of what is done.
+/// A wave whose instances are changed in turns, with its index in the plan and the tracker of what has ended.
 #[derive(Clone, Copy)]
 struct RollingWave<'a> {
     wave: &'a Wave,
@@ -33,7 +33,7 @@ struct RollingWave<'a> {
 }
 
 impl Executor {
-    /// Changes the instances of a wave in turns, and waits after each until it is ready; returns how many failed.
+    /// Changes a wave's instances in turns (unhealthy first), each gated and awaited, until a failure; counts failures.
     ///
     /// Each must pass the gate first. Unhealthy instances come first and together: they may need each other to become
     /// ready. The first failure ends the wave.
@@ -74,7 +74,7 @@ impl Executor {
         usize::from(!left.is_empty())
     }
 
-    /// Changes unhealthy instances behind their gate until one fails, waits until they are ready, and counts failures.
+    /// Changes unhealthy instances one by one until one fails, then waits until all are ready; returns how many failed.
     async fn change_unhealthy_instances(
         &self,
         rolling: RollingWave<'_>,
@@ -94,7 +94,7 @@ impl Executor {
         failed + self.wait_until_batches_ready(rolling, &begun).await
     }
 
-    /// Changes the next instance and those that may be down with it; returns their batches and how many failed.
+    /// Waits for the gate, changes the next instances, and awaits readiness; returns their batches and how many failed.
     ///
     /// It waits for the gate before, and until they are ready after. One that needs no change any more is skipped.
     async fn run_next_turn<'a>(
@@ -115,7 +115,7 @@ impl Executor {
             }
             if let Err(problem) = self.wait_for_gate(wave, &wave.before, member).await {
                 self.record_batch_result(first, Err(problem.into()), rolling.completion);
-                rolling.completion.finish_batch(rolling.index, first, false);
+                rolling.completion.fail_batch(rolling.index, first);
                 return (vec![first], 1);
             }
         }
@@ -131,7 +131,7 @@ impl Executor {
         (turn, failed)
     }
 
-    /// Probes which batches of `left` may run together with `first`, and returns them after `first`.
+    /// Returns `first` and the batches of `left` that probes allow to be down with it, up to the wave's width.
     ///
     /// These are as many as the wave's width allows, none that must go last, and only if enough members remain. The
     /// gate of the first one is open already.
@@ -179,7 +179,7 @@ impl Executor {
         turn
     }
 
-    /// Waits until a batch's gate probes hold, and runs it; returns whether it succeeded.
+    /// Waits until the probes `before` hold, runs the batch, and records the result; returns whether it succeeded.
     async fn run_behind_gate(
         &self,
         rolling: RollingWave<'_>,
@@ -202,7 +202,7 @@ impl Executor {
             }
         };
         if !done {
-            rolling.completion.finish_batch(rolling.index, batch, false);
+            rolling.completion.fail_batch(rolling.index, batch);
         }
         done
     }
@@ -222,7 +222,7 @@ impl Executor {
         failed
     }
 
-    /// Whether an instance still needs its change, by the wave's probe for that; true if the wave has none.
+    /// Probes whether an instance still needs the wave's change; true if the wave has no probe for that.
     async fn is_still_needed(&self, wave: &Wave, member: &InstanceView) -> bool {
         match &wave.provided {
             Some(probe) => self.prober.probe_instance(probe, member).await.is_yes(),
@@ -230,7 +230,7 @@ impl Executor {
         }
     }
 
-    /// Returns the index of the first batch whose instance does not have to go last; 0 if all have to.
+    /// Probes for the first batch whose instance need not go last (as a leader must), and returns its index; 0 if none.
     async fn find_next_batch(&self, wave: &Wave, left: &[&Batch]) -> usize {
         if left.len() == 1 {
             return 0;
@@ -243,7 +243,7 @@ impl Executor {
         0
     }
 
-    /// Whether a batch's instance must be changed after the others now, such as a leader.
+    /// Probes whether a batch's instance must be changed after the others, such as a leader; false without a probe.
     async fn must_go_last(&self, wave: &Wave, batch: &Batch) -> bool {
         match (&wave.restarted_last, self.instance_of_batch(batch)) {
             (Some(last), Some(member)) => self.prober.probe_instance(last, member).await.is_yes(),
@@ -286,7 +286,7 @@ impl Executor {
         }
     }
 
-    /// Probes a role; returns the batches whose instances serve no clients, with reasons, and whether none serves any.
+    /// Probes a role; returns the batches of `left` with unhealthy instances and why, and whether all members are.
     async fn find_unhealthy_batches<'a, 'b>(
         &'b self,
         restart_spec: &UnhealthyRestartSpec,
@@ -311,7 +311,7 @@ impl Executor {
         (silent.collect(), is_role_silent)
     }
 
-    /// Whether an instance is past its time limit for starting, stopped, or crashing; false if its host is lost.
+    /// Asks the host whether an instance is past its time for starting, stopped, or crashing; false without an answer.
     async fn had_time_to_start(&self, member: &InstanceView) -> bool {
         let Some(unit) = self.fetch_unit_state(member).await else {
             return false;

@@ -23,7 +23,7 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(660);
 /// How many of the agent's log lines are shown if it ends.
 const LOG_LINES: usize = 10;
 
-/// A running job agent on one of its engine's hosts. It ends when this value is dropped.
+/// A running hook script on a host, through which sdtd talks JSON to a job engine. It ends when this is dropped.
 pub struct HookAgent {
     engine: ServiceName,
     script: InteractiveScript,
@@ -93,7 +93,7 @@ impl HookAgent {
 
 #[async_trait]
 impl JobAgent for HookAgent {
-    /// Writes a request to the hook's input, and waits for the answer in its output.
+    /// Writes a request as a line of JSON to the hook's input, and returns the answer or error from its output.
     async fn send_request<T: DeserializeOwned>(
         &mut self,
         job: Option<&JobName>,

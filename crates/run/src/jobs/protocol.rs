@@ -51,7 +51,7 @@ pub trait JobAgent: Send {
         request: AgentRequest<'_>,
     ) -> Result<T, Problem>;
 
-    /// Fetches the record and status of each deployed job, including stopped ones.
+    /// Fetches the record and status of each deployed job by name, including stopped ones; fails at the first error.
     async fn observe_jobs(&mut self) -> EngineJobs {
         let mut jobs = BTreeMap::new();
         for name in self

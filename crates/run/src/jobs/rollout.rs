@@ -43,7 +43,7 @@ pub struct JobRollout<'a, A> {
     pub report_progress: &'a (dyn Fn(&str) + Sync),
 }
 
-/// Why a run did not come up, with the engine's error lines.
+/// Why a job's run did not start or stay up, with the engine's error lines.
 struct StartFailure {
     reason: String,
     error: Vec<String>,
@@ -100,7 +100,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Finishes an interrupted trial, then resumes the job if its version and state stay, or else replaces the version.
+    /// Finishes an interrupted upgrade, then resumes the job if its version and state stay, else replaces the version.
     /// A job that has finished is not run again by a plain resume.
     async fn deploy_version(
         &mut self,
@@ -137,7 +137,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Uploads and checks a new version, stops the present one, and tries the new one with that as its fallback.
+    /// Uploads and checks a job's new version, stops the present one, and starts the new; goes back if that fails.
     /// If the check refuses the new version, it resumes the present one and fails.
     async fn replace_version(
         &mut self,
@@ -224,7 +224,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
             .with_optional_help(help))
     }
 
-    /// Starts the accepted version of the job from its latest state, unless it is active.
+    /// Unless the job is active, starts its recorded version from its latest state and waits; returns a status text.
     async fn resume_job(
         &mut self,
         observed: ObservedJob,
@@ -259,7 +259,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         })
     }
 
-    /// Submits a run unless the engine has it, and waits until it finishes or stays up for `probation`; else `Ok(Err)`.
+    /// Submits a run if new; returns a status text once it finishes or stays up for `probation`, else `Ok(Err(why))`.
     /// The outer error means that the outcome is unknown.
     async fn start_run(
         &mut self,
@@ -399,7 +399,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         Ok(Some(ObservedJob { record, status }))
     }
 
-    /// Sends a job's file to the agent; fails if the file is no longer the one that was planned.
+    /// Uploads a job's program file to the agent in parts; fails if its checksum is no longer the planned one.
     async fn store_file(&mut self, wanted: &DesiredJob, run: &JobRun) -> Result<(), Problem> {
         let bytes = tokio::fs::read(&wanted.file).await.unwrap_or_default();
         if to_hex(&Sha256::digest(&bytes)) != run.definition.sha256 {
@@ -422,7 +422,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         self.ask_agent(AgentRequest::Store { run, part: "" }).await
     }
 
-    /// Replaces the job's record.
+    /// Has the agent replace the job's stored record with this run and rollout phase.
     async fn write_record(&mut self, run: &JobRun, phase: RolloutPhase) -> Result<(), Problem> {
         let record = &JobRecord {
             run: run.clone(),

@@ -66,7 +66,7 @@ pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectRe
     (connected, failed)
 }
 
-/// Connects to a host over SSH, or returns this machine for a local host.
+/// Connects to a host over SSH, set up to use sudo; for a local host, returns a shell on this machine without sudo.
 async fn connect_host(host: &Host, access: &ConnectOptions) -> Result<RemoteHost, HostError> {
     let (channel, rights) = match ssh_options(host, access.accept_new) {
         None => (CommandChannel::Local(LocalMachine), PrivilegeMethod::No),
@@ -112,10 +112,8 @@ pub fn ssh_options(host: &Host, accept_new: bool) -> Option<SshOptions> {
 pub async fn accept_host_keys(
     hosts: &[Host],
     access: &ConnectOptions,
-    (connected_hosts, failed): (
-        &mut BTreeMap<HostName, RemoteHost>,
-        &mut Vec<(HostName, HostError)>,
-    ),
+    connected_hosts: &mut BTreeMap<HostName, RemoteHost>,
+    failed: &mut Vec<(HostName, HostError)>,
 ) {
     let is_unknown_key = |e: &HostError| matches!(e, HostError::HostKeyUnknown { .. });
     let (asked, other_failures): (Vec<_>, Vec<_>) =

@@ -30,7 +30,7 @@ pub(super) const DEFAULT_REPLICAS: usize = 3;
 type FreeBytes = BTreeMap<InstanceId, u64>;
 
 impl RequestPlanner<'_> {
-    /// Plans each role's data moves for scaling, reinitialization or a rebalance, or their cancellation if requested.
+    /// Asks drivers for each role's data moves (scaling, refill, rebalance, resumed), or plans their cancellation.
     ///
     /// It asks the running services, and also continues the moves of an interrupted run.
     ///
@@ -158,7 +158,7 @@ impl RequestPlanner<'_> {
         Ok(moves)
     }
 
-    /// Asks a role's driver how to restore the data of members that start empty; `None` if there are none.
+    /// Asks a role's driver how to restore the data of members that start empty; `None` if no member starts empty.
     ///
     /// This includes the members of an interrupted run.
     async fn plan_role_refill(
@@ -212,7 +212,7 @@ impl RequestPlanner<'_> {
         Ok(Some(moves))
     }
 
-    /// Adds to `moves` the votes and new addresses that staying members lack. Fails if fixed voters would change.
+    /// Asks quorums for missing votes and old addresses, and adds fixes to `moves`; fails if fixed voters would change.
     ///
     /// If members have new addresses, it waits up to 30 seconds until the others have elected a leader.
     ///
@@ -351,7 +351,7 @@ impl RequestPlanner<'_> {
     }
 }
 
-/// A role whose replicas a driver is to place: how its members change, its interrupted moves, and its free disk space.
+/// The input for planning a role's replica moves: joining and leaving members, interrupted moves, and free disk space.
 struct PlacementQuery<'a> {
     role: &'a RoleRef,
     scale: &'a ScalingSpec,

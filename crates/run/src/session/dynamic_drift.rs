@@ -11,7 +11,7 @@ use super::plan_failure;
 use super::request_planner::RequestPlanner;
 
 impl RequestPlanner<'_> {
-    /// Asks running instances how their dynamic configuration differs from the desired one; omits silent ones.
+    /// Asks instances how their runtime-changeable settings differ from the desired ones; omits silent instances.
     ///
     /// # Errors
     /// When a template can't be rendered.

@@ -17,7 +17,7 @@ use crate::exec::ExecutionReport;
 
 use super::{Facts, Session, plan_failure};
 
-/// The existing files of instances to which a plan gives another text.
+/// The instances' existing files that a plan rewrites, with their new texts; they show what to roll back on failure.
 pub struct ReplacedFiles(Vec<ReplacedFile>);
 
 /// An existing file of an instance, with the text that a plan gives it.
@@ -70,7 +70,7 @@ impl ReplacedFiles {
 }
 
 impl Session {
-    /// Returns the services to roll back by themselves: one of their instances failed whose files the plan replaces.
+    /// Returns the services with `roll_back_on_failure` in which an instance failed whose files the plan replaces.
     #[must_use]
     pub fn services_to_roll_back(
         &self,
@@ -89,8 +89,8 @@ impl Session {
         services
     }
 
-    /// Gives the changed instances of these services, and the load balancer before them, their earlier files and
-    /// packages back. Returns the report, or `None` if none was changed or kept its earlier state.
+    /// Plans and runs a rollback of these services' changed instances and their load balancer; `None` if none is due.
+    /// They get their earlier files and packages back. None is due if none was changed or kept its earlier state.
     /// The caller must hold the cluster's lock.
     ///
     /// # Errors

@@ -13,7 +13,7 @@ use super::request_planner::RequestPlanner;
 const NAMED: usize = 10;
 
 impl RequestPlanner<'_> {
-    /// Returns notes about topics with fewer than 3 replicas that could have more, if members join or for a rebalance.
+    /// If members join or rebalance, asks for unlisted topics that could have more replicas (up to 3); returns notes.
     ///
     /// Topics that the inventory names are left out, and so is everything if the request sets a minimum.
     pub(super) async fn few_replicas_notes(&self, placement: &Placement) -> Vec<Problem> {

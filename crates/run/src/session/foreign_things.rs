@@ -50,13 +50,13 @@ pub(super) fn refuse_foreign_things(input: PlanInput<'_>) -> Result<(), CommandF
     refuse_if_any(foreign_thing_problems(input)?)
 }
 
-/// Returns a problem for each thing in the way that sdtd did not create.
+/// Returns a problem for each file, unit or other thing that sdtd did not create, but that is in the cluster's way.
 fn foreign_thing_problems(input: PlanInput<'_>) -> Result<Vec<Problem>, CommandFailure> {
     let checks = planner::host_checks(input).map_err(plan_failure)?;
     Ok(check::foreign_thing_problems(&checks))
 }
 
-/// Returns a failure with these problems, or success if there are none.
+/// Returns a failure of the kind `Refused` with these problems, or success if there are none.
 fn refuse_if_any(problems: Vec<Problem>) -> Result<(), CommandFailure> {
     match problems.is_empty() {
         true => Ok(()),

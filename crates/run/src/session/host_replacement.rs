@@ -42,7 +42,7 @@ impl Session {
         Ok(())
     }
 
-    /// Fails if another host reaches `host` on a port of the instances that its replacement will run.
+    /// Lets the other hosts try to connect to `host` on its instances' ports; fails if one gets through.
     async fn check_is_dead(
         &self,
         host: &HostName,

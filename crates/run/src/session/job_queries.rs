@@ -16,7 +16,7 @@ use crate::jobs::{AgentRequest, HookAgent, JobAgent};
 const QUERY_WITHIN: Duration = Duration::from_secs(60);
 
 impl Session {
-    /// Fetches the jobs of all deployed engines at once. An engine that does not answer in a minute gets an error.
+    /// Fetches the jobs and their states from all deployed engines at once; a stopped or silent engine gets an error.
     pub async fn observe_jobs(&self, facts: &Facts) -> JobsByEngine {
         let engines =
             self.cluster.services.keys().filter(|name| {

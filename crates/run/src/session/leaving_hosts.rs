@@ -18,7 +18,7 @@ use super::{Facts, Session};
 /// The connected hosts by name, and the errors of the hosts that could not be connected.
 pub type ConnectResult = (BTreeMap<HostName, RemoteHost>, Vec<(HostName, HostError)>);
 
-/// Connects to hosts that are found during a run, in the same way as to the inventory's hosts.
+/// A shared callback that connects to hosts which are found during a run, in the same way as to the inventory's.
 #[derive(Clone)]
 pub struct HostConnector(Arc<dyn Fn(Vec<Host>) -> ConnectFuture + Send + Sync>);
 
@@ -41,7 +41,7 @@ impl HostConnector {
 }
 
 impl Session {
-    /// Connects to hosts that only records list, and adds them and their facts to the cluster as leaving hosts.
+    /// Connects to hosts that only records list; adds them to the cluster as leaving and to `facts`, or to `lost`.
     ///
     /// Hosts that are unreachable or belong to another cluster by now are left out; [`Session::lost_host_notes`]
     /// describes the unreachable ones.

@@ -34,7 +34,7 @@ const BOOT: &str = "echo \"@boot $(cat /proc/sys/kernel/random/boot_id)\"\n\
     if [ -e /run/systemd/shutdown/scheduled ] || [ \"$(systemctl is-system-running 2>/dev/null)\" = stopping ]; then \
     echo @down; fi";
 
-/// The command that maintenance runs on each host, with its time limits.
+/// The shell command that maintenance runs on each host, with time limits for it and for a reboot.
 #[derive(Debug, Clone)]
 pub struct MaintenanceTask {
     /// The command, as a line for the shell.
@@ -45,7 +45,7 @@ pub struct MaintenanceTask {
     pub back_within: Duration,
 }
 
-/// Whether a host is known to reboot after a maintenance command.
+/// Whether a reboot after a maintenance command is certain, or only possible since the connection was lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RebootExpectation {
     /// It is shutting down.
@@ -62,7 +62,7 @@ struct BootState {
 }
 
 impl Session {
-    /// Starts the hosts' stopped instances; then for each host stops its instances, runs the command, and starts them.
+    /// Starts stopped instances; then host by host, leaders last, stops them, runs the command, and starts them again.
     ///
     /// It ends at the first failure, and refuses an outage that `policy` forbids. Leaders go last, which is asked again
     /// before each host. The first start is needed because an interrupted run may have left instances stopped. Those on
@@ -106,7 +106,7 @@ impl Session {
         self.check_outage(&stops, &facts, policy).await
     }
 
-    /// Returns the index of the next host to maintain: the first without an instance that must go last, else 0.
+    /// Probes for the first host of `left` without an instance that must go last (a leader); returns its index, else 0.
     async fn find_next_host(&self, facts: &Facts, left: &[HostName]) -> usize {
         let prober = self.create_prober(self.cluster_view(facts));
         for (n, host) in left.iter().enumerate() {

@@ -16,11 +16,11 @@ use sdtd_plan::{facts_requests, migrations};
 
 use super::{Facts, Session};
 
-/// The facts request of each host.
+/// For each host, the request that says which facts (files, units and so on) to collect there.
 pub(super) type FactsRequests = BTreeMap<HostName, FactsRequest>;
 
 impl Session {
-    /// Collects the facts again if settings are being migrated or added files were removed from the inventory.
+    /// Replaces `facts` by fuller ones if settings migrate or extra files left the inventory; adds errors to `failed`.
     ///
     /// The first request did not ask about the intermediate values, or about these files.
     pub(super) async fn fetch_migration_facts(

@@ -120,7 +120,7 @@ impl Session {
         }
     }
 
-    /// Returns the facts of reachable hosts and the others' errors; adds leaving and renamed hosts to the cluster.
+    /// Returns reachable hosts' facts and the others' errors; updates the cluster from records (hosts, apps, security).
     ///
     /// It also adds removed apps, host replacements and the security state. The errors are only those of listed hosts.
     pub async fn fetch_reachable_facts(&mut self) -> (Facts, Vec<(HostName, HostError)>) {
@@ -143,7 +143,7 @@ impl Session {
         self.add_leaving_hosts(&mut facts).await;
         self.adopt_recorded_security(&facts);
         self.fetch_migration_facts(&mut facts, &mut failed).await;
-        derive_missing_ledgers((&self.cluster, &self.catalog), &mut facts);
+        derive_missing_ledgers(&self.cluster, &self.catalog, &mut facts);
         (self.hide_secrets)(secrets_to_mask(self.plan_input(&facts)));
         failed.extend(self.missing.iter().cloned());
         failed.sort_by(|a, b| a.0.cmp(&b.0));
@@ -226,7 +226,7 @@ impl Session {
         Ok((facts, failed))
     }
 
-    /// Reports hosts that could not be asked as events, and returns the failure with a problem for each.
+    /// Emits an event for each failed host; returns one failure: `Unreachable`, or `Refused` if all need a newer sdtd.
     #[must_use]
     pub fn report_unreachable_hosts(&self, failed: &[(HostName, HostError)]) -> CommandFailure {
         let problems = host_problems(failed);
@@ -247,7 +247,7 @@ impl Session {
         CommandFailure { kind, problems }
     }
 
-    /// Returns the input of the pure planner, without packages and the services' answers.
+    /// Bundles cluster, catalog, facts and seed as the planner's input, without packages and the services' answers.
     pub fn plan_input<'a>(&'a self, facts: &'a Facts) -> PlanInput<'a> {
         PlanInput {
             seed: &self.seed,
@@ -255,13 +255,13 @@ impl Session {
         }
     }
 
-    /// Returns where all instances are and will be, from the inventory and the records.
+    /// Computes which instances are on which hosts, and which join or leave, from the inventory and the hosts' records.
     #[must_use]
     pub fn planned_placement(&self, facts: &Facts) -> Placement {
         planning_context::planned_placement(&self.cluster, &self.catalog, facts)
     }
 
-    /// Returns the instances and addresses of the cluster that probes need.
+    /// Builds the view of the cluster's roles, instances, ports and addresses from the inventory and the facts.
     #[must_use]
     pub fn cluster_view(&self, facts: &Facts) -> ClusterView {
         cluster_view(self.plan_input(facts))

@@ -43,7 +43,7 @@ impl FoundPackage {
     }
 }
 
-/// Finds a package locally, or fetches it if `fetch` is given; else returns `apt_packages`, `None` or the error.
+/// Returns a cached package, or with `fetch` downloads or builds it; else `apt_packages`, else `None` or the error.
 async fn find_package(
     package_cache: &PackageCache,
     request: &PackageRequest,
@@ -74,7 +74,7 @@ async fn find_package(
     }
 }
 
-/// Downloads or builds all these packages, unless they are on this machine, and returns their files.
+/// Downloads or builds these packages at once, unless cached, with progress events; returns all files or all problems.
 ///
 /// # Errors
 /// With a problem for each that is found nowhere.
@@ -237,7 +237,8 @@ impl Session {
     /// Packs the inventory's extra binary files that hosts lack, and adds the archives to `packages` and `files`.
     pub(super) async fn pack_extra_files(
         &self,
-        (facts, placement): (&Facts, &Placement),
+        facts: &Facts,
+        placement: &Placement,
         packages: &mut PackageOffers,
         files: &mut BTreeMap<String, PathBuf>,
     ) -> Result<(), CommandFailure> {

@@ -27,7 +27,7 @@ const WITHIN: Duration = Duration::from_secs(300);
 const COMMAND_NOT_FOUND: i32 = 127;
 
 impl Session {
-    /// Compares the files of the packages on hosts with their archives, and adds damaged files to the facts.
+    /// Has hosts check their package files against the archives (fetched if allowed); adds damaged files to `facts`.
     ///
     /// It warns of packages that can't be compared.
     ///
@@ -126,7 +126,7 @@ impl Session {
     }
 }
 
-/// Returns why the comparison on a host did not finish; `None` if it did.
+/// Converts the exit of a host's checksum script into why the check did not finish; `None` for exit code 0.
 fn interruption_reason(ran: Result<Option<i32>, HostError>) -> Option<String> {
     match ran {
         Ok(Some(0)) => None,

@@ -19,7 +19,7 @@ const LIST_TWICE: &str = "grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6; sleep 0.2
 const WITHIN: Duration = Duration::from_secs(10);
 
 impl Session {
-    /// Describes who is connected in plaintext now; `None` if nobody is, or the security phase is not `moved`.
+    /// Asks hosts for plaintext clients, and returns a warning; `None` if there are none, or the phase is not `moved`.
     /// Before that phase, the instances themselves use plaintext.
     pub(super) async fn find_plaintext_clients(&self, view: &ClusterView) -> Option<Problem> {
         if view.security.phase != SecurityPhase::Moved {
@@ -39,7 +39,7 @@ impl Session {
         (!list.is_empty()).then(|| Problem::new(ErrorCode::PlaintextClients, cause).with_help(help))
     }
 
-    /// Lists the clients on an instance's replaced ports and outside port; `None` if it has none, or no connected host.
+    /// Asks the host for the clients on an instance's plaintext ports; `None` if TLS replaces no port, or on an error.
     async fn plaintext_clients_of(
         &self,
         view: &ClusterView,

@@ -49,7 +49,7 @@ impl PreparedPlan {
 }
 
 impl Session {
-    /// Reads a plan's facts again if they are over five seconds old. If the hosts have changed, plans again or fails.
+    /// Rereads a plan's facts if over 5 s old; if hosts have changed, plans again or fails, as its drift policy says.
     ///
     /// # Errors
     /// When they changed and this plan can't be made again, or there is no plan any more.

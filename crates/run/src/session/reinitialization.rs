@@ -46,7 +46,7 @@ impl RequestPlanner<'_> {
         self.mark_lost_instances(packages, |id| &id.host == host)
     }
 
-    /// Adds the selected instances to those that start empty, if their data are lost.
+    /// Finds in the facts the instances that lost their data, and adds the selected ones to those that start empty.
     fn mark_lost_instances(
         &mut self,
         packages: &PackageOffers,

@@ -9,6 +9,8 @@ use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::roll_options::RollOptions;
 use sdtd_plan::start_stop::InstanceSelection;
 
+pub use sdtd_plan::start_stop::DataRemoval;
+
 /// A command's action on a cluster, its options for rolling restarts, and whether the user accepts an outage.
 #[derive(Debug, Clone, Default)]
 pub struct Request {
@@ -94,15 +96,6 @@ pub struct DataMoveOptions {
     pub min_replication: Option<u16>,
 }
 
-/// Whether the data of a destroyed cluster are deleted or kept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DataRemoval {
-    /// They are deleted.
-    Delete,
-    /// They stay, with the record of what they belong to.
-    Keep,
-}
-
 impl Default for RequestedAction {
     /// Returns a deployment without options.
     fn default() -> Self {
@@ -135,7 +128,7 @@ impl RequestedAction {
         }
     }
 
-    /// Whether the action distributes data evenly although no member joins or leaves.
+    /// Whether the action is `Rebalance`, which distributes data evenly although no member joins or leaves.
     pub(super) fn is_rebalance(&self) -> bool {
         matches!(self, Self::Rebalance(_))
     }

@@ -102,7 +102,7 @@ impl Session {
         }
     }
 
-    /// Makes the plan that changes the cluster to what the inventory and the request say; skips unreachable hosts.
+    /// Collects facts and packages, generates secrets, and plans a deployment; skips a minority of unreachable hosts.
     async fn prepare_deployment(
         &mut self,
         request: &Request,
@@ -137,7 +137,7 @@ impl Session {
         })
     }
 
-    /// Makes the plan that restores the previous state that each host has kept; fails if no host has one.
+    /// Collects facts, and plans to restore the previous state that each host has kept; fails if no host has one.
     ///
     /// The inventory is not used: it may have changed since.
     async fn prepare_rollback(
@@ -164,7 +164,7 @@ impl Session {
         Ok(PreparedPlan::without_packages(request.clone(), plan, facts))
     }
 
-    /// Plans to start, stop or restart the selected instances; fails on unknown names or an unsafe `--max-unavailable`.
+    /// Collects facts, and plans to start, stop or restart instances; fails on unknown names or unsafe restart options.
     async fn prepare_start_stop(
         &mut self,
         request: &Request,
@@ -192,7 +192,7 @@ impl Session {
         Ok(PreparedPlan::without_packages(request.clone(), plan, facts))
     }
 
-    /// Makes the plan that removes the cluster; fails if hosts have only foreign files, or a marked block is damaged.
+    /// Collects facts, and plans to remove the cluster; fails on only foreign files, or a damaged block in a file.
     async fn prepare_destruction(
         &mut self,
         request: &Request,
@@ -205,15 +205,14 @@ impl Session {
         if !damaged.is_empty() {
             return Err(plan_failure(PlanError::Refused(damaged)));
         }
-        let keeps_data = removal == DataRemoval::Keep;
-        let plan = start_stop::plan_destroy(self.plan_input(&facts), keeps_data);
+        let plan = start_stop::plan_destroy(self.plan_input(&facts), removal);
         Ok(PreparedPlan {
             lost: self.lost_host_notes(),
             ..PreparedPlan::without_packages(request.clone(), plan, facts)
         })
     }
 
-    /// Makes the plan for the fixes that the checks of the hosts propose.
+    /// Collects the facts of reachable hosts, runs the preflight checks, and plans the fixes that these propose.
     async fn prepare_fixes(&mut self, request: &Request) -> Result<PreparedPlan, CommandFailure> {
         let (facts, missing) = self.fetch_facts_within_reach().await?;
         let input = self.plan_input(&facts);
@@ -246,7 +245,7 @@ impl<'s> RequestPlanner<'s> {
         }
     }
 
-    /// Returns the input of the pure planner, without packages and the services' answers.
+    /// Bundles cluster, catalog, facts and options as the planner's input, without packages and the services' answers.
     pub(super) fn input(&self) -> PlanInput<'_> {
         PlanInput {
             options: &self.options,
@@ -254,7 +253,7 @@ impl<'s> RequestPlanner<'s> {
         }
     }
 
-    /// Returns the instances and addresses of the cluster that probes need.
+    /// Builds the view of the cluster's roles, instances, ports and addresses from the facts and the request's options.
     pub(super) fn cluster_view(&self) -> ClusterView {
         cluster_view(self.input())
     }
@@ -319,7 +318,7 @@ impl<'s> RequestPlanner<'s> {
         Ok((plan, files))
     }
 
-    /// Checks the hosts and finds the packages they lack; returns the planner's offers, and the local files by SHA-256.
+    /// Checks the hosts, and finds or fetches the packages they lack; returns the offers, and the files by SHA-256.
     ///
     /// The checks come first, since downloads take time.
     async fn offer_packages(
@@ -350,7 +349,7 @@ impl<'s> RequestPlanner<'s> {
             }
         }
         session
-            .pack_extra_files((facts, placement), &mut offers, &mut files)
+            .pack_extra_files(facts, placement, &mut offers, &mut files)
             .await?;
         Ok((offers, files))
     }

@@ -61,7 +61,7 @@ impl Session {
         Err(plan_failure(PlanError::Refused(refused)))
     }
 
-    /// Returns the action, or fails if the state or a lost key forbids it; a new authority may become a reset.
+    /// Returns the action if records and keys allow it; a new CA for a stopped cluster with a lost key becomes a reset.
     ///
     /// That happens if the cluster is stopped and the key of its authority is lost.
     fn choose_security_action(
@@ -145,7 +145,7 @@ impl Session {
         Ok(())
     }
 
-    /// Checks the clocks and certificates of the hosts; empty if the inventory has no `security:`.
+    /// Checks in the facts the hosts' clocks and certificates; returns no checks if the inventory has no `security:`.
     #[must_use]
     pub fn check_certificates(&self, facts: &Facts) -> Vec<HostCheck> {
         if self.cluster.security.is_unset() {
@@ -158,7 +158,7 @@ impl Session {
         )
     }
 
-    /// Returns all that needs attention: waiting steps, certificates, logins, and plaintext or refused clients.
+    /// Asks the cluster for security issues: pending steps, certificates, logins, and plaintext or refused clients.
     pub async fn security_notes(&self, prober: &Prober, facts: &Facts) -> Vec<Problem> {
         let Some(recorded) = recorded_security(&self.cluster, facts) else {
             return Vec::new();
@@ -235,7 +235,7 @@ impl Session {
         })
     }
 
-    /// Returns a note on the clients that all instances have refused lately; `None` if there are none.
+    /// Probes all instances, and returns one note that lists the clients refused lately; `None` if there are none.
     async fn refused_clients_note(&self, prober: &Prober) -> Option<Problem> {
         let members = prober.view.members.iter();
         let found = join_all(members.map(|member| self.find_refused_clients(prober, member))).await;
@@ -245,7 +245,7 @@ impl Session {
         (!lines.is_empty()).then(|| note.with_log(lines).with_help(help))
     }
 
-    /// Describes the clients that an instance has refused lately; `None` if there are none, or it can't tell.
+    /// Probes an instance, and describes the clients it refused lately; `None` if there are none, or it can't tell.
     async fn find_refused_clients(&self, prober: &Prober, member: &InstanceView) -> Option<String> {
         let tls = self
             .catalog
@@ -277,7 +277,7 @@ impl Session {
         })
     }
 
-    /// Compares the cluster's logins with the inventory; `None` if it has none yet, or does not answer.
+    /// Asks the service how its logins differ from the inventory; `None` without security or an answer.
     async fn compare_logins(&self, prober: &Prober) -> Option<LoginComparison> {
         let (service, action) = self
             .user_service()
@@ -294,7 +294,7 @@ impl Session {
 }
 
 impl RequestPlanner<'_> {
-    /// Returns the changes that logins and monitors need, and a note on logins that the inventory does not list.
+    /// Asks the service, and returns the changes that logins and monitors need, and a note on unlisted logins.
     /// If the service can't be asked yet, each login is compared when its change is applied.
     pub(super) async fn plan_logins(&self) -> (Vec<ResourceChange>, Option<Problem>) {
         let session = self.session;
@@ -340,7 +340,7 @@ impl RequestPlanner<'_> {
     }
 }
 
-/// Fails unless all instances have reached the phase in which a change waits for programs to get their new settings.
+/// Refuses to finalize turning TLS on or off until all instances are in the phase in which clients can switch over.
 fn check_programs_could_move(
     recorded: &SecurityRecord,
     switch: SecuritySwitch,

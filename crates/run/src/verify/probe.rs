@@ -40,7 +40,7 @@ pub struct Prober {
 }
 
 impl Prober {
-    /// Creates a prober for the instances of a cluster view.
+    /// Creates a prober for the instances of a cluster view; with TLS, it issues itself a client certificate.
     #[must_use]
     pub fn new(
         view: Arc<ClusterView>,
@@ -77,7 +77,7 @@ impl Prober {
         }
     }
 
-    /// Gives hooks and answers over the network `patience` times as long as usual.
+    /// Returns the prober with its time limits for hooks and network answers multiplied by `patience`.
     #[must_use]
     pub fn with_patience(self, patience: u32) -> Self {
         Self { patience, ..self }
@@ -107,7 +107,7 @@ impl Prober {
         }
     }
 
-    /// Runs a probe on an instance, and returns yes, not yet, or broken with the reason.
+    /// Runs a probe (TCP, HTTP, hook, quorum, driver, ...) once on an instance; answers yes, not yet or broken.
     pub async fn probe_instance(&self, probe: &Probe, member: &InstanceView) -> ProbeAnswer {
         match probe {
             Probe::Tcp(port) => self.probe_tcp(member, port).await,
@@ -207,7 +207,7 @@ impl Prober {
         ProbeAnswer::Yes(None)
     }
 
-    /// Runs a probe for a service as a whole: by its driver, or else on its first instance.
+    /// Runs a probe for a whole service: a driver probe by its driver, any other on the first instance.
     pub async fn probe_service(&self, probe: &Probe, service: &ServiceName) -> ProbeAnswer {
         match probe {
             Probe::Driver(_) => self.probe_driver(probe, service, None).await,
@@ -241,7 +241,7 @@ impl Prober {
             .await
     }
 
-    /// Asks the driver that a probe names about a service, or about one of its instances.
+    /// Runs a driver probe on a service or one of its instances; broken for other probes or an unknown driver.
     async fn probe_driver(
         &self,
         probe: &Probe,

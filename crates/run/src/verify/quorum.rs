@@ -9,8 +9,8 @@ use sdtd_plan::InstanceView;
 use crate::verify::Prober;
 
 impl Prober {
-    /// Returns how the members of an instance's quorum report their state; `None` if its role is no static quorum.
-    fn quorum_state(&self, member: &InstanceView) -> Option<&QuorumStateSpec> {
+    /// Returns the spec for probing who leads and follows in an instance's role; `None` if it is no static quorum.
+    fn quorum_spec(&self, member: &InstanceView) -> Option<&QuorumStateSpec> {
         self.view
             .role_view(&member.id)
             .and_then(|role| role.quorum.as_ref())
@@ -18,7 +18,7 @@ impl Prober {
 
     /// Checks that most members of an instance's quorum are reachable, and that these have one leader and are in sync.
     pub(super) async fn probe_quorum_healthy(&self, member: &InstanceView) -> ProbeAnswer {
-        let Some(quorum) = self.quorum_state(member) else {
+        let Some(quorum) = self.quorum_spec(member) else {
             return ProbeAnswer::Broken(format!("{} has no quorum", member.id));
         };
         let all = self.view.peers(member);
@@ -32,7 +32,7 @@ impl Prober {
 
     /// Checks that the other members of a quorum are a healthy majority, so that this one can be stopped.
     pub(super) async fn probe_quorum_without(&self, member: &InstanceView) -> ProbeAnswer {
-        let Some(quorum) = self.quorum_state(member) else {
+        let Some(quorum) = self.quorum_spec(member) else {
             return ProbeAnswer::Broken(format!("{} has no quorum", member.id));
         };
         let all = self.view.peers(member);
@@ -51,7 +51,7 @@ impl Prober {
         self.probe_agreement(quorum, &other_members, more).await
     }
 
-    /// Checks that `members` follow one leader in sync; `more` lists the accepted counts of followers besides them.
+    /// Probes that `members` are one leader and its followers in sync; `more` lists allowed counts of extra followers.
     async fn probe_agreement(
         &self,
         quorum: &QuorumStateSpec,
@@ -106,7 +106,7 @@ impl Prober {
 
     /// Probes whether an instance leads its quorum: `NotYet` if it reports another mode, `Broken` without a quorum.
     pub(super) async fn probe_quorum_leader(&self, member: &InstanceView) -> ProbeAnswer {
-        let Some(quorum) = self.quorum_state(member) else {
+        let Some(quorum) = self.quorum_spec(member) else {
             return ProbeAnswer::Broken(format!("{} has no quorum", member.id));
         };
         let answer = Box::pin(self.probe_instance(&quorum.probe, member)).await;

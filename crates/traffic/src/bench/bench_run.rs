@@ -48,7 +48,7 @@ struct StepLimits {
     max_bytes: f64,
 }
 
-/// The cluster, workload and observers of one benchmark.
+/// Runs one benchmark; has the cluster's connections, the workload, the disk limits, and where progress is shown.
 pub struct BenchRun<'a> {
     /// The connections to the hosts, and the signal that interrupts the run.
     pub session: &'a Session,
@@ -312,7 +312,7 @@ fn start_failure_problem(error: anyhow::Error) -> Problem {
         .with_help("the load never goes through SSH tunnels: run sdtd inside the cluster's network, or choose other hosts with `--load-on`")
 }
 
-/// Orders a step from a worker, and adds its reports to the recorder until it is done.
+/// Has a worker run a load step, and adds its reported traffic and CPU use to the recorder until it is done or fails.
 async fn run_worker_step(
     worker: &mut WorkerProcess,
     step: WorkerStep,

@@ -37,7 +37,7 @@ const BYTES_PER_TURN: f64 = 500e3;
 /// The longest turn, so that a low rate reaches all partitions too.
 const SECONDS_PER_TURN: f64 = 0.1;
 
-/// Runs the steps that arrive on standard input until it is closed, and passes reports and errors to `print_line`.
+/// Runs a benchmark worker: generates the load ordered on standard input, and prints JSON reports until that closes.
 pub async fn run_load_worker(drivers: &DriverRegistry, print_line: &dyn Fn(&str)) {
     let (sender, mut lines) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
@@ -63,7 +63,7 @@ impl ReportOutput<'_> {
     }
 }
 
-/// Reads the setup, checks that all brokers answer, and runs each step until the input ends.
+/// Reads the setup, checks that all brokers answer, then runs and reports each ordered load step until the input ends.
 async fn serve_steps(
     drivers: &DriverRegistry,
     lines: &mut mpsc::UnboundedReceiver<String>,
@@ -130,7 +130,7 @@ struct TrafficCounter {
 }
 
 impl TrafficCounter {
-    /// Counts a message that was due at `due` and has arrived at `now`.
+    /// Counts a message's bytes, and its latency from `due` to `now`.
     fn record_message(&mut self, content: &MessageContent, due: Instant, now: Instant) {
         self.total_bytes += content.value_len() as u64;
         self.latencies
@@ -176,7 +176,7 @@ impl SharedCounter {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts messages as acknowledged at this moment.
+    /// Counts the bytes of messages that were acknowledged just now, and their latencies from when each was due.
     fn record_acknowledged(&self, messages: &[QueuedMessage]) {
         let (mut counter, now) = (self.lock(), Instant::now());
         messages
@@ -186,7 +186,7 @@ impl SharedCounter {
 }
 
 impl MessageSink for &SharedCounter {
-    /// Counts a message as read back, with the due time that its key carries. Always continues.
+    /// Counts a read message's bytes, and its latency from the due time in its key, if it has one. Always continues.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         if let Some(key) = message
             .content
@@ -210,7 +210,7 @@ impl MessageSink for &SharedCounter {
     fn show_note(&mut self, _: &str) {}
 }
 
-/// A worker's direct client, its setup, and the values that it sends.
+/// Generates a benchmark's load in a worker process; has the brokers' client, the setup, and the values to send.
 struct LoadWorker {
     client: Arc<dyn MessageClient>,
     setup: WorkerSetup,

@@ -92,7 +92,7 @@ impl StepMeasurement {
     }
 }
 
-/// The sum of the workers' reports on acknowledged or on read messages.
+/// The total bytes, the duration and the latencies that all workers reported of acknowledged, or of read, messages.
 pub(super) struct TrafficSum {
     bytes: u64,
     seconds: f64,
@@ -111,7 +111,7 @@ impl Default for TrafficSum {
 }
 
 impl TrafficSum {
-    /// Adds a worker's report.
+    /// Adds the bytes and latencies of a worker's report, and extends the duration to its last message.
     pub fn add_report(&mut self, report: &TrafficReport) {
         self.bytes += report.bytes;
         self.seconds = self.seconds.max(report.last_at_s);
@@ -140,7 +140,7 @@ impl TrafficSum {
     }
 }
 
-/// The measurement of a running step, with the sums from which it is updated.
+/// Collects the workers' reports and the hosts' samples during a step of a benchmark into its measurement.
 #[derive(Default)]
 pub(super) struct StepRecorder {
     pub measurement: StepMeasurement,

@@ -43,7 +43,7 @@ impl Bottleneck {
         }
     }
 
-    /// Returns what would raise this limit.
+    /// Returns a sentence of advice for the user on how to raise this limit, such as a faster disk.
     fn describe_remedy(self) -> &'static str {
         match self {
             Self::Generator => {
@@ -83,7 +83,7 @@ pub struct BenchVerdict {
 }
 
 impl BenchVerdict {
-    /// Judges a step: the busiest resource is the limit if it was saturated and no wanted rate was sustained.
+    /// Judges a step, with advice and warnings: the busiest resource is the limit if saturated, unless the rate held.
     /// `step` is the one with the highest load.
     pub(super) fn new(
         step: &StepMeasurement,
@@ -200,7 +200,7 @@ fn list_advice(bottleneck: Bottleneck, workload: &Workload) -> Vec<String> {
     advice
 }
 
-/// Lists what distorted a step: missing sources, lagging replicas, heat, costly workers, and data that stayed cached.
+/// Lists warnings on a step: silent hosts, lagging replicas or reads, a missed rate, heat, busy workers, cached data.
 fn list_warnings(
     step: &StepMeasurement,
     workload: &Workload,

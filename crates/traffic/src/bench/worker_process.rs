@@ -36,7 +36,7 @@ pub enum LoadPlacement {
     Hosts(Vec<HostName>),
 }
 
-/// A running worker, with its host; `None` for this machine.
+/// A running process that generates a benchmark's load, with its host; `None` for this machine.
 pub(super) struct WorkerProcess {
     pub host: Option<HostName>,
     pub script: InteractiveScript,
@@ -62,7 +62,7 @@ impl WorkerProcess {
         Ok(worker)
     }
 
-    /// Sends an order as a line of JSON.
+    /// Sends the worker its setup or a step, as a line of JSON.
     pub async fn send_order(&mut self, order: &impl Serialize) -> Result<()> {
         Ok(self
             .script
@@ -104,7 +104,7 @@ pub(super) struct WorkerLauncher<'a> {
 }
 
 impl WorkerLauncher<'_> {
-    /// Starts at least one worker as the placement says; only an automatic one falls back to this machine.
+    /// Starts the load generators, and copies sdtd to their hosts; only automatic placement falls back to this machine.
     pub async fn start_workers(&self, placement: &LoadPlacement) -> Result<Vec<WorkerProcess>> {
         let program = std::env::current_exe()?;
         let hosts = match placement {

@@ -29,7 +29,7 @@ const LASTS: u64 = 600;
 /// The speed in bytes per second at which all packages can still be sent before the key expires.
 const SLOWEST: u64 = 200_000;
 
-/// The hosts' SSH access to each other: the scripts that hold it, and who downloads from whom.
+/// The hosts' temporary SSH access to each other: the scripts that keep it, host details, and who downloads from whom.
 #[derive(Default)]
 pub(super) struct RelayAccess {
     /// The scripts that run on the hosts. When one ends, it removes the run's keys from its host.
@@ -67,7 +67,7 @@ impl PackageRelay {
             .await
     }
 
-    /// Starts a script on all hosts of the chains, chooses who downloads from whom, and gives them the run's SSH keys.
+    /// Starts the hosts' relay scripts, picks who downloads from whom, installs SSH keys, and drops damaged parts.
     ///
     /// Damaged partial packages are removed first. Without `ssh-keygen`, no host gets access.
     async fn prepare_hosts(&self, executor: &Executor) -> RelayAccess {
@@ -151,7 +151,7 @@ impl PackageRelay {
         tasks.join_all().await.into_iter().flatten().collect()
     }
 
-    /// Returns the script that gives peers access to a host until its input ends, but no longer than `lasts` seconds.
+    /// Returns the script that gives peers SSH access to a host until its input ends, for at most `lasts` seconds.
     fn host_script(&self, host: &HostName, state_paths: &HostStatePaths, lasts: u64) -> String {
         let chains = self
             .chains

@@ -50,7 +50,7 @@ impl RelayHostAnswer {
         false
     }
 
-    /// Returns the host's addresses, without the loopback ones unless the peer's address `to` is loopback too.
+    /// Returns the host's own addresses from which it may connect to `to`; loopback ones only if `to` is loopback.
     fn source_addresses(&self, to: &str) -> impl Iterator<Item = &str> {
         let local = to.starts_with("127.") || to == "localhost";
         let all = self.addresses.iter().map(String::as_str);

@@ -61,7 +61,7 @@ pub struct PackageRelay {
 }
 
 impl PackageRelay {
-    /// Creates the relay for a plan's packages; `None` if the policy forbids it or no package is worth it.
+    /// Creates the relay by which hosts pass on a plan's packages; `None` if the policy forbids it or none is worth it.
     #[must_use]
     pub fn for_plan(
         plan: &Plan,
@@ -105,14 +105,14 @@ impl PackageRelay {
         })
     }
 
-    /// Returns the index of the chain in which a host gets a package, if there is one.
+    /// Returns the index of the relay chain that passes the package with this SHA-256 to a host, if there is one.
     fn find_chain(&self, sha256: &str, host: &HostName) -> Option<usize> {
         let is_chain_of_host =
             |chain: &RelayChain| chain.sha256 == sha256 && chain.hosts.contains(host);
         self.chains.iter().position(is_chain_of_host)
     }
 
-    /// Locks the speed check of a chain, given by its index.
+    /// Locks and returns the tracker of download speeds of the relay chain with this index.
     fn speed_check(&self, chain: usize) -> MutexGuard<'_, RelaySpeedCheck> {
         lock_ignoring_poison(&self.speed_checks[chain])
     }

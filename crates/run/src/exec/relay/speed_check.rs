@@ -58,7 +58,7 @@ impl PeerSwitchReason {
     }
 }
 
-/// The highest speed at which this machine has uploaded packages in this run.
+/// Tracks the highest speed at which this machine has uploaded packages in this run; simultaneous uploads add up.
 #[derive(Debug, Default)]
 pub struct UplinkSpeed {
     best: u64,
@@ -219,7 +219,7 @@ impl RelaySpeedCheck {
 }
 
 impl RelayHostProgress {
-    /// Returns why the host should stop using its peer, if at all, when this machine could send `direct_speed` bytes/s.
+    /// Returns why a lagging host should leave its peer: silent, or under half of `direct_speed` bytes/s; else `None`.
     fn compare_with_direct_upload(
         &self,
         now: Duration,

@@ -60,7 +60,7 @@ impl Executor {
         is_complete && batch.needs_package()
     }
 
-    /// Lets a host download a package from its peer; returns false if this machine must upload it, or the rest.
+    /// Lets a host download a package from its peer if that is worth it; false if an upload is still needed.
     async fn fetch_from_peer(
         &self,
         relay: &Arc<PackageRelay>,
@@ -117,7 +117,7 @@ impl Executor {
         *relay.is_worthwhile.get_or_init(decide_on_relay).await
     }
 
-    /// Lets a host download a package from its peer, and reports why if that fails; `None` if it has no peer.
+    /// Sets up SSH between hosts once, and lets one download from its peer, noting a failure; `None` without a peer.
     async fn try_upstream_peer(
         &self,
         relay: &PackageRelay,
@@ -138,7 +138,7 @@ impl Executor {
         Some(pulled)
     }
 
-    /// Lets a host download a package from its peer; fails with the reason if the download breaks, stalls or is slow.
+    /// Runs a host's download from its peer and emits progress; fails with the reason if it breaks, stalls or is slow.
     async fn pull_from_peer(
         &self,
         relay: &PackageRelay,
@@ -180,7 +180,7 @@ impl Executor {
         }
     }
 
-    /// Waits until a host should leave its peer, which counts as a switch, or the run is interrupted; returns why.
+    /// Waits until a download from a peer is too slow or silent (counted as a switch), or is interrupted; returns why.
     async fn wait_for_peer_switch(
         &self,
         relay: &PackageRelay,

@@ -107,7 +107,7 @@ impl Session {
     }
 }
 
-/// Whether a program that is not the cluster's listens on the port of a connection; another check reports that.
+/// Whether the facts show a program that is not the cluster's listening on a connection's target port.
 fn has_other_listener(connection: &RequiredConnection, view: &ClusterView, facts: &Facts) -> bool {
     let Some(host) = facts.get(&connection.to) else {
         return false;
