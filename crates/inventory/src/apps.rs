@@ -14,7 +14,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ServiceName;
 
 use super::finding::Finding;
-use super::inventory_keys::{APP, ROUTE, RUNS, SECRET_FILE};
+use super::inventory_keys::{APP, ROUTE, RUNS, SECRET_FILE, TOP};
 use super::model::{Cluster, RolePlacement};
 use super::nearest::{did_you_mean, quote_for_message, quote_list};
 use super::process_options::{ExtraFile, FileSource, check_variable_name};
@@ -196,9 +196,13 @@ pub(super) fn read_apps(reader: &mut InventoryReader<'_>, root: &YamlNode) -> In
 /// Replaces the values of the apps' secrets in an inventory's text by stars, so that positions stay valid.
 /// Their keys can have any name, so nothing else would keep them out of the lines that findings show.
 pub(super) fn star_out_app_secrets(text: &str) -> String {
-    let mut starred = text.to_owned();
-    let Ok((root, _)) = parse_yaml(text) else {
-        return starred;
+    let Ok((root, yaml_findings)) = parse_yaml(text) else {
+        return star_out_possible_secrets(text);
+    };
+    // With YAML errors the tree can lack values, such as that of a duplicate key.
+    let mut starred = match yaml_findings.is_empty() {
+        true => text.to_owned(),
+        false => star_out_possible_secrets(text),
     };
     for app in root
         .find_path(&["apps"])
@@ -215,6 +219,38 @@ pub(super) fn star_out_app_secrets(text: &str) -> String {
         }
     }
     starred
+}
+
+/// Replaces all values by stars, from each line with the word `secrets` to the next top-level key; positions stay valid.
+/// It is for invalid YAML, whose indentation and brackets don't tell where the secrets end.
+fn star_out_possible_secrets(text: &str) -> String {
+    let mut starred = String::with_capacity(text.len());
+    let mut may_be_secret = false;
+    for line in text.split_inclusive('\n') {
+        let key = leading_key(line);
+        if key.is_some_and(|key| TOP.iter().any(|top| top.name == key)) {
+            may_be_secret = false;
+        }
+        may_be_secret |= line.contains("secrets") && !line.trim_start().starts_with('#');
+        if !may_be_secret {
+            starred.push_str(line);
+            continue;
+        }
+        let rest = &line[key.map_or(0, |key| key.len() + 1)..];
+        let (start, length) = (line.len() - rest.trim_start().len(), rest.trim().len());
+        starred.push_str(&line[..start]);
+        starred.push_str(&"*".repeat(length));
+        starred.push_str(&line[start + length..]);
+    }
+    starred
+}
+
+/// Returns the plain key with which a line of YAML begins, with its indentation; `None` if there is none.
+fn leading_key(line: &str) -> Option<&str> {
+    let (key, rest) = line.split_once(':')?;
+    let mut name = key.trim_start().chars();
+    let is_plain = name.all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
+    (is_plain && rest.chars().next().is_none_or(char::is_whitespace)).then_some(key)
 }
 
 /// Reads the name of an app; reports one that is invalid, too long, or the name of a service.
@@ -557,6 +593,9 @@ impl AppReader<'_, '_> {
         let text = self.reader.read_long_text(&entry.node, &what)?;
         let templates = self.reader.context.catalog.reference_templates();
         for reference in references_in(text) {
+            if is_escaped_reference(&entry.node, reference) {
+                continue;
+            }
             if !templates.contains_key(reference) {
                 let known: Vec<&str> = templates.keys().map(String::as_str).collect();
                 let cause = format!("there is no reference {}", quote_for_message(reference));
@@ -579,6 +618,16 @@ fn references_in(text: &str) -> impl Iterator<Item = &str> {
     let names = text.split("${").skip(1);
     let names = names.filter_map(|rest| Some(rest.split_once('}')?.0));
     names.filter(|name| name.contains('.') && !name.contains(":-"))
+}
+
+/// Whether a value has a reference only in the escaped form `$${name}`, which stands for the plain text `${name}`.
+fn is_escaped_reference(node: &YamlNode, reference: &str) -> bool {
+    let YamlValue::Scalar(scalar) = &node.value else {
+        return false;
+    };
+    let written = scalar.written.as_deref().unwrap_or_default();
+    let mut unescaped = written.split("$$").flat_map(references_in);
+    written.contains(&format!("$${{{reference}}}")) && !unescaped.any(|name| name == reference)
 }
 
 /// Whether a text is a field of a crontab with numbers in a range: a list of `*`, `N` or `N-M`, each with any `/STEP`.

@@ -23,9 +23,11 @@ const MOST_FILES: usize = 20_000;
 
 /// Hashes a local folder's files, adds them to the service and lists their paths in the setting; reports errors.
 /// They are named `<setting>/<path>`. The folder must be readable, have files, and not contain the inventory.
+/// `secrets_file`, the canonical path of the cluster's secrets file, is left out.
 pub(super) fn read_folder_setting(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
+    secrets_file: Option<&Path>,
     service: &mut Service,
 ) {
     let Some(folder) = reader.read_path(&entry.node, "the folder") else {
@@ -44,7 +46,7 @@ pub(super) fn read_folder_setting(
         return;
     }
     let mut files = BTreeMap::new();
-    let problem = match collect_files(&folder, "", &mut files) {
+    let problem = match collect_files(&folder, "", secrets_file, &mut files) {
         Ok(()) if files.is_empty() => "has no files".to_owned(),
         Ok(()) => {
             let names: Vec<String> = files.keys().cloned().collect();
@@ -77,17 +79,18 @@ pub(super) fn add_prefix_to_hashes(service: &mut Service, prefix: &ClusterName) 
 fn collect_files(
     folder: &Path,
     prefix: &str,
+    secrets_file: Option<&Path>,
     files: &mut BTreeMap<String, ExtraFile>,
 ) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        if stays_on_this_machine(&path) {
+        if stays_on_this_machine(&path, secrets_file) {
             continue;
         }
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let name = format!("{prefix}{name}");
         if path.is_dir() {
-            collect_files(&path, &format!("{name}/"), files)?;
+            collect_files(&path, &format!("{name}/"), secrets_file, files)?;
             continue;
         }
         if files.len() == MOST_FILES {
@@ -102,11 +105,13 @@ fn collect_files(
     Ok(())
 }
 
-/// Whether a path is not sent to hosts: hidden (but `.well-known`), `*.secrets.yaml`, Python's cache or virtualenv.
-fn stays_on_this_machine(path: &Path) -> bool {
+/// Whether a path is not sent to hosts: hidden (but `.well-known`), Python's cache or virtualenv, `*.secrets.yaml`,
+/// or the cluster's secrets file under any name.
+fn stays_on_this_machine(path: &Path, secrets_file: Option<&Path>) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     (name.starts_with('.') && name != ".well-known")
         || name.ends_with(".secrets.yaml")
+        || secrets_file.is_some_and(|file| path.canonicalize().is_ok_and(|path| path == file))
         || name == "__pycache__"
         || path.join("pyvenv.cfg").exists()
 }

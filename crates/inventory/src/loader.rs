@@ -134,7 +134,7 @@ fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
         "the file is not UTF-8 text",
     )
     .with_help("save it as UTF-8, or remove the character at this place");
-    Findings::new(path, &text, vec![finding])
+    findings_to_show(path, &text, vec![finding])
 }
 
 /// Parses an inventory's text, replaces variables and checks it; returns the cluster and warnings, or all findings.
@@ -225,7 +225,8 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
     let name = read_cluster_name(reader, root);
     let prefix = read_prefix(reader, root);
     let hosts = hosts::read_hosts(reader, root);
-    let mut services = services::read_services(reader, root, &hosts);
+    let secrets_file = security::find_secrets_file(&reader.context, root);
+    let mut services = services::read_services(reader, root, &hosts, secrets_file.as_deref());
     if let Some(prefix) = &prefix {
         for service in services.values_mut() {
             folder_setting::add_prefix_to_hashes(service, prefix);

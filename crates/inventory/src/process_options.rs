@@ -341,10 +341,19 @@ fn read_files(reader: &mut InventoryReader<'_>, node: &YamlNode) -> BTreeMap<Str
     files
 }
 
-/// Reads an entry of `files:`: its text (multi-line or `{ text: … }`), else the local file; reports an unreadable one.
+/// Reads an entry of `files:`: its text (multi-line or `{ text: … }`), else the local file.
+/// Reports an empty map and an unreadable file.
 fn read_file(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> Option<ExtraFile> {
     let (node, what) = (&entry.node, quote_for_message(&entry.key));
     let given = match &node.value {
+        YamlValue::Map(entries) if entries.is_empty() => {
+            let cause = format!("file {what} has no `text`");
+            let help = "write the path of a file on this machine, or `{ text: … }`; `{ text: \"\" }` is an empty file";
+            reader.add_finding(
+                Finding::error(ErrorCode::MissingKey, entry.key_span, cause).with_help(help),
+            );
+            return None;
+        }
         YamlValue::Map(_) => {
             let inner =
                 reader.known_entries(node, &format!("file {what}"), super::inventory_keys::FILE);

@@ -1,5 +1,7 @@
 //! Reads `security:`, `certificate_life:` and `secrets:`, and checks that the services allow security.
 
+use std::path::PathBuf;
+
 use sdtd_catalog::descriptor::ServiceSecuritySpec;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::security::DAY;
@@ -157,6 +159,18 @@ pub fn find_secrets_source(text: &str, context: &ReadContext<'_>) -> Option<Secr
         },
         &root,
     )
+}
+
+/// Returns the canonical path of the cluster's secrets file; `None` if there is no such file. Reports nothing.
+pub(super) fn find_secrets_file(context: &ReadContext<'_>, root: &YamlNode) -> Option<PathBuf> {
+    let mut reader = InventoryReader {
+        context: *context,
+        findings: Vec::new(),
+    };
+    match read_secrets_source(&mut reader, root)? {
+        SecretsSource::File(path) => path.canonicalize().ok(),
+        SecretsSource::Command { .. } => None,
+    }
 }
 
 /// Reads `secrets:`, whose default is `CLUSTER.secrets.yaml` beside the inventory. Reports errors and returns `None`.

@@ -1,6 +1,7 @@
 //! Reads one service of the inventory, with the keys that its descriptor defines.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use indexmap::IndexMap;
 use serde_json::Value as Json;
@@ -148,6 +149,7 @@ pub(super) fn read_service(
     reader: &mut InventoryReader<'_>,
     service_entry: &MapEntry,
     owner: OptionOwner<'_>,
+    secrets_file: Option<&Path>,
 ) -> Service {
     let (node, span) = (&service_entry.node, service_entry.key_span);
     let (name, folder, hosts) = (owner.name, owner.folder, owner.hosts);
@@ -186,7 +188,7 @@ pub(super) fn read_service(
     for entry in entries {
         let setting = folder.descriptor.settings.get(&entry.key);
         if setting.is_some_and(|setting| setting.kind == SettingKind::Folder) {
-            read_folder_setting(reader, entry, &mut service);
+            read_folder_setting(reader, entry, secrets_file, &mut service);
         }
     }
     let given = |key: &str| entries.iter().any(|entry| entry.key == key);

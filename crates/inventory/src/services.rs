@@ -1,5 +1,7 @@
 //! Reads `services:`, and adds and checks the dependencies of each service.
 
+use std::path::Path;
+
 use indexmap::IndexMap;
 
 use sdtd_catalog::descriptor::CountRule;
@@ -24,6 +26,7 @@ pub(super) fn read_services(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
     hosts: &HostMap,
+    secrets_file: Option<&Path>,
 ) -> ServiceMap {
     let catalog = reader.context.catalog;
     let known: Vec<_> = catalog.iter().map(|(name, _)| name.as_str()).collect();
@@ -75,7 +78,7 @@ pub(super) fn read_services(
             continue;
         };
         let owner = service::option_owner(&name, folder, hosts, &entry.node);
-        let service = service::read_service(reader, entry, owner);
+        let service = service::read_service(reader, entry, owner, secrets_file);
         services.insert(name, service);
     }
     add_dependencies(reader, entries, &mut services);

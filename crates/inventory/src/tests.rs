@@ -296,6 +296,40 @@ fn a_missing_file_says_what_to_do() {
     );
 }
 
+/// Returns the rendered errors of an inventory with one host and these further lines.
+fn rendered_errors(lines: &str) -> String {
+    let text = format!("cluster: c\nhosts: {{ a: a.local }}\n{lines}");
+    let path = Path::new("/nowhere/c.yaml");
+    load_inventory(path, Some(&text), &catalog(), &env())
+        .expect_err("a bad inventory")
+        .to_string()
+}
+
+#[test]
+fn an_empty_map_under_files_is_an_error() {
+    let shown = rendered_errors("services: { zookeeper: { files: { a.txt: {} } } }\n");
+    assert!(shown.contains("file `a.txt` has no `text`"), "{shown}");
+}
+
+#[test]
+fn yaml_errors_do_not_show_the_secrets_of_apps() {
+    let app = "apps:\n  api:\n    from: api\n    run: x\n    secrets:\n      PIN: long-enough\n";
+    for line in [
+        "      MAPS: s3cret: é",
+        "      MAPS: *s3cret",
+        "   MAPS: s3cret",
+        "\tMAPS: s3cret",
+        "      PIN: s3cret",
+        "  web: { secrets: { MAPS: s3cret ] }",
+    ] {
+        let shown = rendered_errors(&format!("{app}{line}\n"));
+        assert!(shown.contains("c.yaml:9:"), "{shown}");
+        assert!(!shown.contains("s3cret"), "{shown}");
+    }
+    let shown = rendered_errors(&format!("{app}services: a: b\n"));
+    assert!(shown.contains("services: a: b"), "{shown}");
+}
+
 #[test]
 fn findings_are_data_too() {
     let path = root().join("tests/inventory/bad/even-quorum.yaml");

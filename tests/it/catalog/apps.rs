@@ -104,6 +104,36 @@ fn the_file_of_a_secret_is_no_part_of_the_code() {
 }
 
 #[test]
+fn the_secrets_file_of_the_cluster_is_no_part_of_the_code() {
+    let app = AppFolder::new();
+    app.write("private/prod.yaml", "passwords: {}\n");
+    std::os::unix::fs::symlink("private/prod.yaml", app.0.path().join("link.yaml")).unwrap();
+    let folder = app.0.path().display();
+    let text = format!(
+        "cluster: c\nhosts: {{ a: a.local }}\nsecrets: {{ file: {folder}/private/prod.yaml }}\n\
+         apps:\n  site: {{ from: {folder}, static: true, port: 8090 }}\n"
+    );
+    let cluster = cluster(&text, &catalog());
+    let files = &cluster.services["site"].process.files;
+    let names: Vec<&str> = files.keys().map(String::as_str).collect();
+    assert_eq!(names, ["code/main.py", "code/requirements.lock"]);
+}
+
+#[test]
+fn an_escaped_reference_is_plain_text() {
+    let app = AppFolder::new();
+    let keys = r#"env: { PLAIN: "$${a.b} $${zookeeper.quorum}", PRICE: "$$${cluster.name}" }"#;
+    assert_eq!(
+        app.render(keys, "app.json")["env"]["PLAIN"],
+        "${a.b} ${zookeeper.quorum}"
+    );
+    assert_eq!(
+        app.render(keys, "instance.json")["references"],
+        serde_json::json!({ "cluster.name": "c" })
+    );
+}
+
+#[test]
 fn references_are_resolved_and_other_texts_stay_as_they_are() {
     let app = AppFolder::new();
     let keys = r#"env: { PEERS: "${zookeeper.quorum}", ODD: "{{ é }} {% \" \\ <" }, secrets: { KEY: "a <long> one", NONE: "" }"#;
