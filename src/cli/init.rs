@@ -397,10 +397,14 @@ fn replace_file(path: &Path, text: &str) -> std::io::Result<()> {
         .parent()
         .filter(|folder| !folder.as_os_str().is_empty());
     // A file that was there keeps its permissions.
-    let permissions = std::fs::metadata(&path).map(|old| old.permissions());
+    let permissions = std::fs::metadata(&path).ok().map(|old| old.permissions());
     let mut file = tempfile::Builder::new()
-        .permissions(permissions.unwrap_or_else(|_| Permissions::from_mode(0o666)))
+        .permissions(permissions.clone().unwrap_or(Permissions::from_mode(0o666)))
         .tempfile_in(folder.unwrap_or(Path::new(".")))?;
+    if let Some(permissions) = permissions {
+        // Creating the file has removed the bits of the umask.
+        file.as_file().set_permissions(permissions)?;
+    }
     std::io::Write::write_all(&mut file, text.as_bytes())?;
     file.as_file().sync_all()?;
     file.persist(path)?;
@@ -458,4 +462,21 @@ fn next_command(global: &GlobalArgs, args: &InitArgs) -> String {
         arguments.push(args.inventory_file().display().to_string());
     }
     arguments.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_edited_inventory_keeps_its_permissions_despite_the_umask() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("inventory.yaml");
+        std::fs::write(&path, "old").unwrap();
+        for mode in [0o600, 0o664, 0o666] {
+            std::fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+            write_inventory(&path, "new").unwrap();
+            assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, mode);
+        }
+    }
 }

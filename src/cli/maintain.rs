@@ -127,11 +127,8 @@ fn refuse_local_reboot(
         let host = cluster.hosts.get(*host);
         host.is_some_and(|host| matches!(host.connection, HostConnection::Local { .. }))
     };
-    let mut programs = command
-        .split([' ', ';', '&', '|', '\n', '\''])
-        .map(|path| path.rsplit('/').next().unwrap_or_default());
     match hosts.iter().find(is_local) {
-        Some(host) if programs.any(|program| REBOOT_PROGRAMS.contains(&program)) => {
+        Some(host) if has_reboot_program(command) => {
             let cause = format!(
                 "{host} is this machine (`connection: local`): `{command}` could stop sdtd itself"
             );
@@ -143,6 +140,14 @@ fn refuse_local_reboot(
         }
         _ => Ok(()),
     }
+}
+
+/// Whether a word of a shell command names one of [`REBOOT_PROGRAMS`], with or without a folder.
+fn has_reboot_program(command: &str) -> bool {
+    command
+        .split(|c: char| c.is_whitespace() || ";&|<>()`'\"\\".contains(c))
+        .map(|path| path.rsplit('/').next().unwrap_or_default())
+        .any(|program| REBOOT_PROGRAMS.contains(&program))
 }
 
 /// Checks the maintenance for outages, shows what will happen, asks the user, and acquires the cluster's lock.
@@ -232,20 +237,23 @@ mod tests {
 
     #[test]
     fn what_ends_a_boot_is_known_by_its_program() {
-        let ends = |command: &str| {
-            let mut words = command.split([' ', ';', '&', '|', '\n', '\'']);
-            words.any(|w| REBOOT_PROGRAMS.contains(&w.rsplit('/').next().unwrap_or_default()))
-        };
         for command in [
             "reboot",
             "/sbin/reboot",
             "apt-get -y upgrade && reboot",
             "'systemctl' 'reboot'",
+            "sh -c \"reboot\"",
+            "(reboot)",
+            "echo $(reboot)",
+            "echo `reboot`",
+            "sudo\treboot",
+            "reboot>/dev/null",
+            "\\reboot",
         ] {
-            assert!(ends(command), "{command}");
+            assert!(has_reboot_program(command), "{command}");
         }
         for command in ["apt-get -y upgrade", "uptime", "echo rebooted"] {
-            assert!(!ends(command), "{command}");
+            assert!(!has_reboot_program(command), "{command}");
         }
     }
 }

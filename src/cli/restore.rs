@@ -90,11 +90,16 @@ async fn confirm_and_lock(
         let consequence = "The backup will replace data that the cluster has now.";
         confirm_by_name(global, run, no_terminal_error, consequence).await?;
     }
-    if !global.yes && !args.replace {
-        // Clients may have written while the question was open.
-        describe_present_data(args, &restore).await?;
+    let lock = run.acquire_lock(global).await?;
+    if !args.replace {
+        // Clients may have written while the question was open, or while this run waited for the lock.
+        let checked = describe_present_data(args, &restore).await;
+        if let Err(failure) = checked {
+            lock.release().await;
+            return Err(failure);
+        }
     }
-    Ok((restore, clients, run.acquire_lock(global).await?))
+    Ok((restore, clients, lock))
 }
 
 /// Queries the stores, and returns a line for each that has data; fails if any has, unless `--replace` is given.

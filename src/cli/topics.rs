@@ -318,7 +318,7 @@ fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFail
 }
 
 /// Creates or alters topics to match `wanted`: shows the changes, asks, and applies them under the cluster's lock.
-/// It refuses if the needed changes differ once the user has answered.
+/// It refuses if the needed changes differ, or can't be determined, once the user has answered.
 async fn confirm_and_change_topics(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -345,17 +345,9 @@ async fn confirm_and_change_topics(
         let now = topics
             .compare_topics(service.driver_request(), &wanted)
             .await;
-        if now.is_ok_and(|now| now != changes) {
+        if let Err(problem) = check_same_changes(&changes, now) {
             lock.release().await;
-            let problem = Problem::new(
-                ErrorCode::PlanOutdated,
-                "the topics have changed since the changes were shown; nothing was changed",
-            );
-            let help = "run the same command again";
-            return Err(CommandFailure::new(
-                FailureKind::Refused,
-                problem.with_help(help),
-            ));
+            return Err(CommandFailure::new(FailureKind::Refused, problem));
         }
     }
     let mut done = Ok(());
@@ -374,6 +366,19 @@ async fn confirm_and_change_topics(
     done?;
     let count = report::count_noun(changes.len(), "change");
     print_outcome(global, &document, &format!("{count} applied."))
+}
+
+/// Fails unless a second comparison of the topics has succeeded and found the changes that were shown.
+fn check_same_changes(
+    shown: &[ResourceChange],
+    compared: Result<Vec<ResourceChange>, Problem>,
+) -> Result<(), Problem> {
+    let needed = compared?;
+    if needed.as_slice() == shown {
+        return Ok(());
+    }
+    let cause = "the topics have changed since the changes were shown; nothing was changed";
+    Err(Problem::new(ErrorCode::PlanOutdated, cause).with_help("run the same command again"))
 }
 
 /// Shows which topics will be deleted, asks the user, and deletes them under the cluster's lock.
@@ -434,6 +439,13 @@ mod tests {
     use sdtd_inventory::load_inventory;
     use sdtd_model::id::{CpuArchitecture, HostName};
     use sdtd_plan::plan_of_facts;
+
+    #[test]
+    fn a_failed_second_comparison_stops_the_changes() {
+        assert_eq!(check_same_changes(&[], Ok(Vec::new())), Ok(()));
+        let problem = Problem::new(ErrorCode::TopicChangeRefused, "too many partitions");
+        assert_eq!(check_same_changes(&[], Err(problem.clone())), Err(problem));
+    }
 
     #[test]
     fn a_topic_has_no_more_replicas_than_there_are_members_that_hold_them() {

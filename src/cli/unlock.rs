@@ -13,6 +13,9 @@ use super::deploy::ask_to_continue;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
+/// A host with its response to a lock request, or the reason why it gave none.
+type HostLockAnswer = (HostName, Result<LockResponse, HostError>);
+
 /// Arguments of `sdtd unlock`: only the inventory.
 #[derive(Debug, Args)]
 pub struct UnlockArgs {
@@ -43,23 +46,12 @@ pub async fn run(global: &GlobalArgs, args: &UnlockArgs) -> Result<(), CommandFa
 }
 
 /// Shows who holds the cluster's lock, asks, and breaks it; returns a headline, also if the cluster was not locked.
+/// It refuses if another run has taken the lock once the user has answered.
 async fn remove_lock(
     global: &GlobalArgs,
     run: &CommandRun,
 ) -> Result<&'static str, CommandFailure> {
-    let places = run.session.host_state_paths();
-    // Renew the lock for an owner that does not exist: this names the holder without taking the lock.
-    let nobody = LockOwner {
-        pid: 0,
-        since: 0,
-        ..LockOwner::current_process("nobody")
-    };
-    let answers = ask_all_hosts(
-        &run.session.connected_hosts,
-        &places,
-        &LockRequest::Renew(nobody),
-    )
-    .await;
+    let answers = query_lock_owners(run).await;
     let mut held_count = 0;
     for (host, answer) in &answers {
         let owner = match answer {
@@ -78,14 +70,59 @@ async fn remove_lock(
         return check_answers(answers).map(|()| "the cluster is not locked");
     }
     ask_to_continue(global, run).await?;
-    let answers = ask_all_hosts(&run.session.connected_hosts, &places, &LockRequest::Break).await;
-    check_answers(answers).map(|()| "unlocked")
+    let mut current = query_lock_owners(run).await;
+    refuse_new_owner(&answers, &current)?;
+    // A host that did not answer may have a new owner: it keeps its lock, and is reported.
+    current.retain(|(_, answer)| answer.is_err());
+    let mut places = run.session.host_state_paths();
+    for (host, _) in &current {
+        places.remove(host);
+    }
+    let broken = ask_all_hosts(&run.session.connected_hosts, &places, &LockRequest::Break).await;
+    current.extend(broken);
+    check_answers(current).map(|()| "unlocked")
+}
+
+/// Asks all hosts who holds the cluster's lock, without changing it.
+async fn query_lock_owners(run: &CommandRun) -> Vec<HostLockAnswer> {
+    let places = run.session.host_state_paths();
+    // Renew the lock for an owner that does not exist: this names the holder without taking the lock.
+    let request = LockRequest::Renew(LockOwner {
+        pid: 0,
+        since: 0,
+        ..LockOwner::current_process("nobody")
+    });
+    ask_all_hosts(&run.session.connected_hosts, &places, &request).await
+}
+
+/// Fails if a host now names an owner of the lock that was not shown to the user.
+fn refuse_new_owner(
+    shown: &[HostLockAnswer],
+    current: &[HostLockAnswer],
+) -> Result<(), CommandFailure> {
+    for (host, answer) in current {
+        let Ok(LockResponse::Held(Some(owner), age)) = answer else {
+            continue;
+        };
+        let was_shown = shown.iter().any(|(_, earlier)| match earlier {
+            Ok(LockResponse::Held(Some(shown_owner), _)) => shown_owner == owner,
+            _ => false,
+        });
+        if !was_shown {
+            let owner = owner.describe(*age);
+            let cause = format!("another run has taken the lock: {host} is now locked by {owner}");
+            let help = "let that run finish; if it is dead too, run `sdtd unlock` again";
+            return Err(CommandFailure::new(
+                FailureKind::Locked,
+                Problem::new(ErrorCode::LockHeld, cause).with_help(help),
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Fails if hosts did not answer a lock request: they may still be locked.
-fn check_answers(
-    answers: Vec<(HostName, Result<LockResponse, HostError>)>,
-) -> Result<(), CommandFailure> {
+fn check_answers(answers: Vec<HostLockAnswer>) -> Result<(), CommandFailure> {
     let failed = answers
         .into_iter()
         .filter_map(|(host, answer)| Some((host, answer.err()?)));

@@ -5,7 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
 use crate::golden::project;
-use crate::lab::laptop::{Laptop, Ran, text};
+use crate::lab::laptop::{Laptop, Ran, Running, text};
+use crate::unconfirmed::{has_logged, lock_host};
 
 /// A deployed cluster with a ledger on the hosts `a` and `b`, and a clerk on `a`. It is destroyed when dropped.
 struct LedgerCluster(Laptop);
@@ -22,10 +23,14 @@ impl LedgerCluster {
     }
 
     fn run(&self, command: &str) -> Ran {
+        self.start(command).wait(600)
+    }
+
+    fn start(&self, command: &str) -> Running {
         let templates = project("tests/backup");
         let options = ["--templates", text(&templates), "--yes"];
         let arguments: Vec<&str> = command.split(' ').chain(options).collect();
-        self.0.run(&arguments)
+        Running::start(&mut self.0.sdtd(&arguments))
     }
 
     fn data_file(&self, host: &str, name: &str) -> PathBuf {
@@ -113,6 +118,25 @@ fn a_restore_checks_first_replaces_only_if_told_and_compares_counts() {
     cluster.run(&command).expect(0).says(&["all counts agree"]);
     assert!(cluster.read_lines("a") == lines && cluster.read_lines("b") == lines);
     assert!(cluster.clerk_process().is_some());
+}
+
+#[test]
+fn a_restore_keeps_data_written_while_it_waits_for_the_lock() {
+    let cluster = LedgerCluster::deploy();
+    cluster.write_file("a", "lines", "old\n");
+    cluster.run("backup --to saved").expect(0);
+    cluster.write_file("a", "lines", "");
+
+    let home = cluster.0.path("");
+    let owner = lock_host(&home, "a", "other");
+    let mut restore = cluster.start("restore --from saved --lock-wait 600");
+    restore.until("the plan is shown", || has_logged(&home, "deleted first"));
+    cluster.write_file("b", "lines", "new\n");
+    fs::remove_file(&owner).unwrap();
+    let refused = restore.wait(600).expect(6);
+    refused.says(&["SDTD-BACKUP-05", "nothing was changed"]);
+    assert_eq!(cluster.read_lines("b"), b"new\n");
+    assert!(!owner.exists(), "the restore releases its lock");
 }
 
 #[test]

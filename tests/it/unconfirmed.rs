@@ -1,7 +1,10 @@
 //! Commands that nobody confirms or that are interrupted end with an error, and `sdtd unlock` removes any lock.
 
-use std::path::Path;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
 
+use sdtd::report::{ANSWERS_VARIABLE, list_logs};
 use sdtd_host::lock::LockOwner;
 
 use crate::lab::laptop::{Ran, Running, run_for, sdtd_in};
@@ -15,16 +18,24 @@ fn sdtd(home: &Path, words: &[&str]) -> Ran {
     run_for(&mut sdtd_in(home, home, words), 60)
 }
 
-/// Locks the host as a run on another machine would.
-fn lock_host(home: &Path) {
-    let folder = home.join("local/c/n1/var/lib/sdtd/c/lock");
+/// Locks a host of the cluster `c` as a run on another machine would; returns the file that names the owner.
+pub fn lock_host(home: &Path, host: &str, run: &str) -> PathBuf {
+    let folder = home.join(format!("local/c/{host}/var/lib/sdtd/c/lock"));
     let owner = LockOwner {
         machine: "elsewhere".to_owned(),
-        ..LockOwner::current_process("other")
+        ..LockOwner::current_process(run)
     };
     let owner = serde_json::to_string(&owner).expect("it is JSON");
     std::fs::create_dir_all(&folder).expect("a folder");
     std::fs::write(folder.join("owner"), format!("{owner}\n")).expect("written");
+    folder.join("owner")
+}
+
+/// Whether the log of any run on the cluster `c` contains a text.
+pub fn has_logged(home: &Path, text: &str) -> bool {
+    let logs = list_logs(&home.join("state/c")).expect("logs of runs");
+    logs.iter()
+        .any(|path| std::fs::read_to_string(path).is_ok_and(|log| log.contains(text)))
 }
 
 #[test]
@@ -36,7 +47,7 @@ fn a_run_that_nobody_confirms_has_an_end() {
     sdtd(home, &["maintain", "n1", "--", "true"])
         .expect(2)
         .says(&[unconfirmed, "nothing was changed"]);
-    lock_host(home);
+    lock_host(home, "n1", "other");
     sdtd(home, &["unlock"])
         .expect(2)
         .says(&[unconfirmed, "was not unlocked"]);
@@ -56,13 +67,29 @@ fn a_lock_whose_owner_is_unreadable_is_removed() {
     let home = tempfile::tempdir().expect("a folder");
     let home = home.path();
     std::fs::write(home.join("inventory.yaml"), INVENTORY).expect("written");
-    lock_host(home);
-    let owner = home.join("local/c/n1/var/lib/sdtd/c/lock/owner");
+    let owner = lock_host(home, "n1", "other");
     std::fs::write(&owner, "{\"run\":\"oth").expect("written");
     sdtd(home, &["unlock", "--yes"])
         .expect(0)
         .says(&["can't be read"]);
     assert!(!owner.exists());
+}
+
+#[test]
+fn a_lock_taken_while_unlock_asks_is_kept() {
+    let home = tempfile::tempdir().expect("a folder");
+    let home = home.path();
+    std::fs::write(home.join("inventory.yaml"), INVENTORY).expect("written");
+    lock_host(home, "n1", "dead");
+    let mut command = sdtd_in(home, home, &["unlock"]);
+    command.env(ANSWERS_VARIABLE, "1").stdin(Stdio::piped());
+    let mut unlock = Running::start(&mut command);
+    unlock.until("the owner is shown", || has_logged(home, "is locked by"));
+    let owner = lock_host(home, "n1", "live");
+    unlock.keyboard().write_all(b"y\n").expect("typed");
+    let refused = unlock.wait(60).expect(5);
+    refused.says(&["another run has taken the lock", "was not unlocked"]);
+    assert!(owner.exists());
 }
 
 #[test]
