@@ -195,7 +195,7 @@ async fn instance_rows(prober: &Prober, facts: &Facts) -> Vec<InstanceRow> {
     join_all(staying.into_iter().chain(leaving).map(row_of)).await
 }
 
-/// Probes an instance for up to 10 seconds if its systemd unit (`known`) is active, and returns its row.
+/// Probes an instance for a limited time if its systemd unit (`known`) is active, and returns its row.
 /// `known` is `None` if the host is unreachable, and `Some(None)` if the unit does not exist.
 async fn instance_row(
     prober: &Prober,
@@ -254,7 +254,7 @@ pub async fn instance_summaries(prober: &Prober) -> (Vec<InstanceSummary>, bool)
     )
 }
 
-/// Probes an instance for 10 seconds at most; returns its address, version and state, and whether it is healthy.
+/// Probes an instance for a limited time; returns its address, version and state, and whether it is healthy.
 async fn instance_summary(prober: &Prober, member: &InstanceView) -> (InstanceSummary, bool) {
     let asked = prober.probe_status(member).await;
     let state = if asked.is_healthy && !asked.role.is_empty() {

@@ -29,6 +29,8 @@ pub fn with_generated_values(
         let settings = &mut completed.services[secret.service].settings;
         settings.insert(secret.name.to_owned(), Json::from(value));
     }
+    let prefix = cluster.prefix.as_ref();
+    let prefix = prefix.map_or_else(String::new, |prefix| format!("{prefix}-"));
     for (name, service) in &mut completed.services {
         let roles = catalog
             .service_folder(name)
@@ -36,7 +38,7 @@ pub fn with_generated_values(
         let units = roles
             .into_iter()
             .flatten()
-            .map(|role| format!("{name}-{role}"));
+            .map(|role| format!("{prefix}{name}-{role}"));
         let units: Vec<String> = units.collect();
         let generated =
             applicable_settings(catalog, service).filter(|(_, s)| s.kind == SettingKind::Uuid);
@@ -204,5 +206,28 @@ mod tests {
         for other in ["log-store-server", "log-broker-store", "log-brokers", "log"] {
             assert!(!has_used(other), "{other}");
         }
+    }
+
+    #[test]
+    fn a_value_that_was_used_also_wins_in_a_cluster_with_a_prefix() {
+        let folder = tempfile::Builder::new().prefix("log").tempdir().unwrap();
+        let service = folder.path().join("log");
+        std::fs::create_dir(&service).unwrap();
+        let descriptor = "{ title: Log, versions: { '1': {} }, \
+            settings: { id: { type: uuid, help: its ID, fixed: true } }, \
+            roles: { broker: { count: everywhere, run: { command: [/bin/log] } } } }";
+        std::fs::write(service.join("service.yaml"), descriptor).unwrap();
+        let catalog = Catalog::load(std::slice::from_ref(&service)).unwrap();
+        let text = "{ cluster: c, prefix: blue, hosts: { a: a.local, b: b.local, c: c.local }, services: { log: {} } }";
+        let path = service.join("inventory");
+        let loaded = sdtd_inventory::load_inventory(&path, Some(text), &catalog, &BTreeMap::new());
+        let cluster = loaded.unwrap().cluster;
+
+        let mut formatted = host("c", "new", false);
+        let marker = "/var/lib/sdtd/c/units/blue-log-broker/once-format";
+        formatted.1.markers.insert(marker.to_owned());
+        let facts = BTreeMap::from([host("a", "old", false), host("b", "old", false), formatted]);
+        let completed = with_generated_values(&cluster, &catalog, &facts, "seed");
+        assert_eq!(fixed_values(&completed, &catalog)["log.id"], "new");
     }
 }

@@ -21,6 +21,7 @@ use crate::placement::Placement;
 const SYSTEM_PERCENT: u64 = 15;
 
 /// The largest heap, in MiB, that is chosen for 32-bit programs: mapped indexes share their 3 GiB of addresses.
+/// A role whose minimum is larger gets its minimum.
 const LARGEST_ON_32_BITS: u64 = 1024;
 
 /// Reduced heaps are multiples of this, in MiB, so that a kernel that leaves a little less memory changes none.
@@ -158,7 +159,7 @@ impl HeapInput<'_> {
         }
         let facts = self.facts.get(&id.host);
         let most = match facts.is_some_and(|facts| facts.arch == CpuArchitecture::Armhf) {
-            true => rule.max.min(LARGEST_ON_32_BITS),
+            true => LARGEST_ON_32_BITS.clamp(rule.min, rule.max),
             false => rule.max,
         };
         let usual = (self.host_memory_mb(&id.host) * rule.percent / 100).clamp(rule.min, most);
@@ -212,6 +213,36 @@ mod tests {
         assert_eq!(heaps(&wanted, 100), [256, 128, 64]);
         for room in 448..1700 {
             assert!(heaps(&wanted, room).iter().sum::<u64>() <= room, "{room}");
+        }
+    }
+
+    #[test]
+    fn a_32_bit_host_limits_a_heap_but_not_below_its_minimum() {
+        for (min, max, expected) in [(256, 512, 512), (256, 4096, 1024), (1536, 4096, 1536)] {
+            let folder = tempfile::Builder::new().prefix("log").tempdir().unwrap();
+            let service = folder.path().join("log");
+            std::fs::create_dir(&service).unwrap();
+            let descriptor = "{ title: Log, versions: { '1': {} }, \
+                roles: { broker: { count: everywhere, run: { command: [/bin/log] }, \
+                memory: { heap: { percent: 50, LIMITS }, overhead: 8 } } } }";
+            let descriptor = descriptor.replace("LIMITS", &format!("min: {min}, max: {max}"));
+            std::fs::write(service.join("service.yaml"), descriptor).unwrap();
+            let catalog = Catalog::load(std::slice::from_ref(&service)).unwrap();
+            let text = "{ cluster: c, hosts: { a: a.local }, services: { log: {} } }";
+            let path = service.join("inventory");
+            let loaded =
+                sdtd_inventory::load_inventory(&path, Some(text), &catalog, &BTreeMap::new());
+            let cluster = loaded.unwrap().cluster;
+
+            let id: InstanceId = "log.broker@a".parse().unwrap();
+            let host_facts = HostFacts::bare("a", CpuArchitecture::Armhf, 4096);
+            let facts = BTreeMap::from([(id.host.clone(), host_facts)]);
+            let input = HeapInput {
+                cluster: &cluster,
+                catalog: &catalog,
+                facts: &facts,
+            };
+            assert_eq!(input.usual_heap(&id).unwrap().mb, expected);
         }
     }
 }

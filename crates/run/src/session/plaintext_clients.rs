@@ -1,7 +1,7 @@
 //! Finds clients on ports that the security phase `closed` takes away, in the kernel's list of connections.
 
 use std::collections::BTreeSet;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -80,12 +80,41 @@ impl Session {
     }
 }
 
-/// Parses an IPv4 address, also a mapped one, with its port as `/proc/net/tcp` has them, such as `0100007F:2384`.
-fn parse_socket(field: &str) -> Option<(Ipv4Addr, u16)> {
-    let (address, port) = field.split_once(':')?;
-    let address = u32::from_str_radix(address.get(address.len().checked_sub(8)?..)?, 16).ok()?;
-    Some((
-        Ipv4Addr::from(address.to_le_bytes()),
-        u16::from_str_radix(port, 16).ok()?,
-    ))
+/// Parses an address with its port as `/proc/net/tcp` and `tcp6` have them, such as `0100007F:2384`.
+/// An IPv4-mapped address becomes an IPv4 address.
+fn parse_socket(field: &str) -> Option<(IpAddr, u16)> {
+    let (digits, port) = field.split_once(':')?;
+    let address = match digits.len() {
+        8 => IpAddr::from(u32::from_str_radix(digits, 16).ok()?.to_le_bytes()),
+        32 => {
+            // The kernel prints four little-endian words of 32 bits.
+            let mut bytes = u128::from_str_radix(digits, 16).ok()?.to_be_bytes();
+            for word in bytes.chunks_mut(4) {
+                word.reverse();
+            }
+            IpAddr::from(bytes).to_canonical()
+        }
+        _ => return None,
+    };
+    Some((address, u16::from_str_radix(port, 16).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_mapped_ipv6_address_is_read_as_ipv4() {
+        for (digits, expected) in [
+            ("0100007F", "127.0.0.1"),
+            ("0000000000000000FFFF00000500000A", "10.0.0.5"),
+            ("00000000000000000000000001000000", "::1"),
+            ("B80D012000000000000000000500000A", "2001:db8::a00:5"),
+        ] {
+            let (address, port) = parse_socket(&format!("{digits}:2384")).unwrap();
+            assert_eq!(address.to_string(), expected);
+            assert_eq!(port, 9092);
+        }
+        assert_eq!(parse_socket("12:"), None);
+    }
 }

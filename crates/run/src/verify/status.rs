@@ -12,7 +12,7 @@ use sdtd_plan::InstanceView;
 
 use super::probe::Prober;
 
-/// The longest that all questions to one instance may take.
+/// The longest that all questions to one instance may take, before `--patience` multiplies it.
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// Role, version and health of an instance, as its probes report them.
@@ -40,12 +40,13 @@ impl InstanceStatus {
 }
 
 impl Prober {
-    /// Probes an instance for its role, version and health. It is unhealthy if that takes more than 10 seconds.
+    /// Probes an instance for its role, version and health. It is unhealthy after 10 seconds times `--patience`.
     pub async fn probe_status(&self, member: &InstanceView) -> InstanceStatus {
         let Some(role) = self.view.role_view(&member.id) else {
             return InstanceStatus::unavailable("unknown role");
         };
-        let status = tokio::time::timeout(DEADLINE, self.run_status_probes(&role.status, member));
+        let deadline = DEADLINE * self.patience;
+        let status = tokio::time::timeout(deadline, self.run_status_probes(&role.status, member));
         let status = status.await;
         status.unwrap_or_else(|_| InstanceStatus::unavailable("no answer in time"))
     }
@@ -112,9 +113,54 @@ fn reads_raw_answer(probe: &Probe) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use async_trait::async_trait;
+    use serde_json::json;
+
     use super::*;
     use sdtd_catalog::Catalog;
+    use sdtd_catalog::descriptor::DriverAction;
+    use sdtd_driver::{
+        ChangeExecutor, ChangeProgress, DriverRegistry, DriverRequest, HealthProbe, ServiceDriver,
+    };
+    use sdtd_host::ConnectedHosts;
+    use sdtd_model::event::Problem;
     use sdtd_model::id::RoleName;
+    use sdtd_plan::{ClusterView, ResourceChange};
+    use sdtd_security::ClusterSecrets;
+
+    /// A driver that answers each probe with yes, after twice the usual deadline.
+    struct SlowDriver;
+
+    impl ServiceDriver for SlowDriver {}
+
+    #[async_trait]
+    impl HealthProbe for SlowDriver {
+        async fn probe(&self, _request: DriverRequest<'_>) -> ProbeAnswer {
+            tokio::time::sleep(DEADLINE * 2).await;
+            ProbeAnswer::Yes(None)
+        }
+    }
+
+    #[async_trait]
+    impl ChangeExecutor for SlowDriver {
+        async fn apply_change(
+            &self,
+            _request: DriverRequest<'_>,
+            _change: &ResourceChange,
+        ) -> Result<(), Problem> {
+            Ok(())
+        }
+
+        async fn change_progress(
+            &self,
+            _request: DriverRequest<'_>,
+            _change: &ResourceChange,
+        ) -> Option<ChangeProgress> {
+            None
+        }
+    }
 
     /// What `status` shows of an instance that answers its last question with this value.
     fn shown(catalog: &Catalog, (service, role): (&str, &str), value: &str) -> String {
@@ -152,5 +198,32 @@ mod tests {
         let probe = Probe::Tcp("region".to_owned());
         let shown = |value: &str| describe_health(&probe, Some(value.to_owned()), &status);
         assert_eq!([shown("1"), shown("2")], ["1 region", "2 regions"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn patience_gives_a_slow_instance_time_to_report_its_health() {
+        let member = json!({ "id": "log.broker@a", "address": "", "local_address": "", "ports": {},
+            "version": "", "unit": "", "log": "", "hooks": "", "env": {} });
+        let role = json!({ "role": { "service": "log", "role": "broker" }, "status": {},
+            "verify": [], "ready": [], "ready_within": 20, "stop_within": 10 });
+        let view = json!({ "cluster": "c", "members": [member], "roles": [role], "roots": {},
+            "verify": [] });
+        let mut view: ClusterView = serde_json::from_value(view).unwrap();
+        view.roles[0].status.health = vec![Probe::Driver(DriverAction {
+            driver: "slow".to_owned(),
+            action: "health".to_owned(),
+        })];
+        let member = view.members[0].clone();
+        let prober = Prober::new(
+            Arc::new(view),
+            ConnectedHosts::default(),
+            DriverRegistry::default().with("slow", Arc::new(SlowDriver)),
+            ClusterSecrets::default(),
+        );
+
+        let status = prober.probe_status(&member).await;
+        assert_eq!(status.health, "no answer in time");
+        let status = prober.with_patience(3).probe_status(&member).await;
+        assert!(status.is_healthy, "{}", status.health);
     }
 }
