@@ -125,6 +125,10 @@ pub(super) fn report_render_error(check: &mut FolderCheck<'_>, error: &RenderErr
 
 /// Returns the position of the text in `service.yaml` that could not be rendered; `None` if it is not there.
 fn span_in_descriptor(check: &FolderCheck<'_>, error: &RenderError) -> Option<SourceSpan> {
+    // A line of a shared template may also occur in `service.yaml` by chance.
+    if error.template.starts_with("_lib/") {
+        return None;
+    }
     let Some(line) = &error.source_line else {
         return error
             .template

@@ -17,7 +17,7 @@ use super::filters;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{template}:{line}: {cause}{}", source_line.as_ref().map(|l| format!("\n    {l}")).unwrap_or_default())]
 pub struct RenderError {
-    /// The template, as `<service>/<file>` or the key of the descriptor.
+    /// The template, as `<service>/<file>`, `_lib/<file>` or the key of the descriptor.
     pub template: String,
     /// The line, from 1.
     pub line: usize,
@@ -128,7 +128,9 @@ impl FolderTemplates {
         self.engine = Arc::default();
     }
 
-    /// Renders the template at `path` with `values`; an error names the faulty file, prefixed with `origin`, and line.
+    /// Renders the template at `path` with `values`; an error names the faulty file and line.
+    ///
+    /// The folder's own files are prefixed with `origin`; shared ones are not.
     pub(super) fn render(
         &self,
         origin: &str,
@@ -151,8 +153,13 @@ impl FolderTemplates {
                 error = inner;
             }
             let path = error.name().unwrap_or(path);
-            let text = self.texts.get(path).map_or("", String::as_str);
-            describe_error(&format!("{origin}/{path}"), text, error)
+            match (self.texts.get(path), self.shared.get(path)) {
+                (None, Some(shared_text)) => describe_error(path, shared_text, error),
+                (own_text, _) => {
+                    let text = own_text.map_or("", String::as_str);
+                    describe_error(&format!("{origin}/{path}"), text, error)
+                }
+            }
         })
     }
 }
@@ -250,6 +257,18 @@ mod tests {
         for (path, place) in [("main", ("db/parts/b", 2)), ("broken", ("db/broken", 3))] {
             let error = templates.render("db", path, &context! {}).unwrap_err();
             assert_eq!((error.template.as_str(), error.line), place);
+        }
+    }
+
+    #[test]
+    fn an_error_in_a_shared_template_has_its_path_and_line() {
+        let own = BTreeMap::from([("main".to_owned(), "{% include '_lib/x' %}".to_owned())]);
+        let shared = BTreeMap::from([("_lib/x".to_owned(), "a\n{{ nope }}\n".to_owned())]);
+        let templates = FolderTemplates::new(own, Arc::new(shared));
+        for path in ["main", "_lib/x"] {
+            let error = templates.render("db", path, &context! {}).unwrap_err();
+            assert_eq!((error.template.as_str(), error.line), ("_lib/x", 2));
+            assert_eq!(error.source_line.as_deref(), Some("{{ nope }}"));
         }
     }
 

@@ -101,12 +101,7 @@ impl ShellHost {
         let command = match &self.rights {
             PrivilegeMethod::No => inner,
             PrivilegeMethod::Sudo => format!("{AS_ROOT} {inner}"),
-            PrivilegeMethod::Password(_) => {
-                let wait = format!(
-                    "while IFS= read -r l; do [ \"$l\" = {BEGIN} ] && break; done; exec {inner}"
-                );
-                format!("sudo -S -p '' -- sh -c {}", quote(&wait))
-            }
+            PrivilegeMethod::Password(_) => wrap_in_password_sudo(&inner),
         };
         let mut process = match &self.channel {
             CommandChannel::Ssh(ssh) => ssh.spawn_command(&command).await?,
@@ -461,10 +456,9 @@ impl ShellHost {
         let (log, unit) = (quote(&member.log), quote(&member.unit));
         let seconds = since.map(|since| since.as_secs());
         let log_command = if state_paths.pidfiles {
-            format!(
-                "tail -n {lines} {} 2>/dev/null\n",
-                quote(&member.log.replace(".log", ".out"))
-            )
+            let stem = member.log.strip_suffix(".log").unwrap_or(&member.log);
+            let output_file = quote(&format!("{stem}.out"));
+            format!("tail -n {lines} {output_file} 2>/dev/null\n")
         } else {
             let since = seconds
                 .map(|s| format!(" --since=-{s}s"))
@@ -510,6 +504,16 @@ impl ShellHost {
             ssh.close().await;
         }
     }
+}
+
+/// Wraps a command in a sudo that reads its password from the input; the command gets the input after [`BEGIN`].
+///
+/// sudo removes `SSH_CONNECTION` from the environment. [`READER`] needs it, so it is passed as an argument.
+fn wrap_in_password_sudo(command: &str) -> String {
+    let skip_password = format!("while IFS= read -r l; do [ \"$l\" = {BEGIN} ] && break; done");
+    let script = format!("SSH_CONNECTION=$1; {skip_password}; exec {command}");
+    let script = quote(&script);
+    format!("sudo -S -p '' -- sh -c {script} sh \"$SSH_CONNECTION\"")
 }
 
 /// The exit code and the error output of a command that has ended.
@@ -676,6 +680,43 @@ from the journal";
             .await
             .unwrap();
         assert_eq!(lines, [new, ""]);
+    }
+
+    #[tokio::test]
+    async fn output_is_found_below_a_folder_with_log_in_its_name() {
+        let test = sdtd_shell_testing::ShellTest::new(&["sh"]);
+        test.write("my.logs/one.out", "started\n");
+        let member: InstanceView = serde_json::from_value(serde_json::json!({
+            "id": "mill.pump@pi1", "number": null, "address": "", "local_address": "",
+            "ports": {}, "version": "1", "unit": "one", "user": null,
+            "log": test.path_text("my.logs/one.log"), "hooks": "", "env": {},
+        }))
+        .unwrap();
+        let state_paths = HostStatePaths {
+            state: test.path_text("state"),
+            incoming: test.path_text("incoming"),
+            pidfiles: true,
+        };
+        let host = ShellHost {
+            channel: CommandChannel::Local(LocalMachine),
+            rights: PrivilegeMethod::No,
+        };
+        let lines = host.read_log_tail(&state_paths, &member, 10, None).await;
+        assert_eq!(lines.unwrap(), ["", "started"]);
+    }
+
+    #[test]
+    fn a_script_gets_the_ssh_connection_through_sudo_with_a_password() {
+        let connection = "10.0.0.1 50000 10.0.0.2 2222";
+        let command = wrap_in_password_sudo(READER);
+        let login = format!("export SSH_CONNECTION='{connection}'; {command}");
+        let input = format!("password\n{BEGIN}\necho \"$1\"; cat\n{GO}\nrest\n");
+        for test in sdtd_shell_testing::ShellTest::in_each_shell() {
+            test.write_program("sudo", "shift 4; unset SSH_CONNECTION; exec \"$@\"");
+            let output = test.run_with_input(&login, &input);
+            let expected = format!("{connection}\nrest\n");
+            assert_eq!(output.stdout, expected, "{}", test.shell_name());
+        }
     }
 
     #[tokio::test]

@@ -354,7 +354,7 @@ fn refused_for_controller(refusal: &str) -> Option<i32> {
         .flatten()
 }
 
-/// Whether a controller is gone for good: not in the inventory, without a vote, and silent for a minute.
+/// Whether a controller is gone for good: no instance of the service, without a vote, and silent for a minute.
 fn is_departed_controller(
     driver_request: DriverRequest<'_>,
     quorum: &ControllerQuorum,
@@ -364,7 +364,8 @@ fn is_departed_controller(
         .view
         .members
         .iter()
-        .chain(&driver_request.view.leaving);
+        .chain(&driver_request.view.leaving)
+        .filter(|member| &member.id.service == driver_request.service);
     // The leader's timestamp serves as the current time. A stopped node stays listed as an observer for some minutes.
     let now = quorum.leader.and_then(|leader| quorum.voter(leader));
     let now = now.map_or(i64::MAX, |leader| leader.last_caught_up);
@@ -411,7 +412,12 @@ async fn reregister_departed_controller(
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use sdtd_host::{Dialer, LocalMachine};
+
     use super::*;
+    use crate::tests::driver::{call, service, view};
 
     fn levels(text: &str) -> FeatureLevels {
         FeatureLevels::parse(text).expect("levels")
@@ -445,6 +451,27 @@ mod tests {
             refused_for_controller("Controller 3002 has not registered"),
             None
         );
+    }
+
+    #[test]
+    fn an_instance_of_another_service_does_not_count_as_the_controller() {
+        let (mut view, service) = (view(), service());
+        let mut other = view.members[0].clone();
+        other.id.service = "mill".parse().unwrap();
+        other.number = Some(2);
+        view.members.push(other);
+        let dialer: Arc<dyn Dialer> = Arc::new(LocalMachine);
+        let request = call(&view, &service, &dialer);
+        let quorum = ControllerQuorum {
+            leader: None,
+            epoch: 0,
+            high_watermark: 0,
+            voters: Vec::new(),
+            observers: Vec::new(),
+            endpoints: BTreeMap::new(),
+        };
+        assert!(!is_departed_controller(request, &quorum, 1));
+        assert!(is_departed_controller(request, &quorum, 2));
     }
 
     #[test]

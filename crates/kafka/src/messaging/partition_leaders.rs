@@ -21,7 +21,7 @@ pub(super) struct PartitionLeaders {
 }
 
 impl PartitionLeaders {
-    /// Fetches the leaders of a topic and starts the task that refreshes them; fails if the topic stays unknown.
+    /// Fetches the leaders of a topic and starts the task that refreshes them; fails if it is refused or stays unknown.
     pub async fn watch(pool: &BrokerPool, topic: &str) -> Result<Self> {
         let first =
             BrokerPool::retry_temporary_errors(REFRESH_INTERVAL, || fetch_leaders(pool, topic))
@@ -65,7 +65,7 @@ impl PartitionLeaders {
     }
 }
 
-/// Fetches each partition's leader (`None` if it has none) in index order; fails if the topic is unknown.
+/// Fetches each partition's leader (`None` if it has none) in index order; fails if the topic is unknown or refused.
 async fn fetch_leaders(pool: &BrokerPool, topic: &str) -> Result<Vec<Option<i32>>> {
     let metadata = pool.fetch_metadata(Some(&[topic])).await?;
     let leaders: Vec<_> = metadata
@@ -73,11 +73,11 @@ async fn fetch_leaders(pool: &BrokerPool, topic: &str) -> Result<Vec<Option<i32>
         .map(|(_, partition)| partition.leader)
         .collect();
     if leaders.is_empty() {
-        check_refusals([BrokerRefusal::from_code(
-            topic,
-            ResponseError::UnknownTopicOrPartition.code(),
-            None,
-        )])?;
+        let code = match metadata.topic(topic) {
+            Some(listed) if listed.error != 0 => listed.error,
+            _ => ResponseError::UnknownTopicOrPartition.code(),
+        };
+        check_refusals([BrokerRefusal::from_code(topic, code, None)])?;
     }
     Ok(leaders)
 }

@@ -23,11 +23,11 @@ use crate::driver::KafkaDriver;
 
 use super::fake::{Fake, offers};
 
-pub(super) fn service() -> ServiceName {
+pub(crate) fn service() -> ServiceName {
     "log".parse().unwrap()
 }
 
-pub(super) fn view() -> ClusterView {
+pub(crate) fn view() -> ClusterView {
     let member: InstanceView = serde_json::from_value(serde_json::json!({
         "id": "log.broker@pi1", "number": 1,
         "address": "b1", "local_address": "b1", "ports": {"client": 9092}, "version": "3.9.1",
@@ -46,7 +46,7 @@ pub(super) fn view() -> ClusterView {
     }
 }
 
-pub(super) fn call<'a>(
+pub(crate) fn call<'a>(
     view: &'a ClusterView,
     service: &'a ServiceName,
     dialer: &'a Arc<dyn Dialer>,

@@ -1,11 +1,12 @@
 //! Tests: against hand-made brokers at the other end of a pipe, librdkafka's simulated cluster, and tables.
 
-mod driver;
+pub(crate) mod driver;
 mod fake;
 mod frames;
 mod health;
 mod limits;
 mod live;
+mod messaging;
 #[cfg(feature = "rdkafka")]
 mod mock;
 mod moves;
