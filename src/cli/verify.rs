@@ -27,9 +27,9 @@ pub struct VerifyArgs {
 }
 
 /// How long a check is retried before it fails: a leader may just be moving.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIME: Duration = Duration::from_secs(30);
 /// How long a check is retried if a host is unreachable, since some checks are then certain to fail.
-const NO_PATIENCE: Duration = Duration::from_secs(3);
+const RETRY_TIME_WITH_ABSENT_HOST: Duration = Duration::from_secs(3);
 /// How many checks are under way at the same time.
 const AT_ONCE: usize = 64;
 /// The pause between two attempts of a check.
@@ -77,12 +77,12 @@ pub async fn run(global: &GlobalArgs, args: &VerifyArgs) -> Result<(), CommandFa
 }
 
 /// Checks all instances, quorums and services at once, reports each result, and returns whether all passed.
-/// Checks that do not pass yet are repeated for up to 30 seconds.
+/// Checks that do not pass yet are repeated for up to 30 seconds, multiplied by `--patience`.
 pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> bool {
     let within = if prober.view.absent.is_empty() {
-        PATIENCE
+        RETRY_TIME * prober.patience
     } else {
-        NO_PATIENCE
+        RETRY_TIME_WITH_ABSENT_HOST
     };
     let asked = cluster_checks(&prober.view)
         .into_iter()

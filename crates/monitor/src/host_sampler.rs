@@ -156,7 +156,8 @@ pub(crate) async fn connect_prober_to_host(
         tokio::time::sleep(SLOW_INTERVAL).await;
         let (connected, _) = connector.connect(vec![host.clone()]).await;
         let secrets = prober.credentials.secrets.clone();
-        prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, secrets);
+        prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, secrets)
+            .with_patience(prober.patience);
     }
     prober
 }

@@ -42,7 +42,7 @@ impl Ran {
         self
     }
 
-    /// The end of what it said: events of a whole run are many.
+    /// The end of what it said, after earlier lines about failures: events of a whole run are many.
     fn end(&self) -> String {
         let all = self.all();
         let lines: Vec<&str> = all
@@ -50,8 +50,9 @@ impl Ran {
             .filter(|line| !line.contains("\"event\":\"transfer\""))
             .collect();
         let cut = |line: &&str| line.chars().take(600).collect::<String>();
-        let last = lines[lines.len().saturating_sub(25)..].iter();
-        last.map(cut).collect::<Vec<_>>().join("\n")
+        let (earlier, last) = lines.split_at(lines.len().saturating_sub(25));
+        let failures = earlier.iter().filter(|line| line.contains('✗'));
+        failures.chain(last).map(cut).collect::<Vec<_>>().join("\n")
     }
 
     /// Its events, where it was run with `--json`.

@@ -35,8 +35,8 @@ pub struct Prober {
     dialer: Arc<dyn Dialer>,
     /// Answers of services that several probes share.
     shared: Option<Arc<AnswerCache>>,
-    /// The factor by which the time limits of hooks are multiplied.
-    pub(crate) patience: u32,
+    /// The factor by which the time limits of hooks and answers are multiplied.
+    pub patience: u32,
 }
 
 impl Prober {
