@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 pub struct VerificationState(PathBuf);
 
 impl VerificationState {
-    /// Returns the marker file of the cluster whose runs are logged in this folder.
+    /// Returns the marker of an unverified change for the cluster with this state folder; touches no file.
     #[must_use]
     pub fn of_cluster(state: &Path) -> Self {
         Self(state.join("unproved"))

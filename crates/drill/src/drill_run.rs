@@ -386,7 +386,7 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Ends fault and load, reports the result, and deletes topic and local files after a success or an interruption.
+    /// Ends a leftover fault and the load, and judges the drill by all findings; cleans up unless it has failed.
     async fn clean_up(&mut self, done: Result<(), Problem>) {
         let context = self.context;
         let unended = match &self.target {

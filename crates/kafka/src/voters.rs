@@ -237,7 +237,7 @@ enum VoteGoal {
     NoVote,
 }
 
-/// Returns the next step that gives a controller its vote or removes it; the step is to wait while others lag.
+/// Returns the next step to a controller's `goal`: add its vote, remove its old vote, wait, done, or impossible.
 /// A reinitialized controller loses its old vote first. Fixed voters and the only voter can't change.
 fn next_voter_step(quorum: &ControllerQuorum, id: i32, goal: VoteGoal) -> VoterChangeStep {
     let present_vote = quorum.voter(id);

@@ -67,7 +67,7 @@ impl PackageCache {
         self
     }
 
-    /// Opens the user's bundle of packages, if there is one, and unpacks it into the cache.
+    /// Opens the user's bundle, if any, as the only source of packages; unpacks a bundle file into the cache once.
     ///
     /// # Errors
     /// When the file is damaged or is not a bundle, or the disk fails.

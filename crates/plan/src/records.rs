@@ -154,7 +154,7 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
     all
 }
 
-/// Whether hosts get their records at the start of a stage or at its end.
+/// Whether the hosts' `record.json` is built for the start of a stage or for its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StageBoundary {
     /// Before any instance changes.

@@ -60,7 +60,7 @@ pub struct ScriptOutput {
 }
 
 impl ScriptOutput {
-    /// Waits until a started script ends, and returns its exit code and output.
+    /// Waits until a started script ends, and returns its exit code and output; panics if waiting fails.
     #[must_use]
     pub fn of(child: Child) -> Self {
         let output = child.wait_with_output().unwrap();

@@ -55,8 +55,7 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Creates the operation that drains and stops members and deletes their files and data, one after another.
-    /// After the last ones, the service unregisters all that left.
+    /// Creates the operation that drains, stops and deletes members and their data in turn; unregisters them if last.
     pub(super) fn member_removal(
         &self,
         kind: OperationKind,

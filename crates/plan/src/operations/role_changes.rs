@@ -62,8 +62,7 @@ struct RoleChanges {
 }
 
 impl RoleChanges {
-    /// Collects the changes that a role's instances need, and drops reinitialized ones from the data folder `lists`.
-    /// It adds no operations to `found`, but counts the unchanged things there.
+    /// Returns a role's needed changes; counts unchanged things in `found`, drops reinitialized instances from `lists`.
     fn compare(
         role: &RoleContext<'_>,
         lists: &mut DataFolderLists<'_>,
