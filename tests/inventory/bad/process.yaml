@@ -13,6 +13,6 @@ services:
       - "-javaagent:{agnt.jar}"
       - "-javaagent:{other.jar}"
     env: { KAFKA_OPTS: -Da=b, KAFKA_HEAP_OPTS: -Xmx1g, A: [b] }
-    files: { agent.jar: files/missing.jar, a/b: ../x, folder: ., c: { txt: x } }
+    files: { agent.jar: files/missing.jar, a/b: ../x, folder: ., c: { txt: x }, d: {} }
     roles: { worker: {}, broker: { heap: 1G } }
   haproxy: { jvm: [-Da=b], env: { TZ: UTC } }
