@@ -1,5 +1,5 @@
 //! `examples/weather` on five hosts: data flow through all layers, each host dies in turn under load, and a backup is
-//! restored onto empty hosts. The example's own `check.py` judges. This takes an hour on two cores, and 10 GB of memory.
+//! restored onto empty hosts. The example's own `check.py` judges. This takes 40 minutes on two cores, and 10 GB of memory.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
