@@ -153,7 +153,7 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
             let sign = "its disk was full".to_owned();
             proof.record_evidence(observations.room == Some(0), sign, &cause);
         }
-        FaultSpec::Pause => prove_effect_on_units(
+        FaultSpec::Pause => record_effect_on_units(
             &mut proof,
             observations,
             &observations.still,
@@ -161,7 +161,7 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
             "a paused process",
         ),
         FaultSpec::Kill | FaultSpec::StopAndStart | FaultSpec::PowerOff => {
-            prove_effect_on_units(
+            record_effect_on_units(
                 &mut proof,
                 observations,
                 &observations.gone,
@@ -216,11 +216,11 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
     proof
 }
 
-/// Adds to the proof whether all units that ran before the fault are in `of`, the units that showed its effect.
-fn prove_effect_on_units(
+/// Adds to the proof whether all units that ran before the fault are among `affected_units`.
+fn record_effect_on_units(
     proof: &mut FaultProof,
     observations: &FaultObservations,
-    of: &BTreeSet<String>,
+    affected_units: &BTreeSet<String>,
     did: &str,
     sign: &str,
 ) {
@@ -233,7 +233,7 @@ fn prove_effect_on_units(
         .iter()
         .filter_map(|(unit, process)| Some(format!("{unit} ({})", process.as_ref()?.pid)))
         .collect();
-    let all = !had.is_empty() && had.iter().all(|(unit, _)| of.contains(*unit));
+    let all = !had.is_empty() && had.iter().all(|(unit, _)| affected_units.contains(*unit));
     let observation = format!("{} {did}", named.join(", "));
     let cause = if had.is_empty() {
         "it had no process before".to_owned()

@@ -332,7 +332,7 @@ fn claim_persistent_name(
     }
     let claimed = PersistentConnections::open_folder(sockets.kept)
         .and_then(|kept| kept.claim_name(&options.connection_name()));
-    claimed.map_err(persistence_error)
+    claimed.map_err(persistent_connection_error)
 }
 
 /// Writes an ssh configuration into `directory` and connects with it; with a `claim`, the connection outlives the run.
@@ -364,13 +364,15 @@ async fn open_session(
         .map_err(|error| classify_error(options, &error))?;
     match claim {
         None => Ok(session),
-        Some(claim) => claim.keep_session(session).map_err(persistence_error),
+        Some(claim) => claim
+            .keep_session(session)
+            .map_err(persistent_connection_error),
     }
 }
 
 /// Wraps an I/O error as `HostError::Unreachable`, saying that the connection can't be kept open for later runs.
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn persistence_error(error: io::Error) -> HostError {
+fn persistent_connection_error(error: io::Error) -> HostError {
     HostError::Unreachable(format!("the connection can't be kept open: {error}"))
 }
 

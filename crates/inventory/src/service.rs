@@ -52,7 +52,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
 }
 
 /// The context for reading one service's inventory keys: its name, catalog folder, extra files and the cluster's hosts.
-pub(super) struct OptionOwner<'a> {
+pub(super) struct ServiceReadContext<'a> {
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
     hosts: &'a HostMap,
@@ -60,7 +60,7 @@ pub(super) struct OptionOwner<'a> {
     files: BTreeSet<&'a str>,
 }
 
-impl OptionOwner<'_> {
+impl ServiceReadContext<'_> {
     /// Returns the reader for the keys `jvm`, `env` and `files`.
     fn process_option_reader(&self) -> ProcessOptionReader<'_> {
         ProcessOptionReader {
@@ -130,13 +130,13 @@ impl OptionOwner<'_> {
 }
 
 /// Returns the context for reading the service `name`, with the names of the files under `files:` in its `node`.
-pub(super) fn option_owner<'a>(
+pub(super) fn create_read_context<'a>(
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
     hosts: &'a HostMap,
     node: &'a YamlNode,
-) -> OptionOwner<'a> {
-    OptionOwner {
+) -> ServiceReadContext<'a> {
+    ServiceReadContext {
         name,
         folder,
         hosts,
@@ -148,40 +148,40 @@ pub(super) fn option_owner<'a>(
 pub(super) fn read_service(
     reader: &mut InventoryReader<'_>,
     service_entry: &MapEntry,
-    owner: OptionOwner<'_>,
+    context: ServiceReadContext<'_>,
     secrets_file: Option<&Path>,
 ) -> Service {
     let (node, span) = (&service_entry.node, service_entry.key_span);
-    let (name, folder, hosts) = (owner.name, owner.folder, owner.hosts);
+    let (name, folder, hosts) = (context.name, context.folder, context.hosts);
     let mut service = default_service(name, folder);
     let options = service_options(&folder.descriptor);
     let entries = match node.value {
         YamlValue::Null => &[],
         YamlValue::Scalar(_) | YamlValue::Seq(_) => {
-            report_short_form(reader, &owner, node, &service);
+            report_short_form(reader, &context, node, &service);
             return service;
         }
         _ => node.entries(),
     };
     // Settings come first: the meaning of the other keys depends on them.
-    read_settings(reader, &owner, entries, &mut service);
-    derive_several_settings(&owner, entries, &mut service);
-    check_setting_combinations(reader, &owner, span, &service);
+    read_settings(reader, &context, entries, &mut service);
+    derive_several_settings(&context, entries, &mut service);
+    check_setting_combinations(reader, &context, span, &service);
     if let Some(entry) = entries.iter().find(|entry| entry.key == PER_HOST) {
-        service.per_host = read_per_host(reader, &owner, entry, &service.settings);
+        service.per_host = read_per_host(reader, &context, entry, &service.settings);
     }
     service.needs = folder.descriptor.dependencies_with(&service.settings);
     let mut on = None;
     for entry in entries {
         let Some(option) = options.iter().find(|option| option.name == entry.key) else {
-            report_unknown_option(reader, &owner, entry, &options);
+            report_unknown_option(reader, &context, entry, &options);
             continue;
         };
         match option.takes {
             ServiceOptionType::On => {
                 on = role_placement::read_host_selection(reader, &entry.node, hosts)
             }
-            takes => owner.read_service_option(reader, entry, takes, &mut service),
+            takes => context.read_service_option(reader, entry, takes, &mut service),
         }
     }
     // After `files:`, to which they add theirs.
@@ -233,34 +233,34 @@ pub(super) fn read_service(
 /// Reports a service that is given as a single value or list instead of a map, and suggests the key most likely meant.
 fn report_short_form(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     node: &YamlNode,
     service: &Service,
 ) {
-    let mut roles = owner.descriptor().roles_with(&service.settings);
+    let mut roles = context.descriptor().roles_with(&service.settings);
     let key = roles.find_map(|(_, role)| role.count.inventory_key());
-    let on = owner
+    let on = context
         .descriptor()
         .roles
         .values()
         .any(|role| matches!(role.count, CountRule::Everywhere));
     let suggested_key = key.unwrap_or(if on { "on" } else { "version" });
-    let help = format!("write `{}: {{ {suggested_key}: … }}`", owner.name);
-    reader.report_wrong_type(node, &format!("service `{}`", owner.name), "a map", &help);
+    let help = format!("write `{}: {{ {suggested_key}: … }}`", context.name);
+    reader.report_wrong_type(node, &format!("service `{}`", context.name), "a map", &help);
 }
 
 /// Reads the version and the descriptor's settings into `service`. Reports invalid, conflicting and ineffective values.
 fn read_settings(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     entries: &[MapEntry],
     service: &mut Service,
 ) {
     if let Some(entry) = entries.iter().find(|entry| entry.key == "version") {
-        read_version(reader, owner, &entry.node, service);
-        service.settings = owner.descriptor().settings_of_version(&service.version);
+        read_version(reader, context, &entry.node, service);
+        service.settings = context.descriptor().settings_of_version(&service.version);
     }
-    let specs = &owner.descriptor().settings;
+    let specs = &context.descriptor().settings;
     let given = |entry: &&MapEntry| {
         let spec = specs.get(entry.key.as_str());
         spec.is_some_and(|spec| spec.true_if_several.is_none())
@@ -269,12 +269,12 @@ fn read_settings(
         let Some(value) = read_setting(reader, entry, &specs[entry.key.as_str()]) else {
             continue;
         };
-        let version = owner.descriptor().versions.get(&service.version);
+        let version = context.descriptor().versions.get(&service.version);
         match version.and_then(|version| version.settings.get(&entry.key)) {
             Some(only) if *only != value => {
                 let cause = format!(
                     "{} {} has no `{}: {}`",
-                    owner.name,
+                    context.name,
                     service.version,
                     entry.key,
                     describe_value(&entry.node).trim_matches('`')
@@ -294,9 +294,9 @@ fn read_settings(
         }
     }
     for entry in entries.iter().filter(given) {
-        check_first_number(reader, owner, entry, service);
+        check_first_number(reader, context, entry, service);
         let when = &specs[entry.key.as_str()].when;
-        let mut before = owner
+        let mut before = context
             .descriptor()
             .settings_before_migration(&service.settings);
         if !when.holds_with(&service.settings) && !before.any(|settings| when.holds_with(&settings))
@@ -307,8 +307,12 @@ fn read_settings(
 }
 
 /// Sets each `true_if_several` setting to whether its role's count, given or default, is more than one.
-fn derive_several_settings(owner: &OptionOwner<'_>, entries: &[MapEntry], service: &mut Service) {
-    for (name, setting) in &owner.descriptor().settings {
+fn derive_several_settings(
+    context: &ServiceReadContext<'_>,
+    entries: &[MapEntry],
+    service: &mut Service,
+) {
+    for (name, setting) in &context.descriptor().settings {
         let Some(key) = &setting.true_if_several else {
             continue;
         };
@@ -318,10 +322,10 @@ fn derive_several_settings(owner: &OptionOwner<'_>, entries: &[MapEntry], servic
             YamlValue::Seq(hosts) => Some(hosts.len()),
             _ => None,
         });
-        let roles = owner.descriptor().roles.values();
+        let roles = context.descriptor().roles.values();
         let mut counts = roles.filter(|role| role.count.inventory_key() == Some(key.as_str()));
         let mut default =
-            || role_placement::suggested_count(&counts.next()?.count, owner.hosts.len());
+            || role_placement::suggested_count(&counts.next()?.count, context.hosts.len());
         let number = number.or_else(|| default().map(usize::from)).unwrap_or(1);
         service
             .settings
@@ -333,7 +337,7 @@ fn derive_several_settings(owner: &OptionOwner<'_>, entries: &[MapEntry], servic
 /// Rules about the placement of instances or about upstream keys are checked elsewhere.
 fn check_setting_combinations(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     span: SourceSpan,
     service: &Service,
 ) {
@@ -342,14 +346,14 @@ fn check_setting_combinations(
             && !refusal.checks_keys()
             && refusal.when.holds_with(&service.settings)
     };
-    let cause = |refusal: &SettingConflict| format!("`{}`: {}", owner.name, refusal.because);
-    for refusal in owner.descriptor().refuses.iter().filter(applies) {
+    let cause = |refusal: &SettingConflict| format!("`{}`: {}", context.name, refusal.because);
+    for refusal in context.descriptor().refuses.iter().filter(applies) {
         reader.add_finding(
             Finding::error(ErrorCode::SettingsConflict, span, cause(refusal))
                 .with_help(refusal.help.clone()),
         );
     }
-    for refusal in owner.descriptor().warns.iter().filter(applies) {
+    for refusal in context.descriptor().warns.iter().filter(applies) {
         reader.add_finding(
             Finding::warning(ErrorCode::SettingsConflict, span, cause(refusal))
                 .with_help(refusal.help.clone()),
@@ -360,11 +364,11 @@ fn check_setting_combinations(
 /// Reports the entry if it sets the first numeric ID of a role's instances, and is not from 0 to the role's last ID.
 fn check_first_number(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     entry: &MapEntry,
     service: &mut Service,
 ) {
-    let rules = owner
+    let rules = context
         .descriptor()
         .roles
         .values()
@@ -386,20 +390,20 @@ fn check_first_number(
 /// Reads `per_host:`, how many instances of a role a host may have; reports an invalid or useless one and returns 1.
 fn read_per_host(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     entry: &MapEntry,
     settings: &BTreeMap<String, Json>,
 ) -> u16 {
     // For other services, the key is reported as unknown.
-    if !allows_several_per_host(owner.descriptor()) {
+    if !allows_several_per_host(context.descriptor()) {
         return 1;
     }
     let node = &entry.node;
     let number = reader.read_number(node, PER_HOST, 1, i64::from(MOST_PER_HOST));
     let number = number.and_then(|n| u16::try_from(n).ok()).unwrap_or(1);
-    let mut roles = owner.descriptor().roles_with(settings);
+    let mut roles = context.descriptor().roles_with(settings);
     if number > 1 && !roles.any(|(_, role)| role.max_per_host(number) > 1) {
-        let all = owner.descriptor().roles.values();
+        let all = context.descriptor().roles.values();
         let several = all.filter(|role| role.max_per_host(number) > 1);
         report_meaningless_key(reader, entry, several.map(|role| &role.when));
         return 1;
@@ -411,11 +415,11 @@ fn read_per_host(
 /// Roles that exclude each other may share a key.
 fn read_count(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     entry: &MapEntry,
     service: &mut Service,
 ) {
-    let roles = owner.descriptor().roles.iter();
+    let roles = context.descriptor().roles.iter();
     let meant: Vec<_> = roles
         .filter(|(_, role)| role.count.inventory_key() == Some(entry.key.as_str()))
         .collect();
@@ -429,7 +433,7 @@ fn read_count(
     };
     let limits = PlacementLimits {
         count: &spec.count,
-        hosts: owner.hosts,
+        hosts: context.hosts,
         per_host: spec.max_per_host(service.per_host),
     };
     if let Some(amount) = role_placement::read_role_placement(reader, entry, limits) {
@@ -457,19 +461,19 @@ fn report_meaningless_key<'a>(
 /// Sets the service's version to the node's value. An unknown version is only reported, with a suggestion.
 fn read_version(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     node: &YamlNode,
     service: &mut Service,
 ) {
     let Some(text) = reader.read_text(node, "`version`") else {
         return;
     };
-    let versions = || owner.descriptor().versions.keys().map(String::as_str);
-    if owner.descriptor().versions.contains_key(text) {
+    let versions = || context.descriptor().versions.keys().map(String::as_str);
+    if context.descriptor().versions.contains_key(text) {
         text.clone_into(&mut service.version);
         return;
     }
-    let cause = format!("`{}` has no version {}", owner.name, describe_value(node));
+    let cause = format!("`{}` has no version {}", context.name, describe_value(node));
     let near = suggest_version(text, versions());
     let known = quote_list(versions());
     let help = near.map_or_else(
@@ -482,12 +486,12 @@ fn read_version(
 /// Reports a key that the service does not have. For an upstream key, suggests to write it under `config:`.
 fn report_unknown_option(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     entry: &MapEntry,
     options: &[ServiceOption<'_>],
 ) {
-    let name = owner.name;
-    if owner.upstream_keys([]).lists_by_name(&entry.key) {
+    let name = context.name;
+    if context.upstream_keys([]).lists_by_name(&entry.key) {
         let finding = Finding::error(
             ErrorCode::UnknownKey,
             entry.key_span,
@@ -510,11 +514,11 @@ fn report_unknown_option(
 /// Reads `ports:`, the port numbers by name. Reports and leaves out unknown names and invalid ports.
 fn read_ports(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     node: &YamlNode,
     settings: &BTreeMap<String, Json>,
 ) -> BTreeMap<String, u16> {
-    let known: Vec<&str> = owner
+    let known: Vec<&str> = context
         .descriptor()
         .roles_with(settings)
         .flat_map(|(_, role)| role.ports.keys().chain(role.endpoints.keys()))
@@ -523,7 +527,7 @@ fn read_ports(
     let mut ports = BTreeMap::new();
     for entry in reader.map_entries(node, "`ports`") {
         if !known.contains(&entry.key.as_str()) {
-            reader.report_unknown_key(entry, &format!("`ports` of `{}`", owner.name), &known);
+            reader.report_unknown_key(entry, &format!("`ports` of `{}`", context.name), &known);
         } else if let Some(port) = reader.read_port(&entry.node, &entry.key) {
             ports.insert(entry.key.clone(), port);
         }
@@ -534,21 +538,22 @@ fn read_ports(
 /// Reads `hosts:` of a service: heap, `config`, `data` and process options by host. Reports and skips unknown hosts.
 fn read_host_overrides(
     reader: &mut InventoryReader<'_>,
-    owner: &OptionOwner<'_>,
+    context: &ServiceReadContext<'_>,
     node: &YamlNode,
 ) -> BTreeMap<sdtd_model::id::HostName, HostOverride> {
-    let known = override_keys(owner.descriptor());
-    let folder_limit = data_folder_limit(owner.descriptor());
+    let known = override_keys(context.descriptor());
+    let folder_limit = data_folder_limit(context.descriptor());
     let mut overrides = BTreeMap::new();
-    for entry in reader.map_entries(node, &format!("`hosts` of `{}`", owner.name)) {
-        let Some(host) = role_placement::find_host(reader, &entry.key, entry.key_span, owner.hosts)
+    for entry in reader.map_entries(node, &format!("`hosts` of `{}`", context.name)) {
+        let Some(host) =
+            role_placement::find_host(reader, &entry.key, entry.key_span, context.hosts)
         else {
             continue;
         };
         let mut host_override = HostOverride::default();
         for field in reader.known_entries(
             &entry.node,
-            &format!("`{}` on host `{host}`", owner.name),
+            &format!("`{}` on host `{host}`", context.name),
             &known,
         ) {
             match field.key.as_str() {
@@ -556,11 +561,11 @@ fn read_host_overrides(
                     host_override.heap_mb = reader.read_size_mb(&field.node, &field.key)
                 }
                 "config" => {
-                    let keys = owner.upstream_keys(known.iter().map(|key| key.name));
+                    let keys = context.upstream_keys(known.iter().map(|key| key.name));
                     host_override.config = config::read_config(reader, &field.node, &keys);
                 }
                 "data" => host_override.data = read_folders(reader, &field.node, folder_limit),
-                _ => owner.process_option_reader().read_option(
+                _ => context.process_option_reader().read_option(
                     reader,
                     field,
                     &mut host_override.process,

@@ -77,8 +77,8 @@ pub(super) fn read_services(
             );
             continue;
         };
-        let owner = service::option_owner(&name, folder, hosts, &entry.node);
-        let service = service::read_service(reader, entry, owner, secrets_file);
+        let context = service::create_read_context(&name, folder, hosts, &entry.node);
+        let service = service::read_service(reader, entry, context, secrets_file);
         services.insert(name, service);
     }
     add_dependencies(reader, entries, &mut services);
