@@ -1,8 +1,11 @@
 //! Finds the service folders and reads their descriptors.
+//!
+//! A built-in service is parsed when it is first used, since a cluster has few of them and parsing all would take
+//! most of the time of a short command. The user's folders are parsed at once, so that their errors are reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use minijinja::value::{Serde, Value};
 
@@ -18,6 +21,9 @@ use crate::{RoleSpec, ServiceDescriptor};
 #[derive(rust_embed::RustEmbed)]
 #[folder = "../../templates/"]
 struct EmbeddedTemplates;
+
+/// The origin that messages name for the files in the binary.
+const EMBEDDED: &str = "embedded";
 
 /// Why a catalog can't be loaded: an unreadable file, an invalid folder name, or an invalid `service.yaml`.
 #[derive(Debug, thiserror::Error)]
@@ -132,7 +138,8 @@ const NAMED: usize = 5;
 /// All services that sdtd can deploy, with the templates that they share and the fault drills.
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
-    services: BTreeMap<ServiceName, ServiceFolder>,
+    /// The cell of a built-in service is empty until it is used. `None` in it stands for an invalid descriptor.
+    services: BTreeMap<ServiceName, OnceLock<Option<ServiceFolder>>>,
     shared: Arc<BTreeMap<String, String>>,
     /// The files from which the folder of each app is made.
     app_files: BTreeMap<String, String>,
@@ -167,10 +174,27 @@ impl Catalog {
     /// # Errors
     /// When a folder can't be read, or a descriptor is wrong (with file, line and column).
     pub fn load(dirs: &[PathBuf]) -> Result<Self, CatalogError> {
-        let mut catalog = Self::default();
-        catalog.add_services(read_embedded_folders(), Path::new("embedded"))?;
+        let mut catalog = Self::list_embedded()?;
+        // A debug build reads `templates/` from disk, where a descriptor may be invalid.
+        if cfg!(debug_assertions) {
+            catalog.add_services(read_embedded_folders(|_| true), Path::new(EMBEDDED))?;
+        }
         for dir in dirs {
             catalog.add_directory(dir)?;
+        }
+        Ok(catalog)
+    }
+
+    /// Creates a catalog of the built-in services, shared templates and drills, without parsing any descriptor.
+    fn list_embedded() -> Result<Self, CatalogError> {
+        let mut catalog = Self::default();
+        let common_folders = read_embedded_folders(|name| [SHARED, APP, DRILLS].contains(&name));
+        catalog.add_services(common_folders, Path::new(EMBEDDED))?;
+        for path in EmbeddedTemplates::iter() {
+            if let Some((folder, DESCRIPTOR_FILE)) = path.split_once('/') {
+                let name = service_name_of_folder(Path::new(folder))?;
+                catalog.services.insert(name, OnceLock::new());
+            }
         }
         Ok(catalog)
     }
@@ -242,7 +266,7 @@ impl Catalog {
                 templates.insert(name.to_owned(), template.as_str());
             }
         }
-        for (service, folder) in &self.services {
+        for (service, folder) in self.iter() {
             for (name, template) in &folder.descriptor.references {
                 templates.insert(format!("{service}.{name}"), template.as_str());
             }
@@ -253,7 +277,9 @@ impl Catalog {
     /// Whether the folder of any service was written for an earlier version of sdtd.
     #[must_use]
     pub fn has_earlier_keys(&self) -> bool {
-        self.services.values().any(|folder| folder.has_earlier_keys)
+        // No built-in service has any, so those that are not parsed yet do not matter.
+        let mut parsed = self.services.values().filter_map(OnceLock::get).flatten();
+        parsed.any(|folder| folder.has_earlier_keys)
     }
 
     /// Returns notes for the user, such as about descriptors that were written for an earlier version of sdtd.
@@ -271,7 +297,18 @@ impl Catalog {
     /// Returns the folder of a service, with its descriptor and its files.
     #[must_use]
     pub fn service_folder(&self, name: &ServiceName) -> Option<&ServiceFolder> {
-        self.services.get(name)
+        let cell = self.services.get(name)?;
+        cell.get_or_init(|| self.parse_embedded(name)).as_ref()
+    }
+
+    /// Reads and parses the folder of a built-in service; `None` if its descriptor is invalid, which tests rule out.
+    fn parse_embedded(&self, name: &ServiceName) -> Option<ServiceFolder> {
+        let (folder, files) =
+            read_embedded_folders(|folder| folder == name.as_str()).pop_first()?;
+        let dir = Path::new(EMBEDDED).join(folder);
+        self.parse_folder(files, &dir)
+            .ok()
+            .map(|(folder, _)| folder)
     }
 
     /// Returns the name of a service's folders on hosts, such as that in `/etc`: by default the service's own name.
@@ -304,18 +341,34 @@ impl Catalog {
         release.map(|v| v.values.clone()).unwrap_or_default()
     }
 
-    /// Returns all services with their folders, sorted by name.
+    /// Returns the names of all services, sorted.
+    pub fn service_names(&self) -> impl Iterator<Item = &ServiceName> {
+        self.services.keys()
+    }
+
+    /// Returns all services with their folders, sorted by name. Parses every descriptor; [`Self::folders_of`] does not.
     pub fn iter(&self) -> impl Iterator<Item = (&ServiceName, &ServiceFolder)> {
-        self.services.iter()
+        self.service_names()
+            .filter_map(|name| Some((name, self.service_folder(name)?)))
+    }
+
+    /// Returns the named services with their folders, sorted by name; leaves out unknown ones.
+    #[must_use]
+    pub fn folders_of<'a>(
+        &self,
+        names: impl IntoIterator<Item = &'a ServiceName>,
+    ) -> Vec<(&ServiceName, &ServiceFolder)> {
+        let wanted: BTreeSet<_> = names.into_iter().collect();
+        self.service_names()
+            .filter(|name| wanted.contains(name))
+            .filter_map(|name| Some((name, self.service_folder(name)?)))
+            .collect()
     }
 
     /// Returns the services marked `suggested`, which `sdtd init` chooses if the user names none.
     pub fn default_services(&self) -> impl Iterator<Item = &ServiceName> {
-        let suggested = |(name, folder): (_, &ServiceFolder)| {
-            let is_suggested = folder.descriptor.suggested;
-            is_suggested.then_some(name)
-        };
-        self.services.iter().filter_map(suggested)
+        self.iter()
+            .filter_map(|(name, folder)| folder.descriptor.suggested.then_some(name))
     }
 
     /// Returns these services and their default dependencies in starting order, except unknown and package-only ones.
@@ -338,7 +391,7 @@ impl Catalog {
         if !seen.insert(name.clone()) {
             return;
         }
-        let Some(folder) = self.services.get(name) else {
+        let Some(folder) = self.service_folder(name) else {
             return;
         };
         let descriptor = &folder.descriptor;
@@ -375,7 +428,8 @@ impl Catalog {
                         .into_iter()
                         .map(|(file, text)| (format!("{SHARED}/{file}"), text)),
                 );
-                for folder in self.services.values_mut() {
+                let parsed = self.services.values_mut().filter_map(OnceLock::get_mut);
+                for folder in parsed.flatten() {
                     folder.templates.replace_shared(Arc::clone(&self.shared));
                 }
                 continue;
@@ -401,6 +455,18 @@ impl Catalog {
         files: ServiceFiles,
         dir: &Path,
     ) -> Result<(), CatalogError> {
+        let (folder, note) = self.parse_folder(files, dir)?;
+        self.services.insert(service, OnceLock::from(Some(folder)));
+        self.notes.extend(note);
+        Ok(())
+    }
+
+    /// Parses the files of a service that were read from `dir`; returns its folder, and a note if it has outdated keys.
+    fn parse_folder(
+        &self,
+        files: ServiceFiles,
+        dir: &Path,
+    ) -> Result<(ServiceFolder, Option<String>), CatalogError> {
         let place = dir.components().as_path().display().to_string();
         let (descriptor, note) = parse_descriptor(&files.texts, &place)?;
         let folder = ServiceFolder {
@@ -410,9 +476,7 @@ impl Catalog {
             templates: FolderTemplates::new(files.texts, Arc::clone(&self.shared)),
             binary_files: files.binary_files,
         };
-        self.services.insert(service, folder);
-        self.notes.extend(note);
-        Ok(())
+        Ok((folder, note))
     }
 
     /// Adds the fault drills of one folder of services: each `.yaml` file is one, named after the file.
@@ -543,11 +607,11 @@ fn validate_descriptor(descriptor: &ServiceDescriptor) -> Result<(), (String, St
     Ok(())
 }
 
-/// Reads the folders that are embedded in the binary, also `_lib`, `_app` and `_drills`, with every file as text.
-fn read_embedded_folders() -> ServiceFolders {
+/// Reads the folders in the binary whose names `is_wanted` accepts, with every file as text.
+fn read_embedded_folders(is_wanted: impl Fn(&str) -> bool) -> ServiceFolders {
     let mut folders = ServiceFolders::new();
     for path in EmbeddedTemplates::iter() {
-        let Some((folder, rest)) = path.split_once('/') else {
+        let Some((folder, rest)) = path.split_once('/').filter(|(name, _)| is_wanted(name)) else {
             continue;
         };
         let Some(file) = EmbeddedTemplates::get(&path) else {
@@ -624,4 +688,50 @@ fn list_directory(dir: &Path) -> Result<Vec<(PathBuf, bool)>, CatalogError> {
 fn file_name(path: &Path) -> Option<String> {
     path.file_name()
         .map(|name| name.to_string_lossy().into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn count_parsed(catalog: &Catalog) -> usize {
+        catalog.services.values().filter_map(OnceLock::get).count()
+    }
+
+    #[test]
+    fn a_built_in_service_is_parsed_when_it_is_first_used() {
+        let catalog = Catalog::list_embedded().unwrap();
+        assert!(!catalog.has_earlier_keys());
+        assert_eq!(count_parsed(&catalog), 0);
+
+        assert_eq!(catalog.folders_of(catalog.service_names().take(2)).len(), 2);
+        assert_eq!(count_parsed(&catalog), 2);
+    }
+
+    #[test]
+    fn services_parsed_on_first_use_equal_those_parsed_at_once() {
+        let mut at_once = Catalog::default();
+        let folders = read_embedded_folders(|_| true);
+        at_once.add_services(folders, Path::new(EMBEDDED)).unwrap();
+        assert!(!at_once.has_earlier_keys());
+
+        let on_first_use = Catalog::list_embedded().unwrap();
+        assert_eq!(on_first_use.iter().count(), at_once.iter().count());
+        assert!(format!("{on_first_use:?}") == format!("{at_once:?}"));
+    }
+
+    #[test]
+    fn a_shared_template_of_the_user_reaches_a_service_that_is_parsed_later() {
+        let mut catalog = Catalog::list_embedded().unwrap();
+        let mut shared = ServiceFiles::default();
+        shared.texts.insert("mine.j2".into(), "mine".into());
+        let folders = ServiceFolders::from([(SHARED.to_owned(), shared)]);
+        catalog.add_services(folders, Path::new("own")).unwrap();
+
+        let (_, folder) = catalog.iter().next().unwrap();
+        let text = folder
+            .render_file("_lib/mine.j2", &Value::UNDEFINED)
+            .unwrap();
+        assert_eq!(text.trim(), "mine");
+    }
 }

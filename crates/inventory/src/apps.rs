@@ -484,7 +484,7 @@ impl AppReader<'_, '_> {
         let catalog = self.reader.context.catalog;
         let apps = self.root.find_path(&["apps"])?.entries().iter();
         let mut known: Vec<&str> = apps.map(|app| app.key.as_str()).collect();
-        known.extend(catalog.iter().map(|(name, _)| name.as_str()));
+        known.extend(catalog.service_names().map(ServiceName::as_str));
         known.retain(|name| *name != self.entry.key && name.parse::<ServiceName>().is_ok());
         for name in read_texts(self.reader, node, "`needs`")? {
             if !known.contains(&name.as_str()) {

@@ -44,7 +44,7 @@ pub(super) fn read_jobs(
         return jobs;
     };
     let mut engines = Vec::new();
-    for (name, folder) in reader.context.catalog.iter() {
+    for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
         if let (Some(service), Some(spec)) = (services.get(name), &folder.descriptor.jobs) {
             engines.push(EngineService {
                 service,

@@ -92,9 +92,6 @@ pub(super) fn unused_endpoint_ports(
     if cluster.services.keys().any(&is_load_balancer) {
         return Vec::new();
     }
-    let able = catalog.iter().map(|(name, _)| name);
-    let able = able.filter(|name| is_load_balancer(name));
-    let able = quote_list(able.map(|name| name.as_str()));
     let endpoints = cluster.balanced_endpoints(catalog);
     let has_port = |endpoint: &&PlacedEndpoint<'_>| {
         let ports = &endpoint.service.ports;
@@ -104,7 +101,10 @@ pub(super) fn unused_endpoint_ports(
         let (service, name) = (endpoint.service.name.as_str(), endpoint.name);
         let span = root.span_to_show(&["services", service, "ports", name]);
         let cause = format!("`{name}` is a port of a load balancer, and `{service}` has none");
-        let help = match able.as_str() {
+        let able = catalog
+            .service_names()
+            .filter(|name| is_load_balancer(name));
+        let help = match quote_list(able.map(|name| name.as_str())).as_str() {
             "" => "remove it".to_owned(),
             able => format!("remove it, or add {able} to the services"),
         };

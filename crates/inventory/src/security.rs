@@ -30,13 +30,10 @@ pub(super) fn read_security(
     read_secrets_source(reader, root);
     let switch = read_switch(reader, root);
     let mut has_user_service = false;
-    for (name, folder) in reader.context.catalog.iter() {
-        let Some(service) = services.get(name) else {
-            continue;
-        };
+    for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
         has_user_service |= folder.descriptor.security.users.is_some();
         if switch == SecuritySwitch::On {
-            report_conflicts(reader, root, service, &folder.descriptor.security);
+            report_conflicts(reader, root, &services[name], &folder.descriptor.security);
         }
     }
     if let Some(users) = root.entry("users") {

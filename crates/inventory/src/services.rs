@@ -29,7 +29,7 @@ pub(super) fn read_services(
     secrets_file: Option<&Path>,
 ) -> ServiceMap {
     let catalog = reader.context.catalog;
-    let known: Vec<_> = catalog.iter().map(|(name, _)| name.as_str()).collect();
+    let known: Vec<_> = catalog.service_names().map(ServiceName::as_str).collect();
     let Some(all) = root.entry("services") else {
         let help = format!(
             "add `services:` with the services to run: {}",
@@ -91,7 +91,7 @@ pub(super) fn read_services(
 
 /// Gives each role that runs on the hosts of another service the count or the hosts of that service's first role.
 fn place_roles_beside_other_services(catalog: &Catalog, services: &mut ServiceMap) {
-    for (name, folder) in catalog.iter() {
+    for (name, folder) in catalog.folders_of(services.keys()) {
         for (role, spec) in &folder.descriptor.roles {
             let CountRule::SameHostsAsService(other) = &spec.count else {
                 continue;
@@ -206,7 +206,7 @@ fn align_dependency_versions(
     root: &YamlNode,
     services: &mut ServiceMap,
 ) {
-    for (name, folder) in reader.context.catalog.iter() {
+    for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
         for need in folder
             .descriptor
             .needs

@@ -186,7 +186,7 @@ pub fn cluster_packages_in_store<'a>(
             rest.is_some_and(|rest| rest.starts_with('-'))
         };
         // One name may begin with another.
-        let known = catalog.iter().map(|(name, _)| name).filter(begins);
+        let known = catalog.service_names().filter(begins);
         let of = known.max_by_key(|name| name.as_str().len());
         of.is_some_and(|name| cluster.services.contains_key(name))
     };

@@ -57,7 +57,7 @@ pub fn push_security_phase_completion(stage: &StageContext<'_>, found: &mut Foun
         within: HOOK_WITHIN,
         ..Wave::default()
     };
-    for (service, folder) in stage.input.catalog.iter() {
+    for (service, folder) in stage.input.catalog.folders_of(cluster.services.keys()) {
         let last = stage
             .desired
             .iter()
