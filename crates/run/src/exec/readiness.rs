@@ -23,7 +23,7 @@ const KNOCK: Duration = Duration::from_millis(50);
 /// The longest pause between two probes.
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// A pause is the time that was waited so far, divided by this.
-const PAUSE_PART: u32 = 10;
+const PAUSE_PART: u32 = 20;
 /// The pause between two reports of what is waited for.
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a unit must fail before it counts as dead.
@@ -194,6 +194,8 @@ impl Executor {
             deadline,
             unit_watch,
         } = wait;
+        // Each probe starts with short pauses: once a port is open, the rest usually follows soon.
+        let began = Instant::now();
         loop {
             let why = match ask().await {
                 ProbeAnswer::Yes(_) => return Ok(()),
@@ -222,7 +224,7 @@ impl Executor {
                 }
                 return Err(problem);
             }
-            tokio::time::sleep(deadline.next_pause(pause)).await;
+            tokio::time::sleep(pause_after(began.elapsed(), pause)).await;
         }
     }
 
@@ -344,6 +346,11 @@ impl Executor {
     }
 }
 
+/// Returns the pause between two probes after waiting so long: a twentieth of it, from `shortest` to one second.
+fn pause_after(waited: Duration, shortest: Duration) -> Duration {
+    (waited / PAUSE_PART).clamp(shortest, LONGEST_PAUSE)
+}
+
 /// The beginning and the deadline of a wait, and when the user was last told about it.
 pub(super) struct WaitDeadline {
     began: Instant,
@@ -367,10 +374,9 @@ impl WaitDeadline {
         self.began.elapsed()
     }
 
-    /// Returns the pause before the next probe: a tenth of the time waited so far, from `shortest` to one second.
+    /// Returns the pause before the next probe, which grows with the time waited so far.
     pub(super) fn next_pause(&self, shortest: Duration) -> Duration {
-        let part = self.elapsed() / PAUSE_PART;
-        part.clamp(shortest, LONGEST_PAUSE)
+        pause_after(self.elapsed(), shortest)
     }
 
     /// Whether the deadline has passed.
