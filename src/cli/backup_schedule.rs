@@ -46,7 +46,7 @@ impl BackupSchedule {
     ///
     /// # Errors
     /// When the inventory is wrong, or the record can't be written. A failed backup is no error here.
-    pub async fn back_up_if_due(
+    pub(crate) async fn back_up_if_due(
         &self,
         global: &GlobalArgs,
         inventory: &InventoryArg,

@@ -112,7 +112,7 @@ impl BenchArgs {
 ///
 /// # Errors
 /// When a broker is down, a disk could fill up, or the load fails. A rate that is not reached is no error.
-pub async fn run(global: &GlobalArgs, args: &BenchArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &BenchArgs) -> Result<(), CommandFailure> {
     if !args.history {
         return with_reachable_hosts(global, &args.inventory, "bench", async |run, facts| {
             let result = confirm_and_measure(global, args, run, facts).await?;
@@ -217,7 +217,7 @@ fn print_and_keep_result(
 ///
 /// # Errors
 /// When the runtime can't be started. The worker reports its own failures on standard output.
-pub async fn run_worker() -> Result<(), CommandFailure> {
+pub(crate) async fn run_worker() -> Result<(), CommandFailure> {
     let worker = tokio::task::spawn_blocking(|| {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()

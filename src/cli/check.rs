@@ -42,7 +42,7 @@ struct CheckDocument<'a> {
 ///
 /// # Errors
 /// 1 when a check failed, 6 when something on a host conflicts with the cluster, 3 when a host can't be reached.
-pub async fn run(global: &GlobalArgs, args: &CheckArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &CheckArgs) -> Result<(), CommandFailure> {
     let found = check_hosts(global, args).await?;
     if !args.apply || !found.can_fix {
         return found.result;

@@ -13,7 +13,7 @@ use sdtd_model::event::{EventKind, HostSummary, InstanceSummary, Problem, RunSum
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan::plan_text::{PlanDetail, changes_text, plan_text};
 use sdtd_plan::planner::missing_marker_warnings;
-use sdtd_plan::{ClusterView, Plan};
+use sdtd_plan_model::{ClusterView, Plan};
 use sdtd_run::exec::ExecutionReport;
 use sdtd_run::session::{
     DeployOptions, DriftPolicy, OutagePolicy, PackagePolicy, PreparedPlan, RecheckedPlan,
@@ -64,7 +64,7 @@ pub struct DeployArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run(global: &GlobalArgs, args: &DeployArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &DeployArgs) -> Result<(), CommandFailure> {
     let saved = args
         .plan
         .as_deref()
@@ -104,7 +104,7 @@ impl From<Request> for RequestedChange {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless the user agrees.
-pub async fn apply_request(
+pub(crate) async fn apply_request(
     global: &GlobalArgs,
     mut run: CommandRun,
     change: RequestedChange,
@@ -203,7 +203,7 @@ impl FollowUpAction {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn confirm_and_apply(
+pub(crate) async fn confirm_and_apply(
     global: &GlobalArgs,
     mut run: CommandRun,
     planned: PreparedPlan,
@@ -585,7 +585,10 @@ async fn find_remaining_changes(
 ///
 /// # Errors
 /// When the user says no, or nobody is there to answer.
-pub async fn ask_to_continue(global: &GlobalArgs, run: &CommandRun) -> Result<(), CommandFailure> {
+pub(crate) async fn ask_to_continue(
+    global: &GlobalArgs,
+    run: &CommandRun,
+) -> Result<(), CommandFailure> {
     if global.yes {
         return Ok(());
     }

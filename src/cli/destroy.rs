@@ -26,7 +26,7 @@ pub struct DestroyArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run(global: &GlobalArgs, args: &DestroyArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &DestroyArgs) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(global, opened, "destroy", UnreachablePolicy::Fatal).await?;
     let removal = match args.keep_data {

@@ -104,7 +104,10 @@ pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
 ///
 /// # Errors
 /// As the exit codes tell: 4 when the verdict is bad.
-pub async fn run_one(global: &GlobalArgs, args: &DrillRunArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_one(
+    global: &GlobalArgs,
+    args: &DrillRunArgs,
+) -> Result<(), CommandFailure> {
     let (mut name, mut inventory) = (args.drill.clone(), args.inventory.clone());
     inventory.swap_with_subject(&mut name);
     let opened = open_for_drills(global, &inventory)?;
@@ -116,7 +119,10 @@ pub async fn run_one(global: &GlobalArgs, args: &DrillRunArgs) -> Result<(), Com
 ///
 /// # Errors
 /// As the exit codes tell: 4 when a verdict is bad.
-pub async fn run_all(global: &GlobalArgs, args: &DrillAllArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_all(
+    global: &GlobalArgs,
+    args: &DrillAllArgs,
+) -> Result<(), CommandFailure> {
     let opened = open_for_drills(global, &args.inventory)?;
     let found = if args.only.is_empty() {
         without_data_loss(load_drills(&opened.catalog)?)

@@ -19,7 +19,7 @@ use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_monitor::instance_logs::{READ_FACTOR, log_choice_script, log_tail_script};
 use sdtd_plan::start_stop::InstanceSelection;
-use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::exec::log_excerpt::compile_patterns;
 use sdtd_run::session::command_line;
 
@@ -101,7 +101,7 @@ const HALF_A_MINUTE: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// 3 when a host can't be reached, 1 when the command failed on one, 130 after Ctrl-C.
-pub async fn run(global: &GlobalArgs, args: &ExecArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &ExecArgs) -> Result<(), CommandFailure> {
     let (inventory, command) = split_inventory_and_command(args);
     let run = setup::begin_unlogged_run(global, &inventory, "exec").await?;
     let hosts = run.session.cluster.hosts.keys();
@@ -152,7 +152,7 @@ fn split_inventory_and_command(args: &ExecArgs) -> (InventoryArg, Vec<String>) {
 ///
 /// # Errors
 /// 3 when a host can't be reached.
-pub async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> Result<(), CommandFailure> {
     let mut run = setup::begin_unlogged_run(global, &args.inventory, "logs").await?;
     let (facts, failed) = run.session.fetch_reachable_facts().await;
     let view = run.session.cluster_view(&facts);

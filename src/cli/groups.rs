@@ -82,7 +82,10 @@ pub struct ResetArgs {
 ///
 /// # Errors
 /// When the group does not exist, has members and is to be changed, or a broker that is needed does not answer.
-pub async fn run(global: &GlobalArgs, command: &GroupsCommand) -> Result<(), CommandFailure> {
+pub(crate) async fn run(
+    global: &GlobalArgs,
+    command: &GroupsCommand,
+) -> Result<(), CommandFailure> {
     let (mut name, mut inventory) = match command {
         GroupsCommand::List(inventory) => (String::new(), inventory.clone()),
         GroupsCommand::Describe(subject)

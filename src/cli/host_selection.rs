@@ -45,7 +45,7 @@ fn find_hosts(known: &[&HostName], on: &[String]) -> Result<Vec<HostName>, Comma
 ///
 /// # Errors
 /// When the records can't be read, or the hosts are not what the number asks for.
-pub async fn hosts_after_scaling(
+pub(crate) async fn hosts_after_scaling(
     session: &mut Session,
     service: &str,
     count_key: &str,

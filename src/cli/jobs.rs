@@ -3,13 +3,14 @@
 use clap::{Args, Subcommand};
 use serde_json::json;
 
+use sdtd_inventory::Cluster;
 use sdtd_inventory::nearest::suggest_names;
-use sdtd_inventory::{Cluster, DesiredJob};
+use sdtd_model::DesiredJob;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::JobName;
-use sdtd_plan::job_model::{JobAction, JobStart};
+use sdtd_plan_model::job_model::{JobAction, JobStart};
 use sdtd_run::session::{PackagePolicy, RequestedAction};
 
 use crate::report::job_table::{job_rows, write_job_table};
@@ -63,7 +64,7 @@ pub struct JobArg {
 ///
 /// # Errors
 /// When the job is unknown, its engine does not answer, or the change fails.
-pub async fn run(global: &GlobalArgs, command: &JobsCommand) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, command: &JobsCommand) -> Result<(), CommandFailure> {
     match command {
         JobsCommand::List(inventory) => print_jobs(global, inventory).await,
         JobsCommand::Logs { subject, lines } => {

@@ -18,7 +18,7 @@ use super::topic_lookup::take_topic;
 use super::{GlobalArgs, InventoryArg};
 
 /// Connects to the reachable hosts, calls `work` with their facts, and disconnects; fails if none is reachable.
-pub async fn with_reachable_hosts(
+pub(crate) async fn with_reachable_hosts(
     global: &GlobalArgs,
     inventory: &InventoryArg,
     command: &str,
@@ -37,7 +37,7 @@ pub async fn with_reachable_hosts(
 }
 
 /// Connects to the reachable hosts for a run that prints no events and no warnings, and writes no log.
-pub async fn begin_silent_run(
+pub(crate) async fn begin_silent_run(
     global: &GlobalArgs,
     mut opened: OpenedInventory,
     command: &str,
@@ -100,7 +100,7 @@ impl MessageService {
     }
 
     /// Switches the client to a user's login and permissions; fails if that login may neither read nor write `topic`.
-    pub async fn use_login(
+    pub(crate) async fn use_login(
         &mut self,
         login: &LoginName,
         topic: &str,
@@ -126,7 +126,7 @@ impl MessageService {
     }
 
     /// Fetches a topic; fails if it does not exist or lacks one of these partitions.
-    pub async fn find_topic(
+    pub(crate) async fn find_topic(
         &self,
         name: &str,
         partitions: &[i32],

@@ -37,7 +37,10 @@ pub struct LockRequirementsArgs {
 ///
 /// # Errors
 /// When a file can't be read or written, or a requirement has no wheel for one of the platforms.
-pub async fn run(global: &GlobalArgs, args: &LockRequirementsArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(
+    global: &GlobalArgs,
+    args: &LockRequirementsArgs,
+) -> Result<(), CommandFailure> {
     let lock_file = args.file.with_extension("lock");
     if !args.file.is_file() || lock_file == args.file {
         let cause = format!("{} is not a file of requirements", args.file.display());

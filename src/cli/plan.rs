@@ -15,9 +15,10 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
+use sdtd_plan::plan_of_facts;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, memory_text, plan_text};
 use sdtd_plan::planner::assumed_facts;
-use sdtd_plan::{Plan, Step, plan_of_facts};
+use sdtd_plan_model::{Plan, Step};
 use sdtd_run::session::{
     DeployOptions, OutagePolicy, PackagePolicy, PreparedPlan, Request, RequestedAction,
     plan_failure,
@@ -125,7 +126,7 @@ fn mask_all_secrets(plan: &Plan) -> Plan {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run(global: &GlobalArgs, args: &PlanArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &PlanArgs) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     if args.offline {
         let mut plan = plan_offline(&opened)?;
@@ -259,7 +260,7 @@ pub fn load_saved_plan(path: &std::path::Path) -> Result<SavedPlan, CommandFailu
     // The rest of a plan of another format may not be readable.
     let saved: SavedPlanFormat =
         serde_json::from_str(&text).map_err(|e| unusable_plan_error(e.to_string()))?;
-    if saved.plan.format != sdtd_plan::model::FORMAT {
+    if saved.plan.format != sdtd_plan_model::FORMAT {
         let problem = Problem::new(
             ErrorCode::SavedPlanUnusable,
             format!(

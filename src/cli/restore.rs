@@ -8,7 +8,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem, RunSummary};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::job_model::JobStart;
+use sdtd_plan_model::job_model::JobStart;
 use sdtd_traffic::quantities::format_local_time;
 
 use super::deploy::{ask_to_continue, confirm_by_name};
@@ -39,7 +39,7 @@ pub struct RestoreArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run(global: &GlobalArgs, args: &RestoreArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &RestoreArgs) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(global, opened, "restore", UnreachablePolicy::Fatal).await?;
     let (restore, clients, lock) = match Box::pin(confirm_and_lock(global, args, &mut run)).await {

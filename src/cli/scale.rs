@@ -218,7 +218,7 @@ fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub async fn run(global: &GlobalArgs, args: &ScaleArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &ScaleArgs) -> Result<(), CommandFailure> {
     let counts = requested_counts(args)?;
     if !args.on.is_empty() {
         let [(what, n)] = &counts[..] else {
@@ -291,7 +291,7 @@ fn data_move_options(moving: &ThrottleArg, replicas: &ReplicasArg) -> DataMoveOp
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run_rebalance(
+pub(crate) async fn run_rebalance(
     global: &GlobalArgs,
     args: &RebalanceArgs,
 ) -> Result<(), CommandFailure> {

@@ -58,7 +58,10 @@ pub struct SecurityStepArgs {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless the user agrees.
-pub async fn run(global: &GlobalArgs, command: &SecurityCommand) -> Result<(), CommandFailure> {
+pub(crate) async fn run(
+    global: &GlobalArgs,
+    command: &SecurityCommand,
+) -> Result<(), CommandFailure> {
     match command {
         SecurityCommand::Status(inventory) => {
             with_reachable_hosts(global, inventory, "security", async |run, facts| {

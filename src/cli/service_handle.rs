@@ -31,7 +31,7 @@ impl ServiceHandle {
     ///
     /// # Errors
     /// When a host can't be asked, or there is no such service; `does` is for that message, as in "supports topics".
-    pub async fn find_with_action(
+    pub(crate) async fn find_with_action(
         run: &mut CommandRun,
         select_action: impl Fn(&ServiceDescriptor) -> Option<&DriverAction>,
         does: &str,

@@ -246,7 +246,7 @@ pub struct RunReporters {
 
 impl RunReporters {
     /// Reports the summary of a run without hosts, and waits until all output is written.
-    pub async fn finish_with_summary(self, mut summary: sdtd_model::event::RunSummary) {
+    pub(crate) async fn finish_with_summary(self, mut summary: sdtd_model::event::RunSummary) {
         summary.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.events.emit(EventKind::RunFinished(summary));
         drop(self.events);
@@ -293,7 +293,7 @@ pub fn start_reporting(
 ///
 /// # Errors
 /// When a host can't be reached and `unreachable_policy` says that this is fatal.
-pub async fn begin_run(
+pub(crate) async fn begin_run(
     global: &GlobalArgs,
     opened: OpenedInventory,
     command: &str,
@@ -400,7 +400,7 @@ async fn connect_with_questions(
 ///
 /// # Errors
 /// When the inventory is wrong.
-pub async fn begin_unlogged_run(
+pub(crate) async fn begin_unlogged_run(
     global: &GlobalArgs,
     inventory: &InventoryArg,
     command: &str,
@@ -556,7 +556,7 @@ impl CommandRun {
     }
 
     /// Reports a failed run's summary and closes it; returns the failure without its problems, which are printed now.
-    pub async fn end_with_failure(
+    pub(crate) async fn end_with_failure(
         self,
         failure: Option<CommandFailure>,
         headline: &str,
@@ -600,7 +600,7 @@ impl CommandRun {
     ///
     /// # Errors
     /// When somebody else holds it, or a host can't be asked.
-    pub async fn acquire_lock(
+    pub(crate) async fn acquire_lock(
         &self,
         global: &GlobalArgs,
     ) -> Result<sdtd_host::lock::ClusterLock, CommandFailure> {
@@ -619,14 +619,14 @@ impl CommandRun {
     }
 
     /// Reports the summary of a run, closes all connections, and waits until all output is written.
-    pub async fn finish_with_summary(self, mut summary: sdtd_model::event::RunSummary) {
+    pub(crate) async fn finish_with_summary(self, mut summary: sdtd_model::event::RunSummary) {
         summary.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.events.emit(EventKind::RunFinished(summary));
         self.close().await;
     }
 
     /// Closes all connections, and waits until all output is written. Reports no summary.
-    pub async fn close(self) {
+    pub(crate) async fn close(self) {
         self.interrupts.abort();
         drop(self.events);
         self.session.close().await;

@@ -37,7 +37,10 @@ pub struct RestartArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run_start(global: &GlobalArgs, args: &StartStopArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_start(
+    global: &GlobalArgs,
+    args: &StartStopArgs,
+) -> Result<(), CommandFailure> {
     let request = RequestedAction::Start(args.selected_instances()).into();
     connect_and_apply(global, "start", args, request).await
 }
@@ -46,7 +49,10 @@ pub async fn run_start(global: &GlobalArgs, args: &StartStopArgs) -> Result<(), 
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run_stop(global: &GlobalArgs, args: &StartStopArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_stop(
+    global: &GlobalArgs,
+    args: &StartStopArgs,
+) -> Result<(), CommandFailure> {
     let request = RequestedAction::Stop(args.selected_instances()).into();
     connect_and_apply(global, "stop", args, request).await
 }
@@ -55,7 +61,10 @@ pub async fn run_stop(global: &GlobalArgs, args: &StartStopArgs) -> Result<(), C
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run_restart(global: &GlobalArgs, args: &RestartArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_restart(
+    global: &GlobalArgs,
+    args: &RestartArgs,
+) -> Result<(), CommandFailure> {
     let action = RequestedAction::Restart(args.start_stop.selected_instances());
     connect_and_apply(
         global,

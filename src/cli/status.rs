@@ -9,7 +9,8 @@ use serde::Serialize;
 use sdtd_facts::UnitFact;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{InstanceSummary, Problem};
-use sdtd_plan::{InstanceView, migrations, versions};
+use sdtd_plan::{migrations, versions};
+use sdtd_plan_model::InstanceView;
 use sdtd_run::session::Facts;
 use sdtd_run::verify::{InstanceStatus, Prober};
 
@@ -74,7 +75,7 @@ struct StatusDocument<'a> {
 ///
 /// # Errors
 /// As the exit codes tell: 3 when a host can't be reached, 4 when an instance or a job is unhealthy.
-pub async fn run(global: &GlobalArgs, args: &StatusArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &StatusArgs) -> Result<(), CommandFailure> {
     let mut run = setup::begin_unlogged_run(global, &args.inventory, "status").await?;
     let result = loop {
         let result = print_status(global, args, &mut run).await;
@@ -237,7 +238,7 @@ fn client_address(member: &InstanceView) -> String {
 }
 
 /// Probes all instances at once; returns their rows for a run's summary, and whether all are healthy.
-pub async fn instance_summaries(prober: &Prober) -> (Vec<InstanceSummary>, bool) {
+pub(crate) async fn instance_summaries(prober: &Prober) -> (Vec<InstanceSummary>, bool) {
     let prober = &prober.with_shared_answers();
     let answers = join_all(
         prober

@@ -6,12 +6,12 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use sdtd_driver::TopicInfo;
-use sdtd_inventory::DesiredTopic;
+use sdtd_model::DesiredTopic;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::{ClusterView, ResourceChange};
+use sdtd_plan_model::{ClusterView, ResourceChange};
 
 use crate::report::{self, standard_output};
 
@@ -143,7 +143,7 @@ impl TopicsCommand {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run(global: &GlobalArgs, args: &TopicsArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &TopicsArgs) -> Result<(), CommandFailure> {
     let mut what = args.what.clone();
     let inventory = what.take_inventory()?;
     let opened = setup::open_inventory(global, &inventory)?;

@@ -58,7 +58,7 @@ pub struct ShowUserArgs {
 ///
 /// # Errors
 /// When the cluster has no security or no such login, or does not answer.
-pub async fn run(global: &GlobalArgs, command: &UsersCommand) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, command: &UsersCommand) -> Result<(), CommandFailure> {
     let inventory = match command {
         UsersCommand::List(inventory) => inventory.clone(),
         UsersCommand::Show(ShowUserArgs { inventory, .. })

@@ -13,7 +13,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem, RunSummary};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::verify::Prober;
 
 use super::setup::{self, UnreachablePolicy};
@@ -39,7 +39,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 ///
 /// # Errors
 /// As the exit codes tell.
-pub async fn run(global: &GlobalArgs, args: &VerifyArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run(global: &GlobalArgs, args: &VerifyArgs) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(global, opened, "verify", UnreachablePolicy::Fatal).await?;
     let facts = match run.session.fetch_all_facts().await {

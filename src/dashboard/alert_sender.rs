@@ -39,7 +39,7 @@ pub struct AlertSettings {
 }
 
 /// Each second for ever, sends one alert's begin or end if it is this dashboard's turn, and saves what all have sent.
-pub async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: AlertSettings) {
+pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: AlertSettings) {
     let AlertSettings {
         channels,
         alert_after,

@@ -11,8 +11,8 @@ use minijinja::value::Value;
 use serde::Deserialize;
 
 use sdtd_monitor::instance_logs::fetch_log_lines;
-use sdtd_plan::InstanceView;
 use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan_model::InstanceView;
 use sdtd_run::verify::Prober;
 
 use crate::report::{SecretMask, remove_control_characters};

@@ -25,8 +25,9 @@ mod shared_state;
 mod translation;
 
 pub use access::{AccessGuard, AccessOptions, DashboardPlace};
-pub use alert_sender::{AlertSettings, send_alerts_forever};
+pub(crate) use alert_sender::{AlertSettings, send_alerts_forever};
 pub use cluster_state::ClusterConnection;
 pub use peers::PeerDashboards;
-pub use routes::{list_routes, serve_requests};
+pub use routes::list_routes;
+pub(crate) use routes::serve_requests;
 pub use shared_state::{Dashboard, OperatorFiles};

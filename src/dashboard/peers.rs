@@ -13,14 +13,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use sdtd_host::BoxedStream;
+use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_plan_model::InstanceView;
 
 use sdtd_monitor::instance_logs::ExitDiagnosis;
 use sdtd_monitor::{
     HostReport, HostSnapshot, InstanceSnapshot, MissingSource, ProcessState, ProcessUsage,
 };
-use sdtd_plan::InstanceView;
 use sdtd_run::verify::Prober;
 
 use super::sender_state::SenderState;

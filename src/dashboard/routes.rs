@@ -120,7 +120,10 @@ pub fn list_routes() -> Vec<String> {
 ///
 /// # Errors
 /// When the listener fails.
-pub async fn serve_requests(listener: TcpListener, dashboard: Arc<Dashboard>) -> io::Result<()> {
+pub(crate) async fn serve_requests(
+    listener: TcpListener,
+    dashboard: Arc<Dashboard>,
+) -> io::Result<()> {
     let (mut router, mut permissions) = (Router::new(), BTreeMap::new());
     for (path, permission, handler) in build_route_table() {
         router = router.route(&path, handler);

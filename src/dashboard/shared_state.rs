@@ -68,7 +68,7 @@ impl Dashboard {
     }
 
     /// Waits until a new connection is needed: a run of sdtd has ended, or a host that was absent answers.
-    pub async fn wait_until_outdated(&self) {
+    pub(crate) async fn wait_until_outdated(&self) {
         self.outdated.notified().await;
     }
 
@@ -81,7 +81,7 @@ impl Dashboard {
     }
 
     /// Takes two snapshots a second for ever, updates the open pages, and signals when a new connection is needed.
-    pub async fn refresh_forever(self: Arc<Self>) {
+    pub(crate) async fn refresh_forever(self: Arc<Self>) {
         let mut builder = StateBuilder::default();
         builder.reads_logs = self.guard.allows_permission(Permission::Logs);
         let mut timer = tokio::time::interval(TICK);

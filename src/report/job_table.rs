@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use sdtd_inventory::Cluster;
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan::job_model::{JobState, JobsByEngine, ObservedJob, RolloutPhase};
+use sdtd_plan_model::job_model::{JobState, JobsByEngine, ObservedJob, RolloutPhase};
 
 use super::output::Output;
 use super::style::remove_control_characters;

@@ -97,7 +97,7 @@ pub struct AlertChannels {
 impl AlertChannels {
     /// Posts an alert to the webhook, then runs the alert command; returns a result for each of the two that is set.
     /// Each may take 30 seconds.
-    pub async fn send_notification(
+    pub(crate) async fn send_notification(
         &self,
         notification: &AlertNotification,
     ) -> Vec<Result<(), Problem>> {

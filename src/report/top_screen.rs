@@ -56,7 +56,7 @@ impl Drop for FullScreen {
 ///
 /// # Errors
 /// When the terminal can't be used.
-pub async fn show_until_quit(
+pub(crate) async fn show_until_quit(
     cluster: &str,
     collector: &Collector,
     stop: &StopSignal,

@@ -21,12 +21,12 @@ use sdtd_inventory::{InventoryVariables, redact_inventory};
 use sdtd_model::digest::to_hex;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_model::secret;
-use sdtd_plan::ClusterView;
 use sdtd_plan::check::{CheckVerdict, HostCheck};
 use sdtd_plan::desired::DesiredFile;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, plan_text};
 use sdtd_plan::planner;
 use sdtd_plan::preflight_fixes::PreflightFix;
+use sdtd_plan_model::ClusterView;
 use sdtd_run::session::{Facts, PackagePolicy, Request, Session};
 
 use crate::report;

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use sdtd_host::step_script::{HostStatePaths, steps_script};
 use sdtd_packages::PackageCache;
 use sdtd_packages::apt::{AptSystem, DESCRIBE_HOST_SCRIPT};
-use sdtd_plan::Step;
+use sdtd_plan_model::Step;
 
 use crate::bundle::{CANDLE, Machine};
 use crate::lab::laptop::{run_for, text};

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_plan::{Plan, PlanError};
+use sdtd_plan::PlanError;
+use sdtd_plan_model::Plan;
 
 use crate::setup::{bare_plan, catalog, cluster};
 
@@ -39,7 +40,7 @@ fn the_full_stack_fits_on_hosts_that_could_not_take_every_usual_heap() {
         let is_smaller = budget.parts.iter().any(|part| part.usual_heap_mb.is_some());
         has_smaller_heaps |= is_smaller;
         // No host gives more away than it has to.
-        let usual = |part: &sdtd_plan::model::MemoryDemand| {
+        let usual = |part: &sdtd_plan_model::MemoryDemand| {
             part.usual_heap_mb.unwrap_or(part.heap_mb) + part.overhead_mb
         };
         let wanted: u64 = budget.parts.iter().map(usual).sum();

@@ -3,7 +3,7 @@
 use std::process::{Command, Stdio};
 
 use sdtd_host::step_script::{HostStatePaths, steps_script};
-use sdtd_plan::Step;
+use sdtd_plan_model::Step;
 
 use crate::lab::laptop::run_for;
 

@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 use sdtd_model::error::FailureKind;
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan::PlanInput;
-use sdtd_plan::job_model::{JobAction, JobState, JobStatus, JobsByEngine, ObservedJob};
 use sdtd_plan::job_planner::plan_job_action;
 use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan_model::job_model::{JobAction, JobState, JobStatus, JobsByEngine, ObservedJob};
 use sdtd_run::session::{PackagePolicy, PreparedPlan, RecheckedPlan, RequestedAction};
 
 use crate::scenarios::bench::Bench;

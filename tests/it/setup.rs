@@ -7,7 +7,8 @@ use sdtd_catalog::Catalog;
 use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, InventoryVariables, ReadContext, check_inventory};
 use sdtd_model::id::{CpuArchitecture, HostName};
-use sdtd_plan::{Plan, PlanError, plan_of_facts};
+use sdtd_plan::{PlanError, plan_of_facts};
+use sdtd_plan_model::Plan;
 
 use crate::golden::project;
 

@@ -8,7 +8,7 @@ use sdtd_host::hook_command;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 use sdtd_run::session::Session;
 use sdtd_run::verify::Prober;
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_inventory::DesiredTopic;
+use sdtd_model::DesiredTopic;
 use sdtd_model::id::{ClusterName, ServiceName};
 use sdtd_model::text_for_people::{group_digits, join_first};
 

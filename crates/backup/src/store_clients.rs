@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan::job_model::{JobAction, JobStart, JobState};
 use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan_model::job_model::{JobAction, JobStart, JobState};
 use sdtd_run::session::{Facts, PackagePolicy, RequestedAction, Session};
 
 use crate::manifest::{DumpContent, Manifest};

@@ -18,11 +18,10 @@ use sdtd_driver::messaging::{
     StoredMessage, TopicPartition,
 };
 use sdtd_driver::{DriverRequest, ServiceDriver, TopicInfo};
-use sdtd_inventory::DesiredTopic;
-use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
+use sdtd_model::{DesiredTopic, StopSignal};
 use sdtd_run::session::Session;
 use sdtd_run::verify::Prober;
 

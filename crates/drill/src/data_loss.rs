@@ -11,7 +11,7 @@ use sdtd_driver::PartitionInfo;
 use sdtd_driver::drill::{LoadVerdict, ReadPass};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::{InstanceView, RoleRef};
+use sdtd_plan_model::{InstanceView, RoleRef};
 use sdtd_run::verify::Prober;
 
 use super::drill_context::{DrillContext, unix_time_ms};

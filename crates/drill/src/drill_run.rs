@@ -11,7 +11,7 @@ pub use super::self_invocation::SelfInvocation;
 use sdtd_driver::drill::{LoadCheck, LoadVerdict, TimeWindow};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 
 use super::drill_context::{DrillContext, LEAST, elapsed_ms, unix_time_ms};
 use super::drill_spec::{DrillSpec, FaultSpec};

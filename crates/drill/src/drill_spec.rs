@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_catalog::{Catalog, Probe, upgrade_probe_keys};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::RoleRef;
+use sdtd_plan_model::RoleRef;
 
 /// The longest that a fault may last, in seconds.
 const LONGEST: u64 = 600;

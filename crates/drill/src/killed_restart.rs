@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
-use sdtd_plan::{InstanceView, RoleRef};
+use sdtd_plan_model::{InstanceView, RoleRef};
 
 use super::drill_context::DrillContext;
 use super::drill_host::UnitProcess;

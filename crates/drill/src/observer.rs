@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep, timeout};
 use sdtd_driver::PartitionInfo;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 use sdtd_run::verify::Prober;
 
 use super::drill_context::{DrillContext, LEAST};

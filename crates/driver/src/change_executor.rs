@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 
 use sdtd_model::event::Problem;
-use sdtd_plan::ResourceChange;
+use sdtd_plan_model::ResourceChange;
 
 use crate::driver_request::DriverRequest;
 

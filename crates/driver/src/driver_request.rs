@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use sdtd_host::Dialer;
+use sdtd_model::dialer::Dialer;
 use sdtd_model::id::ServiceName;
-use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_security::Credentials;
 
 use crate::answer_cache::AnswerCache;

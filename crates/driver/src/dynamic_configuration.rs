@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 
 use sdtd_model::event::Problem;
-use sdtd_plan::ResourceChange;
-use sdtd_plan::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::ResourceChange;
+use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 
 use crate::driver_request::DriverRequest;
 

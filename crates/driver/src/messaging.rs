@@ -13,8 +13,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-use sdtd_host::Dialer;
 use sdtd_model::StopSignal;
+use sdtd_model::dialer::Dialer;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
 

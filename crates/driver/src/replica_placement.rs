@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
-use sdtd_plan::{InstanceView, ResourceChange};
+use sdtd_plan_model::{InstanceView, ResourceChange};
 
 use crate::driver_request::DriverRequest;
 

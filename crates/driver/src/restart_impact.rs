@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 
 use sdtd_model::event::Problem;
-use sdtd_plan::{InstanceView, ResourceChange};
+use sdtd_plan_model::{InstanceView, ResourceChange};
 
 use crate::driver_request::DriverRequest;
 

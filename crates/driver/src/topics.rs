@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use serde::Serialize;
 
-use sdtd_inventory::DesiredTopic;
+use sdtd_model::DesiredTopic;
 use sdtd_model::event::Problem;
-use sdtd_plan::ResourceChange;
+use sdtd_plan_model::ResourceChange;
 
 use crate::driver_request::DriverRequest;
 

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use serde::Serialize;
 
 use sdtd_model::event::Problem;
-use sdtd_plan::ResourceChange;
+use sdtd_plan_model::ResourceChange;
 
 use crate::driver_request::DriverRequest;
 

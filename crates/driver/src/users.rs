@@ -6,10 +6,10 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use serde::Serialize;
 
-use sdtd_inventory::LoginPermissions;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{LoginName, ServiceName};
-use sdtd_plan::InstanceView;
+use sdtd_model::security::LoginPermissions;
+use sdtd_plan_model::InstanceView;
 
 use crate::driver_request::DriverRequest;
 use crate::messaging::MessageClient;

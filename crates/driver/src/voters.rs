@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 
 use crate::driver_request::DriverRequest;
 

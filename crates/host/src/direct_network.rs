@@ -7,7 +7,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::process::Command;
 
-use super::dialer::{BoxedStream, Dialer};
+use sdtd_model::dialer::{BoxedStream, Dialer};
+
 use super::local_machine::LocalMachine;
 
 /// A dialer that connects to hosts by plain TCP, without SSH, and caches each name's IP address while it answers.

@@ -3,7 +3,6 @@
 //! The rest of the program asks a [`RemoteHost`] for facts, hands it steps and packages, and opens streams to
 //! its ports. It does not know which of the three it is.
 
-pub mod dialer;
 mod direct_network;
 pub mod fake;
 #[cfg(test)]
@@ -38,7 +37,6 @@ pub mod step_script;
 #[cfg(test)]
 mod steps_tests;
 
-pub use dialer::{BoxedStream, Dialer};
 pub use direct_network::DirectNetwork;
 pub use fake::FakeHost;
 pub use host_error::{DISK_FULL, HostError, host_problem, host_problems, remedy_for_message};

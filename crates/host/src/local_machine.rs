@@ -6,7 +6,8 @@ use std::process::Stdio;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
-use super::dialer::{BoxedStream, Dialer};
+use sdtd_model::dialer::{BoxedStream, Dialer};
+
 use super::host_error::HostError;
 use super::running_command::RunningCommand;
 

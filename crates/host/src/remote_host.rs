@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sdtd_facts::{FactsRequest, HostFacts};
+use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::HostName;
-use sdtd_plan::{InstanceView, Step};
+use sdtd_plan_model::{InstanceView, Step};
 
-use super::dialer::BoxedStream;
 use super::fake::FakeHost;
 use super::host_error::HostError;
 use super::interactive_script::InteractiveScript;

@@ -4,9 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use sdtd_facts::Ledger;
-use sdtd_plan::Step;
-use sdtd_plan::model::FolderClaim;
-use sdtd_plan::ownership::ledger_removals;
+use sdtd_plan_model::{FolderClaim, Step, ledger_removals};
 use sdtd_shell_testing::ShellTest;
 
 use crate::steps_tests::{run_steps, steps_text};

@@ -8,10 +8,10 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncSeekExt, AsyncWriteExt, BufReader};
 
 use sdtd_facts::{FactsRequest, HostFacts, parse_facts};
+use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::format::shell::quote;
-use sdtd_plan::{InstanceView, Step};
+use sdtd_plan_model::{InstanceView, Step};
 
-use super::dialer::{BoxedStream, Dialer};
 use super::direct_network::DirectNetwork;
 use super::host_error::HostError;
 use super::interactive_script::{GO, InteractiveScript, READER};

@@ -11,9 +11,9 @@ use std::time::{Duration, SystemTime};
 use openssh::{ControlPersist, KnownHosts, Session, SessionBuilder, Stdio};
 use tokio::sync::{Mutex, RwLock, Semaphore};
 
+use sdtd_model::dialer::BoxedStream;
 use sdtd_model::digest;
 
-use super::dialer::BoxedStream;
 use super::host_error::HostError;
 use super::persistent_connections::{PersistentConnections, SocketNameClaim};
 use super::port_tunnel::{IdleMasterClient, PortTunnel};

@@ -5,9 +5,8 @@ use std::fmt::Write as _;
 
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::format::shell::quote;
-use sdtd_plan::compare::{block_begin_line, block_end_line};
-use sdtd_plan::model::FolderClaim;
-use sdtd_plan::{Step, UnitChange};
+use sdtd_plan_model::marked_block::{block_begin_line, block_end_line};
+use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 /// The shell functions that maintain a host's ledger. They expect the folder of sdtd's state in `$state`.
 pub const LEDGER: &str = include_str!("ledger.sh");

@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::Path;
 
-use sdtd_plan::compare::{block_begin_line, block_end_line, read_block, replace_block};
-use sdtd_plan::{Step, UnitChange};
+use sdtd_plan_model::marked_block::{block_begin_line, block_end_line, read_block, replace_block};
+use sdtd_plan_model::{Step, UnitChange};
 use sdtd_shell_testing::{ScriptOutput, ShellTest};
 
 use crate::step_script::{HostStatePaths, steps_script};

@@ -10,11 +10,12 @@ use sdtd_catalog::descriptor::JobEngineSpec;
 use sdtd_model::digest::to_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::JobName;
+use sdtd_model::{DesiredJob, JobDefinition};
 
 use super::config::{UpstreamKeys, read_config};
 use super::finding::Finding;
 use super::inventory_keys;
-use super::model::{DesiredJob, JobDefinition, Service};
+use super::model::Service;
 use super::nearest::{quote_for_message, quote_list};
 use super::reader::InventoryReader;
 use super::services::ServiceMap;

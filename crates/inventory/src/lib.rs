@@ -60,8 +60,7 @@ pub use host_list::parse_host_list;
 pub use load_balancing::PlacedEndpoint;
 pub use loader::{InventoryError, LoadedInventory, check_inventory, load_inventory};
 pub use model::{
-    Cluster, DesiredJob, DesiredTopic, Host, HostConnection, HostOverride, HostReplacement,
-    JobDefinition, RolePlacement, Service,
+    Cluster, Host, HostConnection, HostOverride, HostReplacement, RolePlacement, Service,
 };
 pub use process_options::{ExtraFile, FileSource, ProcessOptions};
 pub use reader::ReadContext;
@@ -70,7 +69,7 @@ pub use role_placement::{placement_problem, suggested_count};
 pub use schema::inventory_schema;
 pub use secrets::{RedactedInventory, redact_inventory};
 pub use security::find_secrets_source;
-pub use security_model::{ClusterSecurity, LoginPermissions, SecretsSource, SecuritySwitch};
+pub use security_model::{ClusterSecurity, SecuritySwitch};
 pub use service_options::COMMON_SERVICE_KEYS;
 pub use services::sort_by_dependency;
 pub use ssh::is_login_name;

@@ -7,8 +7,8 @@ use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
 
 use sdtd_catalog::app_definition::{APP_ROLE, APP_VERSION, AppDefinition};
-use sdtd_model::OutsideAddress;
 use sdtd_model::id::{ClusterName, HostName, JobName, RoleName, ServiceName};
+use sdtd_model::{DesiredJob, DesiredTopic, OutsideAddress};
 
 use super::process_options::ProcessOptions;
 use super::security_model::ClusterSecurity;
@@ -240,45 +240,4 @@ pub struct HostOverride {
     /// Additional process options.
     #[serde(default, skip_serializing_if = "ProcessOptions::is_empty")]
     pub process: ProcessOptions,
-}
-
-/// The number of partitions and replicas that a topic should have, and its settings.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DesiredTopic {
-    /// The number of partitions.
-    pub partitions: i32,
-    /// The number of replicas of each partition.
-    pub replication: i16,
-    /// The topic's settings, by upstream key.
-    pub config: BTreeMap<String, String>,
-}
-
-/// A user's program that a service keeps running: its engine, its local file, its startup time limit and definition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DesiredJob {
-    /// The service that runs it.
-    pub engine: ServiceName,
-    /// Its file on this machine.
-    pub file: PathBuf,
-    /// The seconds that it may take from its submission to its first checkpoint.
-    pub ready_within: u64,
-    /// Its program and settings.
-    pub definition: JobDefinition,
-}
-
-/// The file type, checksum, main class, arguments, parallelism and settings of a job; a change of any upgrades the job.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct JobDefinition {
-    /// The extension of its file, such as `sql`.
-    pub kind: String,
-    /// The SHA-256 of its file.
-    pub sha256: String,
-    /// The main class of a jar; `None` if the jar's manifest names it.
-    pub class: Option<String>,
-    /// The arguments of the program.
-    pub args: Vec<String>,
-    /// The number of its tasks that run at once.
-    pub parallelism: u16,
-    /// Upstream keys for this job.
-    pub config: BTreeMap<String, String>,
 }

@@ -4,14 +4,14 @@ use std::path::PathBuf;
 
 use sdtd_catalog::descriptor::ServiceSecuritySpec;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::security::DAY;
+use sdtd_model::security::{DAY, SecretsSource};
 
 use super::config::matches_key_pattern;
 use super::finding::Finding;
 use super::inventory_keys;
 use super::model::Service;
 use super::reader::{InventoryReader, ReadContext, describe_value};
-use super::security_model::{ClusterSecurity, SecretsSource, SecuritySwitch};
+use super::security_model::{ClusterSecurity, SecuritySwitch};
 use super::services::ServiceMap;
 use super::users::read_logins;
 use super::variables::{ReferencePolicy, substitute_variables};

@@ -1,14 +1,12 @@
 //! What an inventory says about security, users and secrets.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::path::PathBuf;
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use sdtd_model::format::contains_in_any_form;
 use sdtd_model::id::LoginName;
-use sdtd_model::security::{AuthorityCertificate, SecurityState};
+use sdtd_model::security::{AuthorityCertificate, LoginPermissions, SecurityState};
 
 /// The value of `security:` in an inventory: on, off, or not given.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,45 +57,5 @@ impl ClusterSecurity {
         self.secret_values
             .iter()
             .any(|value| !value.is_empty() && contains_in_any_form(text, value))
-    }
-}
-
-/// The topics that a login may read and write, and the consumer groups and transactional IDs that it may use.
-/// Each entry is a name, a prefix followed by `*`, or `*` for all.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LoginPermissions {
-    /// The topics that it may read.
-    pub read: BTreeSet<String>,
-    /// The topics that it may write.
-    pub write: BTreeSet<String>,
-    /// The consumer groups that it may join.
-    pub groups: BTreeSet<String>,
-    /// The transactional IDs that it may use.
-    pub transactions: BTreeSet<String>,
-}
-
-/// Where the operator keeps a cluster's secrets: in a file, or behind shell commands that print and store them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum SecretsSource {
-    /// In a private file.
-    File(PathBuf),
-    /// Behind shell commands.
-    Command {
-        /// The command that prints them.
-        read: String,
-        /// The command that stores its standard input.
-        save: Option<String>,
-        /// The folder in which both run.
-        folder: PathBuf,
-    },
-}
-
-impl fmt::Display for SecretsSource {
-    /// Writes the file's path, or a fixed phrase for commands, since their text may contain a passphrase.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File(path) => write!(f, "{}", path.display()),
-            Self::Command { .. } => f.write_str("the store behind `secrets.command`"),
-        }
     }
 }

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use sdtd_catalog::{Catalog, ServiceFolder};
+use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ServiceName;
 
 use super::config::{self, UpstreamKeys};
 use super::finding::Finding;
 use super::inventory_keys;
-use super::model::DesiredTopic;
 use super::nearest::quote_for_message;
 use super::reader::InventoryReader;
 use super::services::ServiceMap;

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::LoginName;
+use sdtd_model::security::LoginPermissions;
 
 use super::finding::Finding;
 use super::inventory_keys;
 use super::nearest::quote_for_message;
 use super::reader::InventoryReader;
-use super::security_model::LoginPermissions;
 use super::yaml_tree::{SourceSpan, YamlNode, YamlValue};
 
 /// Reads each user's `logins`, by default the user's name, with that user's permissions. Reports errors and duplicates.

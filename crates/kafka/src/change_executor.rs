@@ -4,8 +4,8 @@ use async_trait::async_trait;
 
 use sdtd_driver::{ChangeExecutor, ChangeProgress, DriverRequest};
 use sdtd_model::event::Problem;
-use sdtd_plan::service_change::{LeaderElection, TopicChange};
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::{LeaderElection, TopicChange};
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use super::driver::KafkaDriver;
 use super::members::{REGISTERED, brokers_of, client_of_service, node_ids};

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{MetadataRequest, TopicName};
 use kafka_protocol::protocol::{Request, StrBytes};
 use tokio::time::{Instant, sleep};
 
-use sdtd_host::Dialer;
+use sdtd_model::dialer::Dialer;
 use sdtd_security::ClientIdentity;
 
 use super::connection::BrokerConnection;

@@ -15,7 +15,7 @@ use kafka_protocol::protocol::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use sdtd_host::{BoxedStream, Dialer};
+use sdtd_model::dialer::{BoxedStream, Dialer};
 
 use super::error::{BrokerError, Result};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 
 use sdtd_driver::{DriverRequest, ProbeAnswer};
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 
 use super::members::{client_of_brokers, member_id, missing_number, node_ids};
 use super::quorum::ControllerQuorum;

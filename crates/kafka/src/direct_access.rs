@@ -1,9 +1,11 @@
 //! Which brokers can be reached straight from this machine, as a user's client would, without a forward.
 
+use std::io;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
-use sdtd_plan::InstanceView;
+use sdtd_model::dialer::{BoxedStream, Dialer};
+use sdtd_plan_model::InstanceView;
 
 use super::exchange::MessageExchange;
 use super::members::CLIENT;
@@ -11,6 +13,19 @@ use super::{BrokerEndpoint, KafkaClient, Result};
 
 /// How long to wait for a connection.
 const DIRECT: Duration = Duration::from_millis(700);
+
+/// Connects to brokers straight from this machine.
+pub(crate) struct DirectDialer;
+
+#[async_trait::async_trait]
+impl Dialer for DirectDialer {
+    /// Opens a TCP connection from this machine, without a tunnel.
+    async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
+        let stream = tokio::net::TcpStream::connect((host, port)).await?;
+        stream.set_nodelay(true)?;
+        Ok(Box::pin(stream))
+    }
+}
 
 /// Tries to connect to all brokers from this machine, and returns the addresses where that fails.
 pub async fn unreachable_endpoints<'a>(

@@ -1,4 +1,4 @@
-//! Writes a message to a partition's leader and reads it back, with the thin client over [`Dialer`](sdtd_host::Dialer).
+//! Writes a message to a partition's leader and reads it back, with the thin client over [`Dialer`](sdtd_model::dialer::Dialer).
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

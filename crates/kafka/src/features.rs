@@ -17,7 +17,7 @@ use kafka_protocol::protocol::StrBytes;
 use sdtd_driver::{DriverRequest, FeatureUpgrade};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::{InstanceView, ResourceChange, ServiceChange};
+use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 
 use super::client::to_str_bytes;
 use super::controller_probes::{self, CONTROLLER};
@@ -414,7 +414,7 @@ async fn reregister_departed_controller(
 mod tests {
     use std::sync::Arc;
 
-    use sdtd_host::{Dialer, LocalMachine};
+    use sdtd_model::dialer::Dialer;
 
     use super::*;
     use crate::tests::driver::{call, service, view};
@@ -460,7 +460,7 @@ mod tests {
         other.id.service = "mill".parse().unwrap();
         other.number = Some(2);
         view.members.push(other);
-        let dialer: Arc<dyn Dialer> = Arc::new(LocalMachine);
+        let dialer: Arc<dyn Dialer> = Arc::new(crate::direct_access::DirectDialer);
         let request = call(&view, &service, &dialer);
         let quorum = ControllerQuorum {
             leader: None,

@@ -2,7 +2,7 @@
 //!
 //! Everything that `sdtd` asks of a broker or tells it goes through here: metadata, topics, configuration,
 //! elections, reassignments, and a message written and read back on every broker. Connections are opened
-//! through [`Dialer`](sdtd_host::Dialer), so they work through SSH forwards, and brokers of 2.7, 3.9
+//! through [`Dialer`](sdtd_model::dialer::Dialer), so they work through SSH forwards, and brokers of 2.7, 3.9
 //! (both modes) and 4.x are spoken to, each at the highest version both sides know.
 //!
 //! [`health`], [`assignment`], [`topics::compare_topics`] and the types of [`metadata`] are pure; the rest is requests,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use sdtd_driver::{DriverRequest, ProbeAnswer};
 use sdtd_model::event::Problem;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 
 use super::{BrokerEndpoint, BrokerError, KafkaClient};
 

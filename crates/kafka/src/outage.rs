@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use sdtd_driver::{DriverRequest, OutageImpact, PlannedStops, RestartImpact};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::service_change::TopicChange;
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::TopicChange;
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use super::driver::KafkaDriver;
 use super::health::unreplicated_partitions;

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use sdtd_driver::{DriverRequest, ProbeAnswer};
-use sdtd_host::{Dialer, LocalMachine};
+use sdtd_model::dialer::Dialer;
 use sdtd_model::security::SecurityPhase;
 use sdtd_security::ClientIdentity;
 
 use super::config::ConfigResource;
+use super::direct_access::DirectDialer;
 use super::members::{member_id, missing_number};
 use super::{BrokerEndpoint, BrokerError, ClusterMetadata, KafkaClient, Result};
 
@@ -41,7 +42,7 @@ pub(super) async fn probe_outside_address(
     ) {
         return Ok(probe_certificate_at(&endpoint, identity, &member.address).await);
     }
-    let client = client_at(Arc::new(LocalMachine), &endpoint);
+    let client = client_at(Arc::new(DirectDialer), &endpoint);
     match client.fetch_metadata_of(&[]).await {
         Ok(metadata) => {
             if let Some(wrong) = wrong_address(&metadata, id, &endpoint) {
@@ -84,7 +85,7 @@ async fn probe_certificate_at(
     let handshake = async {
         identity
             .start_tls(
-                LocalMachine.dial(&endpoint.host, endpoint.port).await?,
+                DirectDialer.dial(&endpoint.host, endpoint.port).await?,
                 address,
             )
             .await

@@ -2,8 +2,8 @@
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::DriverRequest;
-use sdtd_plan::service_change::ReplicaChange;
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::ReplicaChange;
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 /// Creates a change for the plan, which this driver will apply later. `text` describes it to the user.
 pub(super) fn resource_change(

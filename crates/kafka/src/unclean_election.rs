@@ -12,8 +12,8 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use sdtd_driver::{DriverRequest, LeaderlessPartition, UncleanElections};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::service_change::LeaderElection;
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::LeaderElection;
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use super::client::{KafkaClient, topic_name};
 use super::driver::KafkaDriver;

@@ -20,8 +20,8 @@ use tokio::time::{Instant, sleep};
 use sdtd_driver::{DriverRequest, ProbeAnswer, VoterStatus, Voters};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::InstanceView;
-use sdtd_plan::service_change::VoterChange;
+use sdtd_plan_model::InstanceView;
+use sdtd_plan_model::service_change::VoterChange;
 
 use super::client::to_str_bytes;
 use super::controller_probes::{

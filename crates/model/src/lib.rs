@@ -1,6 +1,8 @@
 //! What all other crates share: names, events, errors, and the writers of file formats.
 
 mod clock;
+mod desired_resources;
+pub mod dialer;
 pub mod digest;
 pub mod error;
 pub mod error_code;
@@ -15,5 +17,6 @@ mod stop;
 pub mod text_for_people;
 
 pub use clock::unix_time_seconds;
+pub use desired_resources::{DesiredJob, DesiredTopic, JobDefinition};
 pub use outside_address::OutsideAddress;
 pub use stop::StopSignal;

@@ -1,8 +1,9 @@
-//! The public part of a cluster's security: its phase, its certificate authorities, and what certificates say.
+//! The public part of a cluster's security: its phase, authorities, certificates, permissions and secrets source.
 //! Nothing here is secret. Times are seconds since 1970. See `docs/design/security.md`.
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::PathBuf;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -166,5 +167,45 @@ pub fn format_rough_duration(seconds: u64) -> String {
         120..7200 => format!("{} min", seconds / 60),
         _ if seconds < 2 * DAY => format!("{} hours", seconds / 3600),
         _ => format!("{} days", seconds / DAY),
+    }
+}
+
+/// The topics that a login may read and write, and the consumer groups and transactional IDs that it may use.
+/// Each entry is a name, a prefix followed by `*`, or `*` for all.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LoginPermissions {
+    /// The topics that it may read.
+    pub read: BTreeSet<String>,
+    /// The topics that it may write.
+    pub write: BTreeSet<String>,
+    /// The consumer groups that it may join.
+    pub groups: BTreeSet<String>,
+    /// The transactional IDs that it may use.
+    pub transactions: BTreeSet<String>,
+}
+
+/// Where the operator keeps a cluster's secrets: in a file, or behind shell commands that print and store them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SecretsSource {
+    /// In a private file.
+    File(PathBuf),
+    /// Behind shell commands.
+    Command {
+        /// The command that prints them.
+        read: String,
+        /// The command that stores its standard input.
+        save: Option<String>,
+        /// The folder in which both run.
+        folder: PathBuf,
+    },
+}
+
+impl fmt::Display for SecretsSource {
+    /// Writes the file's path, or a fixed phrase for commands, since their text may contain a passphrase.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::File(path) => write!(f, "{}", path.display()),
+            Self::Command { .. } => f.write_str("the store behind `secrets.command`"),
+        }
     }
 }

@@ -6,13 +6,13 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use sdtd_catalog::hook_environment;
+use sdtd_plan_model::{ClusterView, InstanceView};
 
 use sdtd_host::{HostError, InteractiveScript, RemoteHost};
 use sdtd_inventory::Host;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_plan::cluster_description::RoleMetrics;
-use sdtd_plan::{ClusterView, InstanceView};
 use sdtd_run::session::HostConnector;
 use sdtd_run::verify::Prober;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use sdtd_model::format::shell::quote;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 use sdtd_run::exec::log_excerpt::{compile_patterns, select_log_lines};
 use sdtd_run::verify::Prober;
 

@@ -6,7 +6,7 @@ use regex_lite::Regex;
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::MetricsSpec;
 use sdtd_driver::ProbeAnswer;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 use sdtd_run::verify::Prober;
 
 use crate::sample_history::{SLOW_INTERVAL, SampleHistory, sampling_timer};

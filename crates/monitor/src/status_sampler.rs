@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 use sdtd_run::verify::{InstanceStatus, Prober};
 
 use crate::sample_history::{SLOW_INTERVAL, SampleHistory};

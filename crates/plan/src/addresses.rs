@@ -9,8 +9,8 @@ use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_plan_model::RoleRef;
 
-use crate::model::RoleRef;
 use crate::plan_input::PlanInput;
 
 /// A member whose address changed, while other members still store the old one in their data.

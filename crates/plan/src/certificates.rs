@@ -12,10 +12,10 @@ use sdtd_catalog::{DynamicKeys, RenderError, RoleSpec, hook_environment};
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Cluster;
 use sdtd_model::security::{CertificateSpec, TUNNEL_NAME};
+use sdtd_plan_model::InstanceView;
 
 use crate::desired::{CertificatePaths, DesiredCertificate, DesiredFile};
 use crate::host_paths::HostPaths;
-use crate::model::InstanceView;
 use crate::render_context::RenderContext;
 
 /// Returns the paths of an instance's TLS files: its key, the trusted authorities, and the certificate's description.

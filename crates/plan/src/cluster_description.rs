@@ -9,12 +9,12 @@ use sdtd_catalog::descriptor::{DriverAction, MetricsSpec, StatusProbes};
 use sdtd_catalog::{Catalog, Probe, hook_environment};
 use sdtd_inventory::Cluster;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
 use crate::cluster_view::view_of_context;
 use crate::diagram::Diagram;
 use crate::host_paths::HostPaths;
 use crate::memory_budget::memory_budget;
-use crate::model::{ClusterView, InstanceView, RoleRef};
 use crate::render_context::RenderContext;
 
 /// A cluster as a monitor knows it: instances, hosts, metrics, the topic service, planned memory and the diagram.

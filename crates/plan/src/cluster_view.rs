@@ -3,14 +3,14 @@
 use sdtd_catalog::RoleSpec;
 use sdtd_inventory::{Host, Service};
 use sdtd_model::id::RoleName;
+use sdtd_plan_model::service_change::MonitorAccess;
+use sdtd_plan_model::{ClusterView, RoleRef, RoleView};
 
 use crate::host_paths::HostPaths;
-use crate::model::{ClusterView, RoleRef, RoleView};
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 use crate::planning_context::{package_trees, planned_placement, render_context};
 use crate::render_context::RenderContext;
-use crate::service_change::MonitorAccess;
 
 /// Returns the cluster as probes and drivers see it, from the inventory and the hosts' records.
 #[must_use]

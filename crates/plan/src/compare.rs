@@ -1,11 +1,10 @@
 //! Compares single things on a host with what they should be: each is unchanged or becomes a step.
 
-use std::ops::Range;
-
 use sdtd_facts::HostFacts;
+use sdtd_plan_model::marked_block::read_block;
+use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 use crate::desired::{DesiredFile, DesiredFolder};
-use crate::model::{FolderClaim, Step, UnitChange};
 
 /// Collects the steps of a batch, and counts the things that need no change.
 #[derive(Debug, Default)]
@@ -119,104 +118,5 @@ impl StepCollector {
             to,
             within,
         });
-    }
-}
-
-/// Returns the line that begins a marked block.
-#[must_use]
-pub fn block_begin_line(name: &str) -> String {
-    format!("# >>> {name} (written by sdtd) >>>")
-}
-
-/// Returns the line that ends a marked block.
-#[must_use]
-pub fn block_end_line(name: &str) -> String {
-    format!("# <<< {name} <<<")
-}
-
-/// A mark of a marked block that lacks its counterpart, so that sdtd's lines can't be told from others.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("line {line} is `{mark}`, but the line `{missing}` is missing")]
-pub struct UnpairedBlockMark {
-    /// The number of the line, from 1.
-    pub line: usize,
-    /// The text of the line.
-    pub mark: String,
-    /// The text of the missing counterpart.
-    pub missing: String,
-    /// Whether it is the begin mark.
-    pub is_begin: bool,
-}
-
-/// Returns a text without its marked blocks of this name, and with a new block of `after`, if given, at its end.
-/// All other lines stay as they are.
-///
-/// # Errors
-/// When a mark stands alone.
-pub fn replace_block(
-    text: &str,
-    name: &str,
-    after: Option<&str>,
-) -> Result<String, UnpairedBlockMark> {
-    let blocks = find_blocks(text, name)?;
-    let lines = text.split_inclusive('\n').enumerate();
-    let foreign = lines.filter(|(at, _)| !blocks.iter().any(|block| block.contains(at)));
-    let mut text: String = foreign.map(|(_, line)| line).collect();
-    if let Some(after) = after {
-        if !text.is_empty() && !text.ends_with('\n') {
-            text.push('\n');
-        }
-        let (begin, end) = (block_begin_line(name), block_end_line(name));
-        text.push_str(&format!("{begin}\n{after}\n{end}\n"));
-    }
-    Ok(text)
-}
-
-/// Returns the text between the marks of a block; `None` if the text has no such block. Several blocks are joined.
-///
-/// # Errors
-/// When a mark stands alone.
-pub fn read_block(text: &str, name: &str) -> Result<Option<String>, UnpairedBlockMark> {
-    let blocks = find_blocks(text, name)?;
-    let lines: Vec<&str> = text.split('\n').collect();
-    let inside = blocks
-        .iter()
-        .flat_map(|block| &lines[block.start + 1..block.end - 1]);
-    let inside: Vec<&str> = inside.copied().collect();
-    Ok((!blocks.is_empty()).then(|| inside.join("\n")))
-}
-
-/// Returns the line ranges of all blocks of this name, with their marks; fails if a mark has no counterpart.
-fn find_blocks(text: &str, name: &str) -> Result<Vec<Range<usize>>, UnpairedBlockMark> {
-    let (begin, end) = (block_begin_line(name), block_end_line(name));
-    let unpaired_mark_error = |line: usize, is_begin: bool| {
-        let (mark, missing) = match is_begin {
-            true => (begin.clone(), end.clone()),
-            false => (end.clone(), begin.clone()),
-        };
-        UnpairedBlockMark {
-            line: line + 1,
-            mark,
-            missing,
-            is_begin,
-        }
-    };
-    let (mut blocks, mut open) = (Vec::new(), None);
-    for (at, line) in text.split('\n').enumerate() {
-        let line = line.strip_suffix('\r').unwrap_or(line);
-        match open {
-            Some(first) if line == begin => return Err(unpaired_mark_error(first, true)),
-            Some(first) if line == end => {
-                blocks.push(first..at + 1);
-                open = None;
-            }
-            None if line == begin => open = Some(at),
-            None if line == end => return Err(unpaired_mark_error(at, false)),
-            _ => {}
-        }
-    }
-    match open {
-        Some(first) => Err(unpaired_mark_error(first, true)),
-        None => Ok(blocks),
     }
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use sdtd_catalog::DynamicKeys;
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_model::security::CertificateSpec;
+use sdtd_plan_model::{FolderClaim, InstanceView};
 
 use crate::empty_data_guard::EmptyDataGuard;
-use crate::model::{FolderClaim, InstanceView};
 
 /// A file that an instance should have: its path, text, mode and owner, and whether a change needs a restart or reload.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,8 +9,7 @@ use indexmap::IndexSet;
 use sdtd_catalog::Catalog;
 use sdtd_inventory::Cluster;
 use sdtd_model::id::{InstanceId, ServiceName};
-
-use crate::model::{ClusterView, InstanceView};
+use sdtd_plan_model::{ClusterView, InstanceView};
 
 /// The contents of a cluster diagram: services with their connections, and hosts with their instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,6 +6,7 @@ use sdtd_catalog::descriptor::DriverAction;
 use sdtd_catalog::{DynamicKey, DynamicKeys};
 use sdtd_facts::HostFacts;
 use sdtd_model::format::properties;
+use sdtd_plan_model::service_change::DynamicConfig;
 
 use crate::config_fingerprint::{FingerprintDifference, compare_fingerprint};
 use crate::desired::DesiredInstance;
@@ -13,48 +14,39 @@ use crate::plan_input::{PlanError, PlanInput};
 use crate::planning_context::{desired_instances, with_final_phase};
 use crate::previous_state;
 use crate::render_context::RenderContext;
-use crate::service_change::DynamicConfig;
 
-impl DynamicConfig {
-    /// Collects the dynamic keys of an instance's files, with their desired values and those in the present files.
-    #[must_use]
-    pub(super) fn new(
-        context: &RenderContext<'_>,
-        desired: &DesiredInstance,
-        facts: &HostFacts,
-    ) -> Self {
-        let member = desired.member.id.clone();
-        let (mut wanted, mut before) = (BTreeMap::new(), BTreeMap::new());
-        let mut keys: Vec<DynamicKey> = Vec::new();
-        for file in &desired.files {
-            keys.extend(file.dynamic_keys.iter().cloned());
-            wanted.extend(values_of_keys(&file.dynamic_keys, &file.text));
-            let now = facts.files.get(&file.path);
-            before.extend(
-                now.map(|now| values_of_keys(&file.dynamic_keys, &now.text))
-                    .unwrap_or_default(),
-            );
-        }
-        let service = context.cluster.services.get(&member.service);
-        let host_override = service.and_then(|service| service.hosts.get(&member.host));
-        let all = service
-            .into_iter()
-            .flat_map(|service| service.config.keys());
-        let said = all.chain(host_override.into_iter().flat_map(|own| own.config.keys()));
-        let is_one = |key: &&String| keys.iter().any(|live| live.key == **key);
-        Self {
-            set_by_inventory: said.filter(is_one).cloned().collect(),
-            member,
-            keys,
-            wanted,
-            before,
-        }
+/// Collects the dynamic keys of an instance's files, with their desired values and those in the present files.
+#[must_use]
+pub(super) fn collect_dynamic_config(
+    context: &RenderContext<'_>,
+    desired: &DesiredInstance,
+    facts: &HostFacts,
+) -> DynamicConfig {
+    let member = desired.member.id.clone();
+    let (mut wanted, mut before) = (BTreeMap::new(), BTreeMap::new());
+    let mut keys: Vec<DynamicKey> = Vec::new();
+    for file in &desired.files {
+        keys.extend(file.dynamic_keys.iter().cloned());
+        wanted.extend(values_of_keys(&file.dynamic_keys, &file.text));
+        let now = facts.files.get(&file.path);
+        before.extend(
+            now.map(|now| values_of_keys(&file.dynamic_keys, &now.text))
+                .unwrap_or_default(),
+        );
     }
-
-    /// Whether the running values may differ: the inventory sets a dynamic key, or the new files change one.
-    #[must_use]
-    pub(super) fn may_differ(&self) -> bool {
-        !self.set_by_inventory.is_empty() || self.wanted != self.before
+    let service = context.cluster.services.get(&member.service);
+    let host_override = service.and_then(|service| service.hosts.get(&member.host));
+    let all = service
+        .into_iter()
+        .flat_map(|service| service.config.keys());
+    let said = all.chain(host_override.into_iter().flat_map(|own| own.config.keys()));
+    let is_one = |key: &&String| keys.iter().any(|live| live.key == **key);
+    DynamicConfig {
+        set_by_inventory: said.filter(is_one).cloned().collect(),
+        member,
+        keys,
+        wanted,
+        before,
     }
 }
 
@@ -101,7 +93,7 @@ fn dynamic_config_question(
         .clone()?;
     let facts = context.facts.get(&id.host)?;
     let unit = facts.units.get(&desired.member.unit)?;
-    let live = DynamicConfig::new(context, desired, facts);
+    let live = collect_dynamic_config(context, desired, facts);
     let may_differ = live.may_differ()
         || compare_fingerprint(desired, facts, unit) != FingerprintDifference::Nothing;
     (unit.active && !unit.is_crash_looping() && may_differ).then_some((action, live))

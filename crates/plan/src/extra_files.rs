@@ -15,10 +15,10 @@ use sdtd_model::digest::sha256_hex;
 use sdtd_model::id::{CpuArchitecture, HostName, ServiceName};
 use sdtd_model::text_for_people::join_first;
 use sdtd_packages as artifact;
+use sdtd_plan_model::FolderClaim;
 
 use crate::desired::{DesiredFile, DesiredFolder, DesiredInstance};
 use crate::host_paths::HostPaths;
-use crate::model::FolderClaim;
 use crate::packages::{
     HostPackage, MissingPackage, PackageHost, PackageKey, PackageOffer, PackageOffers,
 };

@@ -1,8 +1,9 @@
 //! Plans the fixes of small host problems for `sdtd check --apply`.
 
+use sdtd_plan_model::{Batch, Plan, Wave};
+
 use crate::check::HostCheck;
 use crate::cluster_view::cluster_view;
-use crate::model::{Batch, Plan, Wave};
 use crate::plan_input::PlanInput;
 use crate::preflight_fixes::PreflightFix;
 use crate::start_stop::plan_in_sequence;

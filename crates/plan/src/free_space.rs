@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::DiskSpace;
 use sdtd_model::id::InstanceId;
+use sdtd_plan_model::RoleRef;
 
-use crate::RoleRef;
 use crate::placement::Placement;
 use crate::planning_context;
 

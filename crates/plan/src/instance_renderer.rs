@@ -7,6 +7,7 @@ use sdtd_catalog::descriptor::{FileChangeAction, InitStepScope, RoleFileSpec, Ro
 use sdtd_catalog::{DynamicKeys, RenderError, parse_dynamic_keys};
 use sdtd_inventory::HostConnection;
 use sdtd_model::id::InstanceId;
+use sdtd_plan_model::{FolderClaim, InstanceView};
 
 use crate::command_line::CommandLine;
 use crate::config_fingerprint::config_fingerprint;
@@ -15,7 +16,6 @@ use crate::desired::{
 };
 use crate::empty_data_guard::EmptyDataGuard;
 use crate::host_paths::HostPaths;
-use crate::model::{FolderClaim, InstanceView};
 use crate::render_context::{RenderContext, ServiceContext};
 
 impl RenderContext<'_> {

@@ -4,15 +4,17 @@
 //! 2. After all other changes, jobs start that are new, changed, stopped or failed.
 //! 3. An engine that does not answer prevents only its own upgrade: the plan may be what repairs it.
 
-use sdtd_inventory::JobDefinition;
+use sdtd_model::JobDefinition;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
+use sdtd_plan_model::job_model::{
+    JobAction, JobChange, JobStart, JobState, ObservedJob, RolloutPhase,
+};
+use sdtd_plan_model::{FORMAT, Plan, Wave};
 
 use crate::cluster_view::cluster_view;
 use crate::finalization::recorded_versions;
-use crate::job_model::{JobAction, JobChange, JobStart, JobState, ObservedJob, RolloutPhase};
-use crate::model::{FORMAT, Plan, Wave};
 use crate::plan_basis::plan_basis;
 use crate::plan_input::{PlanError, PlanInput};
 
@@ -205,10 +207,10 @@ mod tests {
     use std::collections::BTreeMap;
 
     use sdtd_catalog::Catalog;
+    use sdtd_plan_model::job_model::{JobRecord, JobRun, JobStatus};
     use serde_json::json;
 
     use super::*;
-    use crate::job_model::{JobRecord, JobRun, JobStatus};
     use crate::planner::assumed_facts;
 
     /// Returns the texts of the changes for an inventory with the job `kept` on version 2 of its engine. The hosts

@@ -12,7 +12,6 @@ pub mod current_instances;
 pub mod desired;
 pub mod diagram;
 pub mod drift;
-pub mod dynamic_config;
 pub mod dynamic_config_questions;
 mod empty_data_guard;
 pub mod extra_files;
@@ -27,7 +26,6 @@ pub mod host_platform;
 pub mod host_replacement;
 mod initialized_data;
 mod instance_renderer;
-pub mod job_model;
 pub mod job_planner;
 pub mod maintenance;
 pub mod memory_budget;
@@ -35,7 +33,6 @@ pub mod migrations;
 #[cfg(test)]
 mod migrations_tests;
 mod missing_data;
-pub mod model;
 mod obsolete_files;
 mod operations;
 pub mod ownership;
@@ -64,20 +61,13 @@ mod scaling_stages;
 pub mod secret_settings;
 pub mod security_notes;
 pub mod security_steps;
-pub mod service_change;
 mod shared_values;
 mod shell_profile;
 mod stage_planner;
 pub mod start_stop;
 mod template_values;
-mod timeouts;
 pub mod versions;
 
-pub use model::{
-    Batch, ClusterView, InstanceView, Plan, ResourceChange, RoleRef, RoleView, Step, UnitChange,
-    Wave,
-};
 pub use plan_input::{PlanError, PlanInput};
 pub use plan_options::PlanOptions;
 pub use planner::{plan, plan_of_facts};
-pub use service_change::ServiceChange;

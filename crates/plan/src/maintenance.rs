@@ -1,12 +1,12 @@
 //! Plans for `sdtd maintain`: it stops a host's instances before the user's command, and starts them afterwards.
 
 use sdtd_model::id::HostName;
-
-use crate::cluster_view::cluster_view;
-use crate::model::{
+use sdtd_plan_model::{
     Batch, ClusterView, InstanceView, Plan, ResourceChange, RoleRef, RoleView, Step, UnitChange,
     Wave,
 };
+
+use crate::cluster_view::cluster_view;
 use crate::operations::InstanceDrain;
 use crate::plan_input::PlanInput;
 use crate::planning_context::catalog_role_spec;

@@ -1,9 +1,9 @@
 //! How a plan uses the memory of each host, across all services.
 
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_plan_model::{MemoryBudget, MemoryDemand};
 
 use crate::heaps::usable_memory_mb;
-use crate::model::{MemoryBudget, MemoryDemand};
 use crate::plan_input::{PackageTrees, PlanInput};
 use crate::planning_context::{planned_placement, render_context};
 use crate::render_context::RenderContext;

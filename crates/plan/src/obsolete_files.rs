@@ -10,8 +10,8 @@ use sdtd_catalog::RenderError;
 use sdtd_catalog::descriptor::RoleSpec;
 use sdtd_inventory::Service;
 use sdtd_model::id::InstanceId;
+use sdtd_plan_model::RoleRef;
 
-use crate::model::RoleRef;
 use crate::render_cache::OtherVersions;
 use crate::render_context::{RenderContext, ServiceContext};
 

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use sdtd_model::id::InstanceId;
-
-use crate::model::RoleRef;
+use sdtd_plan_model::RoleRef;
 
 /// The addresses of the members of each role, from which an instance's list of peers is cut.
 /// Each role has a single text, so that this costs little even with hundreds of members.

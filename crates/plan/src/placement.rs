@@ -9,10 +9,10 @@ use sdtd_inventory::{Cluster, RolePlacement};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId, RoleName, ServiceName};
+use sdtd_plan_model::RoleRef;
 
 use crate::current_instances;
 use crate::initialized_data::InitializedData;
-use crate::model::RoleRef;
 use crate::renamed_hosts;
 
 /// The hosts and numbers of all instances, with those that join or leave, and the problems that forbid the placement.

@@ -8,14 +8,14 @@ use sdtd_facts::HostFacts;
 use sdtd_inventory::Cluster;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
+use sdtd_plan_model::ResourceChange;
+use sdtd_plan_model::dynamic_config::DriftByInstance;
+use sdtd_plan_model::job_model::JobsByEngine;
+use sdtd_plan_model::move_records::MovesByRole;
 
-use crate::dynamic_config::DriftByInstance;
 use crate::heaps::{HeapInput, HeapSizes};
-use crate::job_model::JobsByEngine;
-use crate::model::ResourceChange;
 use crate::packages::{HostPackage, PackageOffers};
 use crate::plan_options::PlanOptions;
-use crate::role_moves::MovesByRole;
 
 /// Everything from which a plan is made: inventory, catalog, facts, packages and options.
 #[derive(Clone, Copy)]

@@ -1,6 +1,5 @@
 //! Writes plans as text for people: the changes with their reasons, and with masked secrets.
 
-use std::fmt;
 use std::fmt::Write as _;
 
 use similar::{ChangeTag, TextDiff};
@@ -8,69 +7,9 @@ use similar::{ChangeTag, TextDiff};
 use sdtd_model::error_code::code_suffix;
 use sdtd_model::event::Problem;
 use sdtd_model::secret::mask_line;
-use sdtd_model::security::format_rough_duration;
 use sdtd_model::text_for_people::describe_plan_size;
-
-use crate::job_model::JobAction;
-use crate::model::{Batch, ClusterView, MemoryDemand, Plan, Step, UnitChange, Wave};
-
-impl fmt::Display for Step {
-    /// Writes the step in a few words for people, such as `new file /etc/a`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::User { name } => write!(f, "user {name}"),
-            Self::Dir { path, .. } => write!(f, "folder {path}"),
-            Self::File {
-                path, before: None, ..
-            } => write!(f, "new file {path}"),
-            Self::File { path, .. } => write!(f, "file {path}"),
-            Self::Block {
-                path,
-                after: Some(_),
-                ..
-            } => write!(f, "block in {path}"),
-            Self::Block { path, .. } => write!(f, "remove the block from {path}"),
-            Self::Certificate { path, spec, .. } => write!(
-                f,
-                "new key and certificate {path}, valid for {}",
-                format_rough_duration(spec.life)
-            ),
-            Self::Sysctl { key, after, .. } => write!(f, "kernel setting {key}={after}"),
-            Self::Package { name, version, .. } => write!(f, "package {name} {version}"),
-            Self::Distribution { package, quiet, .. } => {
-                write!(f, "distribution package {package}")?;
-                match quiet.as_slice() {
-                    [] => Ok(()),
-                    units => write!(f, ", without starting {}", units.join(", ")),
-                }
-            }
-            Self::Link { path, to, .. } => write!(f, "link {path} to {to}"),
-            Self::Once { name, .. } => write!(f, "{name} (once)"),
-            Self::Unit { unit, to, .. } => write!(f, "{to} {unit}"),
-            Self::Remove { path, .. } => write!(f, "remove {path}"),
-            Self::RemoveEmpty { path } => write!(f, "remove {path} if it is empty"),
-            Self::GiveBack { path, .. } => {
-                write!(f, "empty {path} and keep it: it is older than the cluster")
-            }
-            Self::RemoveUser { name } => write!(f, "remove user {name}"),
-        }
-    }
-}
-
-impl fmt::Display for UnitChange {
-    /// Writes the change as a verb, such as `restart`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Start => "start",
-            Self::Stop => "stop",
-            Self::Restart => "restart",
-            Self::Reload => "reload",
-            Self::Adopt => "do not restart",
-            Self::Enable => "enable",
-            Self::Disable => "disable",
-        })
-    }
-}
+use sdtd_plan_model::job_model::JobAction;
+use sdtd_plan_model::{Batch, ClusterView, MemoryDemand, Plan, Step, Wave};
 
 /// How much a plan's text shows: the usual diffs, or also new files in full and sdtd's internal files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,6 +7,7 @@ use sdtd_catalog::{Catalog, RoleSpec, TemplateRenderer};
 use sdtd_facts::{HostFacts, HostRecord};
 use sdtd_inventory::{Cluster, Host};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_plan_model::RoleRef;
 
 use crate::current_instances;
 use crate::desired::DesiredInstance;
@@ -17,7 +18,6 @@ use crate::heaps::HeapSizes;
 use crate::host_paths::HostPaths;
 use crate::initialized_data::InitializedData;
 use crate::migrations;
-use crate::model::RoleRef;
 use crate::packages;
 use crate::packages::HostPackage;
 use crate::parallel;

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use sdtd_facts::{DirFact, FileFact, HostFacts, Ledger, PathClaim, UnitFact, parse_record};
 use sdtd_model::id::HostName;
+use sdtd_plan_model::marked_block::replace_block;
+use sdtd_plan_model::{Step, UnitChange, Wave};
 
-use crate::compare::replace_block;
 use crate::desired::DesiredInstance;
 use crate::host_paths::{LEDGER, RECORD};
-use crate::model::{Step, UnitChange, Wave};
 use crate::packages::dpkg_marker_files;
 
 /// Predicts the facts of the hosts after these waves, once all instances that they start are ready.

@@ -4,9 +4,8 @@ use serde::Serialize;
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host};
-
-use crate::compare::read_block;
-use crate::model::{FolderClaim, Step};
+use sdtd_plan_model::marked_block::read_block;
+use sdtd_plan_model::{FolderClaim, Step};
 
 /// The kernel setting for swapping, and its recommended value.
 const SWAPPINESS: (&str, &str) = ("vm.swappiness", "1");

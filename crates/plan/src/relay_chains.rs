@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::id::HostName;
-
-use crate::{Step, Wave};
+use sdtd_plan_model::{Step, Wave};
 
 /// The smallest package, in bytes, that is passed on. A smaller one is sent before hosts could agree on anything.
 const LEAST: u64 = 4 << 20;
@@ -76,8 +75,8 @@ fn sort_chain(mut chain: RelayChain, cluster: &Cluster) -> RelayChain {
 mod tests {
 
     use super::*;
-    use crate::{Batch, Wave};
     use sdtd_inventory::Host;
+    use sdtd_plan_model::{Batch, Wave};
 
     const MB: u64 = 1 << 20;
 

@@ -9,8 +9,8 @@ use sdtd_catalog::DynamicKeys;
 use sdtd_catalog::template_values::{EndpointValues, MemberList, SharedValue};
 use sdtd_inventory::Service;
 use sdtd_model::id::{InstanceId, ServiceName};
+use sdtd_plan_model::{InstanceView, RoleRef};
 
-use crate::model::{InstanceView, RoleRef};
 use crate::peer_addresses::PeerAddresses;
 
 /// A map whose values are created on first use. Threads can share it.

@@ -10,11 +10,11 @@ use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host, HostConnection, Service};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_model::security::SecurityPhase;
+use sdtd_plan_model::{InstanceView, RoleRef};
 
 use crate::extra_files::ExtraFiles;
 use crate::heaps::{HeapInput, HeapSize, HeapSizes};
 use crate::host_paths::HostPaths;
-use crate::model::{InstanceView, RoleRef};
 use crate::parallel::parallel_map;
 use crate::placement::Placement;
 use crate::render_cache::RenderCache;

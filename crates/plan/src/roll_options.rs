@@ -8,8 +8,7 @@ use sdtd_catalog::descriptor::CountRule;
 use sdtd_catalog::{Catalog, Probe, RoleSpec};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-
-use crate::model::{Plan, RoleRef};
+use sdtd_plan_model::{Plan, RoleRef};
 
 /// The user's options for rolling restarts: how many members may be down at once, and `--min-isr-only`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use sdtd_catalog::Catalog;
 use sdtd_inventory::Cluster;
 use sdtd_model::id::{InstanceId, RoleName, ServiceName};
+use sdtd_plan_model::RoleRef;
 
-use crate::model::RoleRef;
 use crate::placement::Placement;
 
 /// A part of a plan that adds or removes members of one role, or the last part, which makes all other changes.

@@ -13,8 +13,8 @@ use sdtd_catalog::template_values::{
 };
 use sdtd_inventory::{Host, PlacedEndpoint};
 use sdtd_model::id::{InstanceId, RoleName, ServiceName};
+use sdtd_plan_model::{InstanceView, RoleRef};
 
-use crate::model::{InstanceView, RoleRef};
 use crate::peer_addresses::PeerAddresses;
 use crate::render_context::{RenderContext, ServiceContext};
 

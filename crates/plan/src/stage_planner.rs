@@ -8,6 +8,7 @@ use sdtd_inventory::{Cluster, HostReplacement};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
+use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
 
 use crate::check;
 use crate::check::CheckVerdict;
@@ -16,7 +17,6 @@ use crate::empty_data_guard::EmptyDataGuard;
 use crate::host_replacement;
 use crate::initialized_data::InitializedData;
 use crate::missing_data;
-use crate::model::{Batch, RoleRef, Step, UnitChange, Wave};
 use crate::operations::clean_up::{
     FinalRecordUpdate, push_final_operation, push_final_records, push_move_record_removal,
     push_unused_package_removal,

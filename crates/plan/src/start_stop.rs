@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
+use sdtd_plan_model::marked_block::read_block;
+use sdtd_plan_model::{
+    Batch, ClusterView, FORMAT, InstanceView, Plan, ResourceChange, RoleView, Step, UnitChange,
+    Wave, ledger_removals,
+};
 
 use crate::cluster_view::cluster_view;
-use crate::compare::read_block;
 use crate::host_paths::{HostPaths, is_within};
-use crate::model::{
-    Batch, ClusterView, FORMAT, InstanceView, Plan, ResourceChange, RoleView, Step, UnitChange,
-    Wave,
-};
 use crate::operations::InstanceDrain;
-use crate::ownership;
 use crate::packages;
 use crate::plan_basis;
 use crate::plan_input::PlanInput;
@@ -242,7 +241,7 @@ fn removal_steps(input: PlanInput<'_>, host: &Host, keep_data: bool) -> Vec<Step
         let overlaps_path = |data: &&String| is_within(path, data) || is_within(data, path);
         keep_data && data.iter().any(overlaps_path)
     };
-    let removed = ownership::ledger_removals(ledger, |path| {
+    let removed = ledger_removals(ledger, |path| {
         !is_shared(path) && !is_kept(path) && !paths.is_sdtd_path(path)
     });
     // Folders above sdtd's own can only go once that is gone.

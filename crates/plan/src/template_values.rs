@@ -11,12 +11,12 @@ use sdtd_catalog::template_values::{
 };
 use sdtd_inventory::Host;
 use sdtd_model::security::SecurityPhase;
+use sdtd_plan_model::{InstanceView, RoleRef};
 
 use crate::certificates::certificate_paths;
 use crate::cluster_description::describe_cluster;
 use crate::finalization::pinned_settings;
 use crate::host_paths::HostPaths;
-use crate::model::{InstanceView, RoleRef};
 use crate::packages;
 use crate::render_context::{RenderContext, ServiceContext, bind_address, own_address};
 

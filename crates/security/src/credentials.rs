@@ -14,7 +14,7 @@ use rustls::{CertificateError, ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::TlsConnector;
 
-use sdtd_host::{BoxedStream, Dialer};
+use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::event::Problem;
 use sdtd_model::security::{CertificateSpec, DAY, SecurityState, TUNNEL_NAME};
 use sdtd_model::unix_time_seconds;

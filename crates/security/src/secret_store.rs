@@ -8,9 +8,9 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Resource, Rlimit, setrlimit};
 
-use sdtd_inventory::SecretsSource;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::security::SecretsSource;
 
 use crate::git_protection::{exclude_file, is_tracked};
 use crate::secrets::ClusterSecrets;

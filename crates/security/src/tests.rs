@@ -6,8 +6,9 @@ use std::sync::Arc;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use sdtd_inventory::SecretsSource;
-use sdtd_model::security::{CertificateSpec, DAY, SecurityPhase, SecurityState, TUNNEL_NAME};
+use sdtd_model::security::{
+    CertificateSpec, DAY, SecretsSource, SecurityPhase, SecurityState, TUNNEL_NAME,
+};
 use sdtd_model::unix_time_seconds;
 
 use super::*;

@@ -11,9 +11,10 @@ use sdtd_catalog::Catalog;
 use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::CpuArchitecture;
+use sdtd_plan::PlanInput;
 use sdtd_plan::packages::common_platform_of_hosts;
 use sdtd_plan::planning_context::planned_placement;
-use sdtd_plan::{PlanInput, ResourceChange, RoleRef};
+use sdtd_plan_model::{ResourceChange, RoleRef};
 
 use crate::setup::{bare, catalog, cluster};
 

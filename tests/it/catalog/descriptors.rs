@@ -6,7 +6,8 @@ use sdtd_catalog::descriptor::PackageSourceSpec;
 use sdtd_catalog::hook_environment::{HOOK_VARIABLES, HookVariable};
 use sdtd_catalog::{Catalog, Probe, RoleSpec, ServiceDescriptor, ServiceFolder, TemplateRenderer};
 use sdtd_inventory::Cluster;
-use sdtd_plan::{Plan, Step, packages};
+use sdtd_plan::packages;
+use sdtd_plan_model::{Plan, Step};
 
 use crate::golden::{files, project};
 use crate::setup::{bare_plan, catalog, cluster};

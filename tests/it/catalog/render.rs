@@ -9,7 +9,7 @@ use similar::{ChangeTag, TextDiff};
 use sdtd_catalog::Catalog;
 use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::id::HostName;
-use sdtd_plan::{Plan, Step};
+use sdtd_plan_model::{Plan, Step};
 
 use crate::setup::bare_plan;
 

@@ -6,8 +6,7 @@ use std::process::{Command, Stdio};
 
 use sdtd_facts::FactsRequest;
 use sdtd_host::step_script::{HostStatePaths, steps_script};
-use sdtd_plan::model::FolderClaim;
-use sdtd_plan::{Step, UnitChange};
+use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 use crate::golden::{files, project, tell};
 use crate::setup::{catalog, cluster};

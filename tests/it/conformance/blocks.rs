@@ -1,6 +1,6 @@
 //! Marked blocks in files that belong to somebody else.
 
-use sdtd_plan::Step;
+use sdtd_plan_model::Step;
 
 use super::seen::{Seen, file};
 

@@ -1,7 +1,6 @@
 //! Files, folders and links.
 
-use sdtd_plan::Step;
-use sdtd_plan::model::FolderClaim;
+use sdtd_plan_model::{FolderClaim, Step};
 
 use super::seen::{Seen, file};
 

@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 
 use sdtd_host::PackageUpload;
 use sdtd_model::digest::to_hex;
-use sdtd_plan::Step;
+use sdtd_plan_model::Step;
 
 use crate::scenarios::packages::tar;
 

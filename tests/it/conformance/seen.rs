@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use sdtd_facts::{FactsRequest, HostFacts};
 use sdtd_host::{PackageUpload, StepResult};
-use sdtd_plan::{Step, UnitChange};
+use sdtd_plan_model::{Step, UnitChange};
 
 use super::host::Host;
 

@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use sdtd_catalog::TemplateRenderer;
-use sdtd_plan::model::FolderClaim;
-use sdtd_plan::{Step, UnitChange};
+use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 use crate::setup::catalog;
 

@@ -27,7 +27,7 @@ use sdtd_model::event::EventKind;
 use sdtd_model::event_sink::CollectedEvents;
 use sdtd_model::id::HostName;
 use sdtd_packages::PackageCache;
-use sdtd_plan::{Batch, ClusterView, Plan, Step, Wave};
+use sdtd_plan_model::{Batch, ClusterView, Plan, Step, Wave};
 use sdtd_run::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
 use sdtd_run::verify::Prober;
 
@@ -146,7 +146,7 @@ impl Bench {
             }],
         };
         Plan {
-            format: sdtd_plan::model::FORMAT,
+            format: sdtd_plan_model::FORMAT,
             basis: String::new(),
             memory: Vec::new(),
             view: ClusterView {

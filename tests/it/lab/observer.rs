@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use sdtd_host::{BoxedStream, Dialer};
 use sdtd_kafka::{BrokerEndpoint, ClusterMetadata, KafkaClient};
+use sdtd_model::dialer::{BoxedStream, Dialer};
 
 use super::hosts::{HOSTS, address};
 

@@ -16,9 +16,9 @@ use sdtd_model::event::EventKind;
 use sdtd_model::event_sink::CollectedEvents;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_packages::PackageCache;
-use sdtd_plan::Plan;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::roll_options::RollOptions;
+use sdtd_plan_model::Plan;
 use sdtd_run::exec::{ExecutionReport, RelayPolicy};
 use sdtd_run::session::{
     DeployOptions, HostConnector, MaintenanceTask, OutagePolicy, PackagePolicy, PreparedPlan,
@@ -349,7 +349,8 @@ impl Bench {
             let world = self.world.lock().expect("whole");
             let mut sim = self.sim.lock().expect("whole");
             self.watch.lock().expect("whole").begin(&world, &mut sim);
-            let is = |m: &&sdtd_plan::InstanceView| planned.plan.view.role_view(&m.id).is_none();
+            let is =
+                |m: &&sdtd_plan_model::InstanceView| planned.plan.view.role_view(&m.id).is_none();
             let gone = planned.plan.view.leaving.iter().filter(is);
             sim.retired = gone.map(|m| m.unit.clone()).collect();
             if sim.voters.is_empty() {

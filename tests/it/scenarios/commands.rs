@@ -10,7 +10,7 @@ use sdtd_plan::check::CheckVerdict;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, plan_text};
 use sdtd_plan::planner;
 use sdtd_plan::start_stop::InstanceSelection;
-use sdtd_plan::{Plan, Step, UnitChange};
+use sdtd_plan_model::{Plan, Step, UnitChange};
 use sdtd_run::session::{DataRemoval, PackagePolicy, RequestedAction};
 
 use super::bench::Bench;

@@ -12,16 +12,16 @@ use sdtd_driver::{
     RestartImpact, ServiceDriver, TopicInfo, Topics, ValueDiscovery, VoterStatus, Voters,
 };
 use sdtd_host::fake::FakeCluster;
-use sdtd_inventory::DesiredTopic;
+use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
-use sdtd_plan::dynamic_config::{DynamicConfig, DynamicConfigDrift};
-use sdtd_plan::service_change::{
+use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::service_change::{
     LeaderElection, MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle, TopicChange,
     TopicSpec, VoterChange,
 };
-use sdtd_plan::{InstanceView, ResourceChange, ServiceChange};
+use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 
 use super::live;
 use super::sim::{Health, Sim};

@@ -4,7 +4,7 @@
 use sdtd::report::{JsonReporter, Output, PlainReporter, Reporter, RunLog, SecretMask, Verbosity};
 use sdtd_host::HookResult;
 use sdtd_model::event::{Event, SCHEMA};
-use sdtd_plan::{Step, UnitChange, Wave};
+use sdtd_plan_model::{Step, UnitChange, Wave};
 use sdtd_run::session::PreparedPlan;
 
 use super::bench::Bench;
@@ -101,7 +101,7 @@ fn a_roll_that_waits_for_another_roll_does_not_block_it() {
         let first = waves.iter().position(|wave| wave.width.is_some()).unwrap();
         waves[first].after.push(0);
         // This one is ready to begin before the first, but needs it on its host.
-        let batch = sdtd_plan::Batch {
+        let batch = sdtd_plan_model::Batch {
             instance: None,
             steps: Vec::new(),
             ..waves[first].batches[0].clone()

@@ -10,8 +10,8 @@ use sdtd_kafka::dynamic_config::{
     BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_changes,
 };
 use sdtd_model::id::HostName;
-use sdtd_plan::InstanceView;
-use sdtd_plan::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::InstanceView;
+use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 
 use super::bench::Bench;
 use super::sim::Sim;

@@ -7,7 +7,7 @@ use sdtd_host::fake::FakeHostState;
 use sdtd_model::id::{CpuArchitecture, HostName};
 use sdtd_plan::host_paths::HostPaths;
 use sdtd_plan::role_moves::interrupted_moves;
-use sdtd_plan::service_change::ServiceChange;
+use sdtd_plan_model::service_change::ServiceChange;
 
 use crate::golden::project;
 

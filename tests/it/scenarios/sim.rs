@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::Catalog;
 use sdtd_host::fake::FakeCluster;
-use sdtd_inventory::{Cluster, DesiredTopic, RolePlacement};
+use sdtd_inventory::{Cluster, RolePlacement};
+use sdtd_model::DesiredTopic;
 use sdtd_model::id::{HostName, InstanceId};
 
 use super::ensemble::{self, Known, Lists};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sdtd_facts::Ledger;
 use sdtd_host::fake::{FakeCluster, FakeHostState};
 use sdtd_model::id::HostName;
-use sdtd_plan::{Plan, Step};
+use sdtd_plan_model::{Plan, Step};
 
 /// Whether all that was done was planned, and all of the plan was done where it says so.
 pub fn within_the_plan(plan: &Plan, done: &[String], all: bool) {

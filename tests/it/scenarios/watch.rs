@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use sdtd_host::fake::{FakeCluster, StepFaultKind};
 use sdtd_model::StopSignal;
 use sdtd_model::id::HostName;
-use sdtd_plan::{Step, UnitChange};
+use sdtd_plan_model::{Step, UnitChange};
 
 use super::ensemble;
 use super::sim::{Health, Sim};

@@ -8,11 +8,11 @@ use std::time::Duration;
 use sdtd_driver::{
     ChangeExecutor, DriverRequest, HealthProbe, ProbeAnswer, ReplicaPlacement, ReplicaPlacementGoal,
 };
-use sdtd_host::{BoxedStream, Dialer};
 use sdtd_kafka::config::ConfigResource;
 use sdtd_kafka::driver::KafkaDriver;
 use sdtd_kafka::{BrokerEndpoint, KafkaClient, NewTopic};
-use sdtd_plan::{ClusterView, InstanceView, ResourceChange};
+use sdtd_model::dialer::{BoxedStream, Dialer};
+use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange};
 
 use crate::lab::laptop::{Laptop, text};
 

@@ -14,10 +14,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use sdtd_facts::{
     DirFact, FactsRequest, FileFact, HostFacts, UnitFact, parse_record, split_off_ledgers,
 };
+use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::{CpuArchitecture, HostName};
-use sdtd_plan::{InstanceView, Step, UnitChange};
+use sdtd_plan_model::{InstanceView, Step, UnitChange};
 
-use super::dialer::BoxedStream;
 use super::host_error::HostError;
 use super::lock_request::{LEASE, LockOwner, LockRequest, LockResponse};
 use super::package_upload::PackageUpload;

@@ -1,8 +1,8 @@
 //! What steps do to a fake host.
 
 use sdtd_facts::{DirFact, FileFact, PathClaim};
-use sdtd_plan::compare::replace_block;
-use sdtd_plan::{Step, UnitChange};
+use sdtd_plan_model::marked_block::replace_block;
+use sdtd_plan_model::{Step, UnitChange};
 
 use crate::step_result::StepResult;
 use crate::step_script::HostStatePaths;

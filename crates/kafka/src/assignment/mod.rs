@@ -30,7 +30,7 @@ mod shift_edges;
 #[cfg(test)]
 mod tests;
 
-use sdtd_plan::service_change::MovedPartition;
+use sdtd_plan_model::service_change::MovedPartition;
 
 pub use assignable::{AssignableBroker, AssignedPartition, AssignmentGoal};
 pub use obstacle::{MoveObstacle, disk_space_obstacles};

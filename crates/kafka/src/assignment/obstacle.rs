@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::service_change::MovedPartition;
+use sdtd_plan_model::service_change::MovedPartition;
 
 use super::assignable::{AssignableBroker, AssignedPartition};
 

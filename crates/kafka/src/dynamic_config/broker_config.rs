@@ -8,8 +8,8 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 
 use sdtd_driver::DriverRequest;
-use sdtd_plan::InstanceView;
-use sdtd_plan::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::InstanceView;
+use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 
 use crate::client::to_str_bytes;
 use crate::config::{AlterMode, ConfigAlteration, ConfigResource, ConfigSource};

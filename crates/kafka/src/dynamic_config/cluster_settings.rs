@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_plan::service_change::ClusterSettingChange;
+use sdtd_plan_model::service_change::ClusterSettingChange;
 
 use crate::config::{
     AlterMode, ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource, MIN_ISR,

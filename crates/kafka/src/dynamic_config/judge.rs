@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use sdtd_catalog::DynamicKey;
-use sdtd_plan::dynamic_config::DynamicConfig;
+use sdtd_plan_model::dynamic_config::DynamicConfig;
 
 use crate::config::{ConfigAlteration, ConfigSource};
 use crate::topics::is_same_value;

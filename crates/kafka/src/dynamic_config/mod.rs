@@ -14,8 +14,8 @@ use async_trait::async_trait;
 
 use sdtd_driver::{DriverRequest, DynamicConfiguration};
 use sdtd_model::event::Problem;
-use sdtd_plan::dynamic_config::{DynamicConfig, DynamicConfigDrift};
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use super::driver::KafkaDriver;
 use super::members::client_of_service;

@@ -11,7 +11,7 @@ use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::protocol::Request;
 
 use sdtd_driver::messaging::BrokerAddress;
-use sdtd_host::Dialer;
+use sdtd_model::dialer::Dialer;
 use sdtd_model::error_code::ErrorCode;
 
 use crate::client::{KafkaClient, metadata_request};

@@ -24,9 +24,9 @@ use sdtd_driver::messaging::{
     TemporaryTopic, TopicPartition,
 };
 use sdtd_driver::{DriverRequest, TopicInfo};
-use sdtd_host::Dialer;
+use sdtd_model::dialer::Dialer;
 use sdtd_model::event::Problem;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 
 use crate::admin::{NewTopic, ignore_unknown_topic};
 use crate::client::metadata_request;

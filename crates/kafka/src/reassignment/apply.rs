@@ -9,7 +9,9 @@ use tokio::time::{Instant, sleep};
 
 use sdtd_driver::{DriverRequest, ReplicaPlacementGoal};
 use sdtd_model::event::Problem;
-use sdtd_plan::service_change::{MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle};
+use sdtd_plan_model::service_change::{
+    MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle,
+};
 
 use crate::config::{AlterMode, ConfigAlteration, ConfigResource, MIN_ISR};
 use crate::members::{REGISTERED, client_of_service};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_plan::service_change::{MoveBatch, MovedPartition};
+use sdtd_plan_model::service_change::{MoveBatch, MovedPartition};
 
 use super::throttle::throttle_for_moves;
 

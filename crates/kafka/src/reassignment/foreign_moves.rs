@@ -3,8 +3,8 @@
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::service_change::ReplicaChange;
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::ReplicaChange;
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use crate::members::NAMED;
 use crate::reassign::OngoingReassignment;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_plan::service_change::{ReplicaChange, ReplicationThrottle};
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::{ReplicaChange, ReplicationThrottle};
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 /// Returns the change that removes all replication throttles of an interrupted run's changes; `None` if they have none.
 pub(super) fn throttle_removal(interrupted: &[ResourceChange]) -> Option<ReplicaChange> {

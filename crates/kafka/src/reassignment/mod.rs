@@ -21,8 +21,8 @@ use sdtd_driver::{
     DriverRequest, RefillChanges, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal,
 };
 use sdtd_model::event::Problem;
-use sdtd_plan::service_change::ReplicaChange;
-use sdtd_plan::{InstanceView, ResourceChange};
+use sdtd_plan_model::service_change::ReplicaChange;
+use sdtd_plan_model::{InstanceView, ResourceChange};
 
 use super::driver::KafkaDriver;
 use super::members::is_broker;

@@ -8,7 +8,7 @@ use sdtd_driver::ChangeProgress;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::service_change::{
+use sdtd_plan_model::service_change::{
     MoveBatch, MovedPartition, ReplicaChange, ThrottledReplicas, format_bytes,
     format_partition_count,
 };

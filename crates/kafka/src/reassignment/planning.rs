@@ -9,8 +9,8 @@ use sdtd_driver::{DriverRequest, ProbeAnswer, ReplicaPlacementGoal};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
-use sdtd_plan::service_change::{MovedPartition, ReplicaChange};
-use sdtd_plan::{InstanceView, ResourceChange};
+use sdtd_plan_model::service_change::{MovedPartition, ReplicaChange};
+use sdtd_plan_model::{InstanceView, ResourceChange};
 
 use crate::assignment::{
     AssignableBroker, AssignedPartition, AssignmentGoal, MoveObstacle, assign_replicas,

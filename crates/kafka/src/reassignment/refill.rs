@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use sdtd_driver::{DriverRequest, RefillChanges, RefillGoal};
 use sdtd_model::event::Problem;
-use sdtd_plan::service_change::{
+use sdtd_plan_model::service_change::{
     MoveBatch, MovedPartition, ReplicaChange, format_bytes, format_partition_count,
 };
-use sdtd_plan::{InstanceView, ResourceChange, ServiceChange};
+use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 
 use crate::assignment::{AssignableBroker, disk_space_obstacles};
 use crate::members::{client_of_service, node_ids};

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::ResponseError;
 
-use sdtd_plan::service_change::{MovedPartition, ReplicationThrottle, ThrottledReplicas};
+use sdtd_plan_model::service_change::{MovedPartition, ReplicationThrottle, ThrottledReplicas};
 
 use crate::admin::ignore_unknown_topic;
 use crate::config::{AlterMode, ConfigAlteration, ConfigEntry, ConfigResource, ConfigSource};

@@ -14,10 +14,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use sdtd_driver::{ChangeExecutor, DriverRequest, DynamicConfiguration, Topics};
-use sdtd_host::Dialer;
-use sdtd_inventory::DesiredTopic;
+use sdtd_model::DesiredTopic;
+use sdtd_model::dialer::Dialer;
 use sdtd_model::id::ServiceName;
-use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_plan_model::{ClusterView, InstanceView};
 
 use crate::driver::KafkaDriver;
 

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{ApiKey, ApiVersionsResponse, RequestHeader, Respo
 use kafka_protocol::protocol::{Decodable, Encodable};
 use tokio::io::AsyncWriteExt;
 
-use sdtd_host::{BoxedStream, Dialer};
+use sdtd_model::dialer::{BoxedStream, Dialer};
 
 use crate::connection::{BrokerConnection, read_frame};
 use crate::error::Result;

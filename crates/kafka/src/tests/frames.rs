@@ -142,7 +142,9 @@ async fn a_stream_cut_off_anywhere_is_an_error() {
             Some(whole[..cut.min(whole.len() - 1)].to_vec())
         });
         let limit = Duration::from_millis(20);
-        let stream = sdtd_host::Dialer::dial(&fake, "b", 1).await.unwrap();
+        let stream = sdtd_model::dialer::Dialer::dial(&fake, "b", 1)
+            .await
+            .unwrap();
         let opened =
             crate::connection::BrokerConnection::over_stream("b:1".to_owned(), stream, limit).await;
         assert!(matches!(opened, Err(BrokerError::Timeout { .. })), "{cut}");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use sdtd_driver::ReplicaPlacement;
-use sdtd_plan::ResourceChange;
+use sdtd_plan_model::ResourceChange;
 
 use crate::driver::KafkaDriver;
 

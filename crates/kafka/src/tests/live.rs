@@ -16,8 +16,8 @@ use kafka_protocol::protocol::{Decodable, StrBytes};
 
 use sdtd_catalog::parse_dynamic_keys;
 use sdtd_driver::{ChangeExecutor, DriverRequest, DynamicConfiguration};
-use sdtd_host::Dialer;
-use sdtd_plan::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_model::dialer::Dialer;
+use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 
 use crate::driver::KafkaDriver;
 

@@ -8,7 +8,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{ApiKey, MetadataResponse};
 
 use sdtd_driver::messaging::{BatchCompression, Messaging, ProducerOptions, QueuedMessage};
-use sdtd_host::Dialer;
+use sdtd_model::dialer::Dialer;
 use sdtd_model::error_code::ErrorCode;
 
 use crate::client::topic_name;

@@ -1,37 +1,24 @@
 //! Against librdkafka's simulated cluster, over real sockets.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 
-use sdtd_host::{BoxedStream, Dialer};
-
+use crate::direct_access::DirectDialer;
 use crate::exchange::MixedExchange;
 use crate::rdkafka_exchange::RdkafkaExchange;
 use crate::{KafkaClient, MessageExchange, OutgoingMessage, ThinClient, health};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-struct Tcp;
-
-#[async_trait::async_trait]
-impl Dialer for Tcp {
-    async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
-        Ok(Box::pin(
-            tokio::net::TcpStream::connect((host, port)).await?,
-        ))
-    }
-}
-
 fn simulated() -> (MockCluster<'static, DefaultProducerContext>, KafkaClient) {
     let cluster = MockCluster::new(3).unwrap();
     cluster.create_topic("velib", 3, 3).unwrap();
     let bootstrap = cluster.bootstrap_servers();
     let brokers = bootstrap.split(',').map(|b| b.parse().unwrap()).collect();
-    (cluster, KafkaClient::new(Arc::new(Tcp), brokers))
+    (cluster, KafkaClient::new(Arc::new(DirectDialer), brokers))
 }
 
 async fn message_to_each(client: &KafkaClient, via: &dyn MessageExchange) {

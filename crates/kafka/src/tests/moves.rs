@@ -7,9 +7,9 @@ use sdtd_driver::{
     ChangeExecutor, DriverRequest, HealthProbe, ProbeAnswer, RefillGoal, ReplicaPlacement,
     ReplicaPlacementGoal,
 };
-use sdtd_host::Dialer;
-use sdtd_plan::service_change::{ReplicaChange, ReplicationThrottle};
-use sdtd_plan::{ClusterView, InstanceView, ResourceChange, ServiceChange};
+use sdtd_model::dialer::Dialer;
+use sdtd_plan_model::service_change::{ReplicaChange, ReplicationThrottle};
+use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange, ServiceChange};
 
 use crate::config::MIN_ISR;
 use crate::driver::KafkaDriver;

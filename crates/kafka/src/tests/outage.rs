@@ -2,7 +2,7 @@
 
 use sdtd_driver::{OutageImpact, PlannedStops, RestartImpact};
 use sdtd_model::event::Problem;
-use sdtd_plan::{InstanceView, ResourceChange};
+use sdtd_plan_model::{InstanceView, ResourceChange};
 
 use crate::driver::KafkaDriver;
 

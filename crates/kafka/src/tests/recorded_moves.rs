@@ -1,11 +1,11 @@
 //! Unfinished moves that version 0.1.0 wrote on hosts: before changes had a tag.
 
 use sdtd_driver::ReplicaPlacement;
-use sdtd_plan::role_moves::{
+use sdtd_plan_model::move_records::{
     MoveRecordLine, MovesByRole, RoleMoves, format_move_records, parse_move_records,
 };
-use sdtd_plan::service_change::ReplicaChange;
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::ReplicaChange;
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use crate::driver::KafkaDriver;
 

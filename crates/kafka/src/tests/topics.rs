@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_plan::service_change::TopicSpec;
+use sdtd_plan_model::service_change::TopicSpec;
 
 use crate::config::{ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource};
 use crate::metadata::ClusterMetadata;

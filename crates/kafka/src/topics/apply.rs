@@ -2,7 +2,7 @@
 
 use kafka_protocol::ResponseError;
 
-use sdtd_plan::service_change::{TopicChange, TopicSpec};
+use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
 
 use crate::admin::NewTopic;
 use crate::client::KafkaClient;

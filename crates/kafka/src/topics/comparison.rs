@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use sdtd_plan::service_change::{TopicChange, TopicSpec};
+use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
 
 use crate::config::{ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource, FEW, MIN_ISR};
 use crate::metadata::{ClusterMetadata, TopicMetadata};

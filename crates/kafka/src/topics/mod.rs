@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 
 use sdtd_driver::{DriverRequest, TopicInfo, Topics};
-use sdtd_inventory::DesiredTopic;
+use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::service_change::{TopicChange, TopicSpec};
-use sdtd_plan::{ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use super::driver::KafkaDriver;
 use super::members::client_of_service;

@@ -7,8 +7,8 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
-use sdtd_inventory::LoginPermissions;
-use sdtd_plan::service_change::MonitorAccess;
+use sdtd_model::security::LoginPermissions;
+use sdtd_plan_model::service_change::MonitorAccess;
 
 use crate::client::{KafkaClient, to_str_bytes};
 use crate::error::{BrokerRefusal, Result, check_refusals};

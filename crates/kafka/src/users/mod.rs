@@ -18,12 +18,12 @@ use kafka_protocol::messages::{
 
 use sdtd_driver::messaging::{MessageClient, Messaging};
 use sdtd_driver::{ClientAccess, DriverRequest, LoginComparison, Users};
-use sdtd_inventory::LoginPermissions;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{LoginName, ServiceName};
-use sdtd_plan::InstanceView;
-use sdtd_plan::service_change::MonitorAccess;
+use sdtd_model::security::LoginPermissions;
+use sdtd_plan_model::InstanceView;
+use sdtd_plan_model::service_change::MonitorAccess;
 
 use crate::client::{KafkaClient, to_str_bytes};
 use crate::driver::KafkaDriver;

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use ring::{digest, hmac, pbkdf2};
 
-use sdtd_host::{BoxedStream, Dialer};
+use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::id::LoginName;
 
 use crate::client::to_str_bytes;

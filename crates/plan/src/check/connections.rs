@@ -12,9 +12,9 @@ use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_inventory::{Cluster, HostConnection as Reached};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_plan_model::{ClusterView, InstanceView};
 
 use crate::desired::DesiredFile;
-use crate::{ClusterView, InstanceView};
 
 use super::HostCheck;
 

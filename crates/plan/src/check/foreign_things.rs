@@ -7,8 +7,8 @@ use sdtd_facts::{HostFacts, NeighborCluster, PathClaim};
 use sdtd_inventory::Host;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::text_for_people;
+use sdtd_plan_model::marked_block::read_block;
 
-use crate::compare::read_block;
 use crate::desired::DesiredInstance;
 use crate::host_paths::HostPaths;
 use crate::ownership::{help_for_taken_host, owning_cluster};

@@ -6,8 +6,8 @@ use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
+use sdtd_plan_model::marked_block::{UnpairedBlockMark, read_block};
 
-use crate::compare::{UnpairedBlockMark, read_block};
 use crate::host_paths::HostPaths;
 use crate::preflight_fixes::PreflightFix;
 

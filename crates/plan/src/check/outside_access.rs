@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 use sdtd_model::security::SecurityPhase;
+use sdtd_plan_model::InstanceView;
 
-use crate::model::InstanceView;
 use crate::render_context::RenderContext;
 
 use super::HostCheck;

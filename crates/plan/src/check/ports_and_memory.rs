@@ -4,10 +4,10 @@ use sdtd_facts::{HostFacts, ListeningPort};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
+use sdtd_plan_model::MemoryDemand;
 
 use crate::desired::DesiredInstance;
 use crate::memory_budget::memory_budget;
-use crate::model::MemoryDemand;
 use crate::render_context::RenderContext;
 
 use super::HostCheck;

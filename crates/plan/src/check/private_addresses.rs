@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
+use sdtd_plan_model::RoleRef;
 
-use crate::model::RoleRef;
 use crate::render_context::RenderContext;
 
 use super::HostCheck;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::id::HostName;
+use sdtd_plan_model::{Batch, Step};
 
 use crate::compare::StepCollector;
 use crate::initialized_data::InitializedData;
-use crate::model::{Batch, Step};
 use crate::packages;
 use crate::previous_state::PreviousHostState;
 
@@ -28,7 +28,8 @@ pub fn push_final_operation(
 
 /// Adds the operation that removes the hosts' lists of unfinished moves, once all moves are complete.
 pub fn push_move_record_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
-    let has_moves = !crate::role_moves::format_move_records(stage.input.moves).is_empty();
+    let has_moves =
+        !sdtd_plan_model::move_records::format_move_records(stage.input.moves).is_empty();
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
         let path = paths.moves_file();

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 
 use sdtd_facts::HostFacts;
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_plan_model::{Step, Wave};
 
 use crate::compare::StepCollector;
 use crate::host_paths::HostPaths;
 use crate::initialized_data::InitializedData;
-use crate::model::{Step, Wave};
 use crate::render_context::RenderContext;
 
 use super::host_preparation::sdtd_file_step;

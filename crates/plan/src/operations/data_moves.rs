@@ -1,6 +1,6 @@
 //! Moves the data of a role between its members.
 
-use crate::model::Wave;
+use sdtd_plan_model::Wave;
 
 use super::instance_changes::InstanceChange;
 use super::stage_context::RoleContext;

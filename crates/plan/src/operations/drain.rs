@@ -4,10 +4,10 @@ use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::DrainHooks;
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Cluster;
+use sdtd_plan_model::{InstanceView, Step};
 
 use crate::desired::init_marker_path;
 use crate::host_paths::HostPaths;
-use crate::model::{InstanceView, Step};
 
 /// The name of the step that drains an instance. Its marker stays until the instance is refilled.
 const DRAIN: &str = "drain";

@@ -2,12 +2,13 @@
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_facts::{HostFacts, UnitFact};
+use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_plan_model::service_change::ServiceChange;
+use sdtd_plan_model::{ResourceChange, Wave};
 
 use crate::config_fingerprint::FingerprintDifference;
 use crate::desired::DesiredInstance;
-use crate::dynamic_config::{DynamicConfig, DynamicConfigDrift};
-use crate::model::{ResourceChange, Wave};
-use crate::service_change::ServiceChange;
+use crate::dynamic_config_questions::collect_dynamic_config;
 
 use super::instance_changes::InstanceChange;
 use super::stage_context::RoleContext;
@@ -76,7 +77,7 @@ impl RoleContext<'_> {
     ) -> Option<ResourceChange> {
         let action = self.spec.dynamic_config.as_ref()?;
         let has_run = facts.units.get(&desired.member.unit)?.running.is_some();
-        let config = DynamicConfig::new(self.stage.context, desired, facts);
+        let config = collect_dynamic_config(self.stage.context, desired, facts);
         match (change, self.dynamic_drift(desired)) {
             (InstanceChange::Adopt, Some(drift)) if !drift.change.is_empty() => {
                 Some(config.to_change(action, &drift.change.join(", ")))

@@ -6,11 +6,12 @@ use sdtd_catalog::DynamicKeys;
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_facts::{HostFacts, HostRecord};
 use sdtd_model::id::{HostName, ServiceName};
+use sdtd_plan_model::move_records::format_move_records;
+use sdtd_plan_model::{FolderClaim, Step};
 
 use crate::compare::StepCollector;
 use crate::desired::{DesiredFile, DesiredFolder};
 use crate::host_paths::{HostPaths, is_hook_path};
-use crate::model::{FolderClaim, Step};
 use crate::parallel;
 use crate::plan_input::PlanError;
 use crate::role_moves;
@@ -35,7 +36,7 @@ pub fn push_host_preparation(
     found: &mut FoundOperations,
 ) -> Result<(), PlanError> {
     let cluster = stage.context.cluster;
-    let moves = role_moves::format_move_records(stage.input.moves);
+    let moves = format_move_records(stage.input.moves);
     let stored: Vec<_> = secrets_of_hosts(cluster, stage.context.facts).collect();
     let mut secrets = secret_settings(cluster, stage.context.catalog);
     if stage.input.options.is_rollback {

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use sdtd_catalog::descriptor::Probe;
 use sdtd_model::id::InstanceId;
-
-use crate::model::{Batch, ResourceChange, Wave};
+use sdtd_plan_model::{Batch, ResourceChange, Wave};
 
 use super::OperationKind;
 use super::stage_context::RoleContext;

@@ -3,6 +3,7 @@
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_catalog::hook_environment;
 use sdtd_facts::{HostFacts, UnitFact};
+use sdtd_plan_model::{Step, UnitChange};
 
 use crate::compare::StepCollector;
 use crate::config_fingerprint::{
@@ -11,7 +12,6 @@ use crate::config_fingerprint::{
 use crate::desired::{DesiredFile, DesiredInitStep, DesiredInstance, knows_too_few_members};
 use crate::finalization::pinned_keys;
 use crate::host_paths::HostPaths;
-use crate::model::{Step, UnitChange};
 
 use super::drain::InstanceDrain;
 use super::host_preparation::{sdtd_file, sdtd_folder, system_file_owner};

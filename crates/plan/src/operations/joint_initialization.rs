@@ -1,7 +1,8 @@
 //! Runs the initialization steps that need all members of a role to be ready.
 
+use sdtd_plan_model::{Batch, Step};
+
 use crate::desired::DesiredInitStep;
-use crate::model::{Batch, Step};
 
 use super::instance_changes::InstanceChange;
 use super::instance_comparison::init_step;

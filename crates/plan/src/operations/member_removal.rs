@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use sdtd_catalog::descriptor::Probe;
 use sdtd_model::id::ServiceName;
+use sdtd_plan_model::{Batch, Step, UnitChange, Wave, ledger_removals};
 
 use crate::desired::DesiredInstance;
 use crate::host_paths::{HostPaths, is_within};
-use crate::model::{Batch, Step, UnitChange, Wave};
-use crate::ownership;
 use crate::packages;
 
 use super::instance_changes::InstanceChange;
@@ -163,7 +162,7 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
     let facts = context.facts.get(&id.host);
     if let Some(ledger) = facts.and_then(|facts| facts.ledger.as_ref()) {
         let is_inside = |path: &str| places.iter().any(|place| is_within(path, place));
-        let removed = ownership::ledger_removals(ledger, is_inside).into_iter();
+        let removed = ledger_removals(ledger, is_inside).into_iter();
         steps.extend(removed.map(|step| match step {
             Step::Remove { path, .. } => {
                 let data = desired.data.contains(&path);

@@ -31,9 +31,9 @@ pub use drain::{InstanceDrain, drain_markers};
 use std::collections::BTreeSet;
 
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_plan_model::{Batch, Step, Wave};
 
 use crate::compare::StepCollector;
-use crate::model::{Batch, Step, Wave};
 
 /// The kind of an operation, such as a rolling restart. Plans show operations in the order of these kinds.
 /// Those between [`Self::TidyInstances`] and [`Self::RecordDataFolders`] are repeated for each role.

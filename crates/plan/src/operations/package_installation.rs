@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
+use sdtd_plan_model::Step;
 
 use crate::compare::StepCollector;
 use crate::extra_files::OpaqueFiles;
 use crate::host_paths::HostPaths;
-use crate::model::Step;
 use crate::packages;
 use crate::packages::MissingPackage;
 use crate::plan_input::PlanError;

@@ -1,7 +1,8 @@
 //! Keeps replaced hosts from running what their replacement runs: their units may be started at boot.
 
+use sdtd_plan_model::UnitChange;
+
 use crate::compare::StepCollector;
-use crate::model::UnitChange;
 
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};

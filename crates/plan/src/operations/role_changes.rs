@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use sdtd_catalog::Probe;
-
-use crate::model::{Batch, ResourceChange};
+use sdtd_plan_model::{Batch, ResourceChange};
 
 use super::data_lists::DataFolderLists;
 use super::instance_changes::InstanceChange;

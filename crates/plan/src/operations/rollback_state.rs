@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use sdtd_model::id::HostName;
+use sdtd_plan_model::{Batch, Step};
 
 use crate::compare::StepCollector;
 use crate::desired::DesiredFile;
-use crate::model::{Batch, Step};
 use crate::previous_state::PreviousHostState;
 
 use super::host_preparation::{sdtd_file, system_file_owner};

@@ -8,8 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::HostFacts;
 use sdtd_model::id::{HostName, ServiceName};
-
-use crate::model::{Batch, Step, UnitChange, Wave};
+use sdtd_plan_model::{Batch, Step, UnitChange, Wave};
 
 use super::{Dependency, EarlyConfiguration, Operation, OperationKind, PlanSection};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use sdtd_facts::HostFacts;
 use sdtd_model::id::{CpuArchitecture, HostName, ServiceName};
+use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
 
-use crate::model::{Batch, RoleRef, Step, UnitChange, Wave};
 use crate::operations::{Dependency, EarlyConfiguration, Operation, OperationKind};
 
 use super::schedule;

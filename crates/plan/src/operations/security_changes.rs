@@ -6,12 +6,12 @@ use sdtd_catalog::hook_environment;
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Cluster;
 use sdtd_model::security::SecurityPhase;
+use sdtd_plan_model::{Batch, InstanceView, ResourceChange, Step, Wave};
 
 use crate::certificates::installed_certificate;
 use crate::cluster_view::view_of_placement;
 use crate::desired::{DesiredInstance, init_marker_path};
 use crate::host_paths::HostPaths;
-use crate::model::{Batch, InstanceView, ResourceChange, Step, Wave};
 use crate::plan_input::PlanInput;
 use crate::security_steps::{security_record_during, step_title};
 

@@ -3,12 +3,12 @@
 use sdtd_catalog::RoleSpec;
 use sdtd_facts::HostFacts;
 use sdtd_model::id::{InstanceId, ServiceName};
+use sdtd_plan_model::move_records::RoleMoves;
+use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
 
 use crate::desired::DesiredInstance;
-use crate::model::{Batch, RoleRef, Step, UnitChange, Wave};
 use crate::plan_input::{PackageTrees, PlanInput};
 use crate::render_context::RenderContext;
-use crate::role_moves::RoleMoves;
 use crate::scaling_stages::ScalingStage;
 
 use super::{Dependency, Operation, OperationKind};

@@ -3,8 +3,7 @@
 
 use sdtd_catalog::descriptor::DynamicQuorumSpec;
 use sdtd_model::id::InstanceId;
-
-use crate::model::{Batch, ResourceChange, Wave};
+use sdtd_plan_model::{Batch, ResourceChange, Wave};
 
 use super::instance_changes::InstanceChange;
 use super::member_removal::RemovalOrder;

@@ -7,7 +7,7 @@ use sdtd_host::{DISK_FULL, HostError, PackageUpload, RemoteHost, StepResult, rem
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_packages::PackageArchive;
-use sdtd_plan::{Batch, Step, Wave};
+use sdtd_plan_model::{Batch, Step, Wave};
 
 use crate::exec::{BatchFailure, Executor};
 

@@ -11,8 +11,8 @@ use sdtd_driver::{DriverRequest, ServiceDriver};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan::job_model::JobChange;
-use sdtd_plan::{Batch, InstanceView, Plan, ResourceChange, Wave};
+use sdtd_plan_model::job_model::JobChange;
+use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Wave};
 
 use crate::exec::progress_pace::ProgressPace;
 use crate::exec::{BatchFailure, ExecutionReport, Executor};
@@ -542,7 +542,7 @@ mod tests {
     use sdtd_model::StopSignal;
     use sdtd_model::event_sink::CollectedEvents;
     use sdtd_packages::PackageCache;
-    use sdtd_plan::ClusterView;
+    use sdtd_plan_model::ClusterView;
     use sdtd_security::ClusterSecrets;
 
     use super::*;
@@ -566,7 +566,7 @@ mod tests {
             ..Wave::default()
         });
         let plan = Arc::new(Plan {
-            format: sdtd_plan::model::FORMAT,
+            format: sdtd_plan_model::FORMAT,
             basis: String::new(),
             memory: Vec::new(),
             view: view.clone(),

@@ -7,7 +7,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_packages::apt::{AptSystem, DESCRIBE_HOST_SCRIPT};
 use sdtd_packages::{PackageArchive, PackageProgress};
-use sdtd_plan::{Batch, Step};
+use sdtd_plan_model::{Batch, Step};
 
 use crate::exec::BatchFailure;
 use crate::exec::Executor;

@@ -29,7 +29,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_packages::PackageCache;
-use sdtd_plan::{ClusterView, Wave};
+use sdtd_plan_model::{ClusterView, Wave};
 
 use crate::verify::Prober;
 

@@ -11,7 +11,7 @@ use sdtd_facts::{FactsRequest, UnitFact};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::id::InstanceId;
-use sdtd_plan::{InstanceView, Step, UnitChange, Wave};
+use sdtd_plan_model::{InstanceView, Step, UnitChange, Wave};
 
 use crate::exec::Executor;
 use crate::exec::log_excerpt::{compile_patterns, select_log_lines};

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::UnhealthyRestartSpec;
-use sdtd_plan::{Batch, InstanceView, Plan, Wave};
+use sdtd_plan_model::{Batch, InstanceView, Plan, Wave};
 
 use crate::exec::{BatchFailure, Executor};
 

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
-use sdtd_plan::job_model::{EngineJobs, JobRecord, JobRun, ObservedJob};
+use sdtd_plan_model::job_model::{EngineJobs, JobRecord, JobRun, ObservedJob};
 
 /// A request to a job agent: to access a job's record or files, or to check, submit, inspect, save or end a run.
 /// It is sent as one line of JSON, with the job's name under `job`.

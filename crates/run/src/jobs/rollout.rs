@@ -11,12 +11,12 @@ use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use sdtd_inventory::{DesiredJob, JobDefinition};
 use sdtd_model::digest::to_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
-use sdtd_plan::job_model::{
+use sdtd_model::{DesiredJob, JobDefinition};
+use sdtd_plan_model::job_model::{
     JobAction, JobRecord, JobRun, JobStart, JobState, JobStatus, ObservedJob, RolloutPhase,
 };
 

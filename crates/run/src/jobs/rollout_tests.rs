@@ -6,12 +6,12 @@ use async_trait::async_trait;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use sdtd_inventory::{DesiredJob, JobDefinition};
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
-use sdtd_plan::job_model::{
+use sdtd_model::{DesiredJob, JobDefinition};
+use sdtd_plan_model::job_model::{
     JobAction, JobRecord, JobRun, JobStart, JobState, JobStatus, RolloutPhase,
 };
 

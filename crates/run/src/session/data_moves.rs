@@ -5,16 +5,18 @@ use std::time::{Duration, Instant};
 
 use sdtd_catalog::descriptor::ScalingSpec;
 use sdtd_driver::{DriverRequest, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal, VoterStatus};
-use sdtd_inventory::DesiredTopic;
+use sdtd_model::DesiredTopic;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
 use sdtd_plan::addresses::lost_voters_problem;
+use sdtd_plan::free_space;
 use sdtd_plan::placement::Placement;
 use sdtd_plan::records::changed_addresses;
-use sdtd_plan::role_moves::{InterruptedMoves, MovesByRole, RoleMoves, interrupted_moves};
-use sdtd_plan::{ClusterView, InstanceView, ResourceChange, RoleRef, free_space};
+use sdtd_plan::role_moves::{InterruptedMoves, interrupted_moves};
+use sdtd_plan_model::move_records::{MovesByRole, RoleMoves};
+use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange, RoleRef};
 
 use super::request::RequestedAction;
 use super::request_planner::RequestPlanner;

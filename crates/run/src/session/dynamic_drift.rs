@@ -4,8 +4,8 @@ use futures_util::future::join_all;
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_model::error::CommandFailure;
-use sdtd_plan::dynamic_config::{DriftByInstance, DynamicConfig};
 use sdtd_plan::dynamic_config_questions::dynamic_config_questions;
+use sdtd_plan_model::dynamic_config::{DriftByInstance, DynamicConfig};
 
 use super::plan_failure;
 use super::request_planner::RequestPlanner;

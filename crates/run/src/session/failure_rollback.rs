@@ -11,7 +11,8 @@ use sdtd_model::error::CommandFailure;
 use sdtd_model::event::EventKind;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan::plan_text::{PlanDetail, changes_text};
-use sdtd_plan::{Plan, PlanInput, PlanOptions, Step};
+use sdtd_plan::{PlanInput, PlanOptions};
+use sdtd_plan_model::{Plan, Step};
 
 use crate::exec::ExecutionReport;
 

@@ -2,7 +2,8 @@
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::{ResourceChange, finalization, versions};
+use sdtd_plan::{finalization, versions};
+use sdtd_plan_model::ResourceChange;
 
 use crate::verify::Prober;
 

@@ -7,7 +7,8 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan::{InstanceView, current_instances, host_replacement};
+use sdtd_plan::{current_instances, host_replacement};
+use sdtd_plan_model::InstanceView;
 
 use super::{Facts, Session};
 

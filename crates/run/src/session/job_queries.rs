@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan::job_model::{JobRecord, JobsByEngine};
+use sdtd_plan_model::job_model::{JobRecord, JobsByEngine};
 
 use super::{Facts, Session};
 use crate::jobs::{AgentRequest, HookAgent, JobAgent};

@@ -112,7 +112,7 @@ impl Session {
         for (n, host) in left.iter().enumerate() {
             let mut leads = false;
             for member in prober.view.members.iter().filter(|m| &m.id.host == host) {
-                let role = sdtd_plan::RoleRef::of_instance(&member.id);
+                let role = sdtd_plan_model::RoleRef::of_instance(&member.id);
                 let role_spec = planning_context::catalog_role_spec(&self.catalog, &role);
                 let last = role_spec.and_then(|spec| spec.lifecycle.restarted_last());
                 if let Some(last) = last {

@@ -65,7 +65,8 @@ use sdtd_plan::host_paths::HostPaths;
 use sdtd_plan::ownership::derive_missing_ledgers;
 use sdtd_plan::placement::Placement;
 use sdtd_plan::secret_settings::secrets_to_mask;
-use sdtd_plan::{ClusterView, Plan, PlanError, PlanInput, planning_context};
+use sdtd_plan::{PlanError, PlanInput, planning_context};
+use sdtd_plan_model::{ClusterView, Plan};
 use sdtd_security::ClusterSecrets;
 
 use crate::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};

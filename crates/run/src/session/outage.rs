@@ -8,7 +8,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan::role_moves::interrupted_moves;
-use sdtd_plan::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange};
+use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange};
 
 use super::{Facts, Session};
 

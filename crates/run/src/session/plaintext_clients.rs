@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::security::SecurityPhase;
-use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_plan_model::{ClusterView, InstanceView};
 
 use super::Session;
 

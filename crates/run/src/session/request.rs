@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use sdtd_model::id::{HostName, InstanceId, JobName, ServiceName};
 use sdtd_plan::PlanOptions;
-use sdtd_plan::job_model::JobAction;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::roll_options::RollOptions;
 use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan_model::job_model::JobAction;
 
 pub use sdtd_plan::start_stop::DataRemoval;
 

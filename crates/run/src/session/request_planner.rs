@@ -19,10 +19,8 @@ use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::placement::Placement;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::start_stop::InstanceSelection;
-use sdtd_plan::{
-    ClusterView, Plan, PlanError, PlanInput, PlanOptions, packages, planner, roll_options,
-    start_stop,
-};
+use sdtd_plan::{PlanError, PlanInput, PlanOptions, packages, planner, roll_options, start_stop};
+use sdtd_plan_model::{ClusterView, Plan};
 
 use crate::verify::Prober;
 

@@ -1,7 +1,7 @@
 //! Compares what a running cluster stores itself with the inventory: topics, settings and feature levels.
 
 use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_plan::ResourceChange;
+use sdtd_plan_model::ResourceChange;
 
 use super::request_planner::RequestPlanner;
 

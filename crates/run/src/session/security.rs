@@ -14,14 +14,15 @@ use sdtd_model::format::shell::quote;
 use sdtd_model::id::ServiceName;
 use sdtd_model::security::{SecurityPhase, SecurityRecord};
 use sdtd_model::unix_time_seconds;
+use sdtd_plan::PlanError;
 use sdtd_plan::certificates::certificate_paths;
 use sdtd_plan::check::certificate_validity::certificate_checks;
 use sdtd_plan::check::{CheckVerdict, HostCheck, problems_with_verdict};
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::security_notes::pending_security_notes;
 use sdtd_plan::security_steps::{final_security_state, recorded_security, security_change_refusal};
-use sdtd_plan::service_change::MonitorAccess;
-use sdtd_plan::{InstanceView, PlanError, ResourceChange, ServiceChange};
+use sdtd_plan_model::service_change::MonitorAccess;
+use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 
 use crate::verify::Prober;
 

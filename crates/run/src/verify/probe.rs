@@ -11,9 +11,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::HttpMethod;
 use sdtd_driver::{AnswerCache, DriverRegistry, DriverRequest, ProbeAnswer};
-use sdtd_host::{BoxedStream, ConnectedHosts, Dialer, HostError};
+use sdtd_host::{ConnectedHosts, HostError};
+use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::id::{RoleName, ServiceName};
-use sdtd_plan::{ClusterView, InstanceView};
+use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_security::{ClusterSecrets, Credentials};
 
 /// How long one connection or answer may take.

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 
 use sdtd_catalog::descriptor::QuorumStateSpec;
 use sdtd_driver::ProbeAnswer;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 
 use crate::verify::Prober;
 

@@ -8,7 +8,7 @@ use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::StatusProbes;
 use sdtd_driver::ProbeAnswer;
 use sdtd_model::text_for_people::count_noun;
-use sdtd_plan::InstanceView;
+use sdtd_plan_model::InstanceView;
 
 use super::probe::Prober;
 
@@ -127,7 +127,7 @@ mod tests {
     use sdtd_host::ConnectedHosts;
     use sdtd_model::event::Problem;
     use sdtd_model::id::RoleName;
-    use sdtd_plan::{ClusterView, ResourceChange};
+    use sdtd_plan_model::{ClusterView, ResourceChange};
     use sdtd_security::ClusterSecrets;
 
     /// A driver that answers each probe with yes, after twice the usual deadline.

@@ -12,7 +12,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_monitor::ClusterSnapshot;
-use sdtd_plan::ClusterView;
+use sdtd_plan_model::ClusterView;
 
 use super::workload::{PayloadPool, Workload};
 use crate::quantities::{format_size, format_throughput};

@@ -14,8 +14,9 @@ use sdtd_driver::messaging::{
     ConsumerOptions, LogPosition, MessageClient, MessageContent, MessageSink, PartitionSelection,
     ProducerOptions, QueuedMessage, StoredMessage,
 };
-use sdtd_host::{Dialer, LocalMachine};
+use sdtd_host::LocalMachine;
 use sdtd_model::StopSignal;
+use sdtd_model::dialer::Dialer;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_security::TlsDialer;

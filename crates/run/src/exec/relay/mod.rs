@@ -24,8 +24,8 @@ use tokio::sync::OnceCell;
 
 use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::id::HostName;
-use sdtd_plan::Plan;
 use sdtd_plan::relay_chains::{RelayChain, plan_relay_chains};
+use sdtd_plan_model::Plan;
 
 /// The address at which other hosts reach a host, and its SSH port if the inventory sets one.
 type PeerAddress = (String, Option<u16>);

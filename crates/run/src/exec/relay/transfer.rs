@@ -7,7 +7,7 @@ use sdtd_host::{PackageUpload, RemoteHost};
 use sdtd_model::event::EventKind;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_plan::{Batch, Step};
+use sdtd_plan_model::{Batch, Step};
 
 use crate::exec::Executor;
 

@@ -18,7 +18,8 @@ use sdtd_model::id::HostName;
 use sdtd_plan::check;
 use sdtd_plan::check::{CheckVerdict, ConnectionFailure, HostCheck, RequiredConnection};
 use sdtd_plan::cluster_view::cluster_view;
-use sdtd_plan::{ClusterView, InstanceView, PlanInput, planner};
+use sdtd_plan::{PlanInput, planner};
+use sdtd_plan_model::{ClusterView, InstanceView};
 
 use super::{Facts, Session, plan_failure};
 

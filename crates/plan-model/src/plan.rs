@@ -13,7 +13,7 @@ use sdtd_catalog::descriptor::{
 use sdtd_facts::{DirFact, PathClaim};
 use sdtd_model::event::Problem;
 use sdtd_model::id::{ClusterName, HostName, InstanceId, RoleName, ServiceName};
-use sdtd_model::security::{CertificateSpec, SecurityState};
+use sdtd_model::security::{CertificateSpec, SecurityState, format_rough_duration};
 
 use crate::job_model::JobChange;
 use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterChange};
@@ -448,6 +448,64 @@ pub enum UnitChange {
     Enable,
     /// It stops, and no longer starts at boot.
     Disable,
+}
+
+impl fmt::Display for Step {
+    /// Writes the step in a few words for people, such as `new file /etc/a`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::User { name } => write!(f, "user {name}"),
+            Self::Dir { path, .. } => write!(f, "folder {path}"),
+            Self::File {
+                path, before: None, ..
+            } => write!(f, "new file {path}"),
+            Self::File { path, .. } => write!(f, "file {path}"),
+            Self::Block {
+                path,
+                after: Some(_),
+                ..
+            } => write!(f, "block in {path}"),
+            Self::Block { path, .. } => write!(f, "remove the block from {path}"),
+            Self::Certificate { path, spec, .. } => write!(
+                f,
+                "new key and certificate {path}, valid for {}",
+                format_rough_duration(spec.life)
+            ),
+            Self::Sysctl { key, after, .. } => write!(f, "kernel setting {key}={after}"),
+            Self::Package { name, version, .. } => write!(f, "package {name} {version}"),
+            Self::Distribution { package, quiet, .. } => {
+                write!(f, "distribution package {package}")?;
+                match quiet.as_slice() {
+                    [] => Ok(()),
+                    units => write!(f, ", without starting {}", units.join(", ")),
+                }
+            }
+            Self::Link { path, to, .. } => write!(f, "link {path} to {to}"),
+            Self::Once { name, .. } => write!(f, "{name} (once)"),
+            Self::Unit { unit, to, .. } => write!(f, "{to} {unit}"),
+            Self::Remove { path, .. } => write!(f, "remove {path}"),
+            Self::RemoveEmpty { path } => write!(f, "remove {path} if it is empty"),
+            Self::GiveBack { path, .. } => {
+                write!(f, "empty {path} and keep it: it is older than the cluster")
+            }
+            Self::RemoveUser { name } => write!(f, "remove user {name}"),
+        }
+    }
+}
+
+impl fmt::Display for UnitChange {
+    /// Writes the change as a verb, such as `restart`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Start => "start",
+            Self::Stop => "stop",
+            Self::Restart => "restart",
+            Self::Reload => "reload",
+            Self::Adopt => "do not restart",
+            Self::Enable => "enable",
+            Self::Disable => "disable",
+        })
+    }
 }
 
 /// The cluster as probes and drivers see it: instances with their addresses and ports, and the probes of each role.

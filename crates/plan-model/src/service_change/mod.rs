@@ -15,8 +15,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use sdtd_catalog::DynamicKey;
-use sdtd_inventory::LoginPermissions;
 use sdtd_model::id::{InstanceId, LoginName, ServiceName};
+use sdtd_model::security::LoginPermissions;
 
 pub use replica_change::{
     MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle, ThrottledReplicas, format_bytes,

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_inventory::{DesiredJob, JobDefinition};
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
+use sdtd_model::{DesiredJob, JobDefinition};
 
 /// One submission of a job: its ID, its definition, and the saved state from which it starts.
 /// The engine keeps it alive until it ends; after that it never runs again.

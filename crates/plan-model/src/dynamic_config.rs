@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_model::id::InstanceId;
 
-use crate::model::ResourceChange;
+use crate::plan::ResourceChange;
 use crate::service_change::ServiceChange;
 
 pub use crate::service_change::DynamicConfig;
@@ -27,6 +27,12 @@ pub struct DynamicConfigDrift {
 }
 
 impl DynamicConfig {
+    /// Whether the running values may differ: the inventory sets a dynamic key, or the new files change one.
+    #[must_use]
+    pub fn may_differ(&self) -> bool {
+        !self.set_by_inventory.is_empty() || self.wanted != self.before
+    }
+
     /// Creates the change with which a driver gives this configuration to the running instance.
     #[must_use]
     pub fn to_change(&self, action: &DriverAction, text: &str) -> ResourceChange {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::model::{ClusterView, Plan, Step};
+use crate::plan::{ClusterView, Plan, Step};
 
 impl Plan {
     /// Multiplies the time limits of the waves, steps and roles of a plan. Hooks of probes get more time when they run.
@@ -39,7 +39,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::model::Wave;
+    use crate::plan::Wave;
 
     #[test]
     fn a_view_that_waves_share_is_multiplied_once_for_each() {
