@@ -23,11 +23,10 @@ const MOST_FILES: usize = 20_000;
 
 /// Hashes a local folder's files, adds them to the service and lists their paths in the setting; reports errors.
 /// They are named `<setting>/<path>`. The folder must be readable, have files, and not contain the inventory.
-/// `secrets_file`, the canonical path of the cluster's secrets file, is left out.
+/// The cluster's secrets file is left out.
 pub(super) fn read_folder_setting(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
-    secrets_file: Option<&Path>,
     service: &mut Service,
 ) {
     let Some(folder) = reader.read_path(&entry.node, "the folder") else {
@@ -46,6 +45,7 @@ pub(super) fn read_folder_setting(
         return;
     }
     let mut files = BTreeMap::new();
+    let secrets_file = reader.secrets_file.as_deref();
     let problem = match collect_files(&folder, "", secrets_file, &mut files) {
         Ok(()) if files.is_empty() => "has no files".to_owned(),
         Ok(()) => {

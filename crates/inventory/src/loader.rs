@@ -169,10 +169,7 @@ pub fn check_inventory(
         .map(|finding| finding.span)
         .collect();
     let known = findings.len();
-    let mut reader = InventoryReader {
-        context: *context,
-        findings,
-    };
+    let mut reader = InventoryReader::new(*context, findings);
     // From here on, apps are services like any other: in the tree, and in the catalog.
     let apps = apps::read_apps(&mut reader, &root);
     let catalog = apps.add_as_services(&mut reader, &mut root);
@@ -181,6 +178,7 @@ pub fn check_inventory(
             catalog: &catalog,
             ..*context
         },
+        secrets_file: security::find_secrets_file(context, &root),
         findings: reader.findings,
     };
     let mut cluster = read_cluster(&mut reader, &root);
@@ -225,8 +223,7 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
     let name = read_cluster_name(reader, root);
     let prefix = read_prefix(reader, root);
     let hosts = hosts::read_hosts(reader, root);
-    let secrets_file = security::find_secrets_file(&reader.context, root);
-    let mut services = services::read_services(reader, root, &hosts, secrets_file.as_deref());
+    let mut services = services::read_services(reader, root, &hosts);
     if let Some(prefix) = &prefix {
         for service in services.values_mut() {
             folder_setting::add_prefix_to_hashes(service, prefix);

@@ -25,10 +25,21 @@ pub struct ReadContext<'a> {
 /// Reads typed values from an inventory's YAML nodes, and collects an error for each invalid one, which gives `None`.
 pub(super) struct InventoryReader<'a> {
     pub(super) context: ReadContext<'a>,
+    /// The canonical path of the cluster's secrets file, if known. Folder settings leave this file out.
+    pub(super) secrets_file: Option<PathBuf>,
     pub(super) findings: Vec<Finding>,
 }
 
-impl InventoryReader<'_> {
+impl<'a> InventoryReader<'a> {
+    /// Creates a reader that adds to `findings` and knows no secrets file.
+    pub(super) fn new(context: ReadContext<'a>, findings: Vec<Finding>) -> Self {
+        Self {
+            context,
+            secrets_file: None,
+            findings,
+        }
+    }
+
     /// Adds an error or warning to those collected about the inventory.
     pub(super) fn add_finding(&mut self, finding: Finding) {
         self.findings.push(finding);

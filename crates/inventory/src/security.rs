@@ -149,21 +149,12 @@ pub fn find_secrets_source(text: &str, context: &ReadContext<'_>) -> Option<Secr
     {
         return None;
     }
-    read_secrets_source(
-        &mut InventoryReader {
-            context: *context,
-            findings,
-        },
-        &root,
-    )
+    read_secrets_source(&mut InventoryReader::new(*context, findings), &root)
 }
 
 /// Returns the canonical path of the cluster's secrets file; `None` if there is no such file. Reports nothing.
 pub(super) fn find_secrets_file(context: &ReadContext<'_>, root: &YamlNode) -> Option<PathBuf> {
-    let mut reader = InventoryReader {
-        context: *context,
-        findings: Vec::new(),
-    };
+    let mut reader = InventoryReader::new(*context, Vec::new());
     match read_secrets_source(&mut reader, root)? {
         SecretsSource::File(path) => path.canonicalize().ok(),
         SecretsSource::Command { .. } => None,

@@ -1,7 +1,6 @@
 //! Reads one service of the inventory, with the keys that its descriptor defines.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 
 use indexmap::IndexMap;
 use serde_json::Value as Json;
@@ -149,7 +148,6 @@ pub(super) fn read_service(
     reader: &mut InventoryReader<'_>,
     service_entry: &MapEntry,
     context: ServiceReadContext<'_>,
-    secrets_file: Option<&Path>,
 ) -> Service {
     let (node, span) = (&service_entry.node, service_entry.key_span);
     let (name, folder, hosts) = (context.name, context.folder, context.hosts);
@@ -188,7 +186,7 @@ pub(super) fn read_service(
     for entry in entries {
         let setting = folder.descriptor.settings.get(&entry.key);
         if setting.is_some_and(|setting| setting.kind == SettingKind::Folder) {
-            read_folder_setting(reader, entry, secrets_file, &mut service);
+            read_folder_setting(reader, entry, &mut service);
         }
     }
     let given = |key: &str| entries.iter().any(|entry| entry.key == key);

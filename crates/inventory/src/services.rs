@@ -1,7 +1,5 @@
 //! Reads `services:`, and adds and checks the dependencies of each service.
 
-use std::path::Path;
-
 use indexmap::IndexMap;
 
 use sdtd_catalog::descriptor::CountRule;
@@ -26,7 +24,6 @@ pub(super) fn read_services(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
     hosts: &HostMap,
-    secrets_file: Option<&Path>,
 ) -> ServiceMap {
     let catalog = reader.context.catalog;
     let known: Vec<_> = catalog.service_names().map(ServiceName::as_str).collect();
@@ -78,7 +75,7 @@ pub(super) fn read_services(
             continue;
         };
         let context = service::create_read_context(&name, folder, hosts, &entry.node);
-        let service = service::read_service(reader, entry, context, secrets_file);
+        let service = service::read_service(reader, entry, context);
         services.insert(name, service);
     }
     add_dependencies(reader, entries, &mut services);

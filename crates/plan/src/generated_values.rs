@@ -11,6 +11,7 @@ use sdtd_inventory::{Cluster, Service};
 use sdtd_model::digest::uuid_from_text;
 use sdtd_model::id::{HostName, ServiceName, is_name_suffix};
 
+use crate::host_paths::name_prefix;
 use crate::secret_settings::{fixed_secret_entries, secret_settings};
 
 /// Returns a copy of the cluster with its IDs and secrets filled in: recorded, from the inventory, or made from `seed`.
@@ -29,8 +30,7 @@ pub fn with_generated_values(
         let settings = &mut completed.services[secret.service].settings;
         settings.insert(secret.name.to_owned(), Json::from(value));
     }
-    let prefix = cluster.prefix.as_ref();
-    let prefix = prefix.map_or_else(String::new, |prefix| format!("{prefix}-"));
+    let prefix = name_prefix(cluster);
     for (name, service) in &mut completed.services {
         let roles = catalog
             .service_folder(name)
@@ -146,6 +146,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::setup_tests::load_with_service;
     use sdtd_facts::{HostRecord, RECORD_FORMAT};
     use sdtd_model::id::CpuArchitecture;
 
@@ -210,18 +211,11 @@ mod tests {
 
     #[test]
     fn a_value_that_was_used_also_wins_in_a_cluster_with_a_prefix() {
-        let folder = tempfile::Builder::new().prefix("log").tempdir().unwrap();
-        let service = folder.path().join("log");
-        std::fs::create_dir(&service).unwrap();
         let descriptor = "{ title: Log, versions: { '1': {} }, \
             settings: { id: { type: uuid, help: its ID, fixed: true } }, \
             roles: { broker: { count: everywhere, run: { command: [/bin/log] } } } }";
-        std::fs::write(service.join("service.yaml"), descriptor).unwrap();
-        let catalog = Catalog::load(std::slice::from_ref(&service)).unwrap();
         let text = "{ cluster: c, prefix: blue, hosts: { a: a.local, b: b.local, c: c.local }, services: { log: {} } }";
-        let path = service.join("inventory");
-        let loaded = sdtd_inventory::load_inventory(&path, Some(text), &catalog, &BTreeMap::new());
-        let cluster = loaded.unwrap().cluster;
+        let (cluster, catalog) = load_with_service(text, "log", descriptor);
 
         let mut formatted = host("c", "new", false);
         let marker = "/var/lib/sdtd/c/units/blue-log-broker/once-format";

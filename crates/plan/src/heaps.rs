@@ -186,6 +186,7 @@ fn shrunk_heap(need: &HeapDemand, usual_sum: u64, minimum_sum: u64, room_mb: u64
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::setup_tests::load_with_service;
 
     fn heaps(needs: &[(u64, u64)], room: u64) -> Vec<u64> {
         let needs = needs.iter().map(|(usual, least)| HeapDemand {
@@ -219,20 +220,12 @@ mod tests {
     #[test]
     fn a_32_bit_host_limits_a_heap_but_not_below_its_minimum() {
         for (min, max, expected) in [(256, 512, 512), (256, 4096, 1024), (1536, 4096, 1536)] {
-            let folder = tempfile::Builder::new().prefix("log").tempdir().unwrap();
-            let service = folder.path().join("log");
-            std::fs::create_dir(&service).unwrap();
             let descriptor = "{ title: Log, versions: { '1': {} }, \
                 roles: { broker: { count: everywhere, run: { command: [/bin/log] }, \
                 memory: { heap: { percent: 50, LIMITS }, overhead: 8 } } } }";
             let descriptor = descriptor.replace("LIMITS", &format!("min: {min}, max: {max}"));
-            std::fs::write(service.join("service.yaml"), descriptor).unwrap();
-            let catalog = Catalog::load(std::slice::from_ref(&service)).unwrap();
             let text = "{ cluster: c, hosts: { a: a.local }, services: { log: {} } }";
-            let path = service.join("inventory");
-            let loaded =
-                sdtd_inventory::load_inventory(&path, Some(text), &catalog, &BTreeMap::new());
-            let cluster = loaded.unwrap().cluster;
+            let (cluster, catalog) = load_with_service(text, "log", &descriptor);
 
             let id: InstanceId = "log.broker@a".parse().unwrap();
             let host_facts = HostFacts::bare("a", CpuArchitecture::Armhf, 4096);

@@ -18,13 +18,19 @@ pub fn is_within(path: &str, folder: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
+/// Returns the prefix of the names of a cluster's folders, links, units and users, with a dash; usually empty.
+pub(super) fn name_prefix(cluster: &Cluster) -> String {
+    let prefix = cluster.prefix.as_ref();
+    prefix.map_or_else(String::new, |prefix| format!("{prefix}-"))
+}
+
 /// The paths that sdtd uses on one host for one cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostPaths {
     /// The root folder of a local host, before every path; empty on a real host.
     pub root: String,
     cluster: ClusterName,
-    /// The prefix of the names of the cluster's folders, links and units, with a dash; usually empty.
+    /// The cluster's [`name_prefix`].
     prefix: String,
 }
 
@@ -42,11 +48,7 @@ impl HostPaths {
         Self {
             root,
             cluster: cluster.name.clone(),
-            prefix: cluster
-                .prefix
-                .as_ref()
-                .map(|p| format!("{p}-"))
-                .unwrap_or_default(),
+            prefix: name_prefix(cluster),
         }
     }
 

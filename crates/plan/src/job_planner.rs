@@ -204,14 +204,12 @@ fn waves_of_changes(title: &str, jobs: Vec<JobChange>) -> Vec<Wave> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
-    use sdtd_catalog::Catalog;
     use sdtd_plan_model::job_model::{JobRecord, JobRun, JobStatus};
     use serde_json::json;
 
     use super::*;
     use crate::planner::assumed_facts;
+    use crate::setup_tests::load_with_service;
 
     /// Returns the texts of the changes for an inventory with the job `kept` on version 2 of its engine. The hosts
     /// have `version`, and the jobs `kept` and `removed` in `state`; without a state, the engine does not answer.
@@ -220,24 +218,10 @@ mod tests {
         state: Option<JobState>,
         parallelism: u16,
     ) -> Result<Vec<String>, PlanError> {
-        let folder = tempfile::Builder::new().prefix("mill").tempdir().unwrap();
-        let service = folder.path().join("mill");
-        std::fs::create_dir(&service).unwrap();
-        std::fs::write(
-            service.join("service.yaml"),
-            "{ title: Mill, versions: { '2': {} }, jobs: { agent: a, files: { yaml: {} } } }",
-        )
-        .unwrap();
-        let catalog = Catalog::load(std::slice::from_ref(&service)).unwrap();
+        let descriptor =
+            "{ title: Mill, versions: { '2': {} }, jobs: { agent: a, files: { yaml: {} } } }";
         let text = "{ cluster: c, hosts: { a: a.local }, services: { mill: {} }, jobs: { kept: { file: service.yaml } } }";
-        let cluster = sdtd_inventory::load_inventory(
-            &service.join("inventory"),
-            Some(text),
-            &catalog,
-            &BTreeMap::new(),
-        )
-        .unwrap()
-        .cluster;
+        let (cluster, catalog) = load_with_service(text, "mill", descriptor);
         let mut facts = assumed_facts(&cluster);
         let record = json!({ "format": 1, "cluster": "c", "host": "a", "versions": { "mill": version },
             "placement": {}, "numbers": {}, "fixed": {}, "owns": [], "data": [], "units": [] });

@@ -61,6 +61,8 @@ mod scaling_stages;
 pub mod secret_settings;
 pub mod security_notes;
 pub mod security_steps;
+#[cfg(test)]
+mod setup_tests;
 mod shared_values;
 mod shell_profile;
 mod stage_planner;
