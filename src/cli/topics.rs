@@ -19,6 +19,7 @@ use super::elect::ElectArgs;
 use super::inventory_arg::InventoryOption;
 use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, UnreachablePolicy};
+use super::topic_lookup::take_topic;
 use super::{GlobalArgs, InventoryArg, output_error};
 
 /// Arguments of `sdtd topics`: only its subcommand, which is list, describe, create, alter, delete, elect or apply.
@@ -318,7 +319,7 @@ fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFail
 }
 
 /// Creates or alters topics to match `wanted`: shows the changes, asks, and applies them under the cluster's lock.
-/// It refuses if the needed changes differ, or can't be determined, once the user has answered.
+/// It refuses if the needed changes differ, or can't be determined, once it has the lock.
 async fn confirm_and_change_topics(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -341,14 +342,13 @@ async fn confirm_and_change_topics(
     }
     super::deploy::ask_to_continue(global, run).await?;
     let lock = run.acquire_lock(global).await?;
-    if !global.yes {
-        let now = topics
-            .compare_topics(service.driver_request(), &wanted)
-            .await;
-        if let Err(problem) = check_same_changes(&changes, now) {
-            lock.release().await;
-            return Err(CommandFailure::new(FailureKind::Refused, problem));
-        }
+    // The topics may have changed while the question was open, or while this run waited for the lock.
+    let now = topics
+        .compare_topics(service.driver_request(), &wanted)
+        .await;
+    if let Err(problem) = check_same_changes(&changes, now) {
+        lock.release().await;
+        return Err(CommandFailure::new(FailureKind::Refused, problem));
     }
     let mut done = Ok(());
     for change in &changes {
@@ -369,9 +369,9 @@ async fn confirm_and_change_topics(
 }
 
 /// Fails unless a second comparison of the topics has succeeded and found the changes that were shown.
-fn check_same_changes(
-    shown: &[ResourceChange],
-    compared: Result<Vec<ResourceChange>, Problem>,
+fn check_same_changes<T: PartialEq>(
+    shown: &[T],
+    compared: Result<Vec<T>, Problem>,
 ) -> Result<(), Problem> {
     let needed = compared?;
     if needed.as_slice() == shown {
@@ -382,29 +382,48 @@ fn check_same_changes(
 }
 
 /// Shows which topics will be deleted, asks the user, and deletes them under the cluster's lock.
+/// It refuses if a topic is gone, or has another number of partitions, once it has the lock.
 async fn confirm_and_delete_topics(
     global: &GlobalArgs,
     run: &CommandRun,
     service: &ServiceHandle,
     names: &[String],
 ) -> Result<(), CommandFailure> {
-    for name in names {
-        let topic = service.find_topic(name).await?;
-        let line = format!(
-            "delete {name}: {} partitions and all messages in them",
-            topic.partitions.len()
-        );
-        print_planned_change(global, &line)?;
+    let lines = describe_deletions(service, names).await?;
+    for line in &lines {
+        print_planned_change(global, line)?;
     }
     super::deploy::ask_to_continue(global, run).await?;
     let topics = service.driver.require_topics()?;
     let lock = run.acquire_lock(global).await?;
+    let now = describe_deletions(service, names).await;
+    if let Err(problem) = check_same_changes(&lines, now) {
+        lock.release().await;
+        return Err(CommandFailure::new(FailureKind::Refused, problem));
+    }
     let done = topics.delete_topics(service.driver_request(), names).await;
     lock.release().await;
     done?;
     let document = json!({ "v": SCHEMA, "deleted": names });
     let count = report::count_noun(names.len(), "topic");
     print_outcome(global, &document, &format!("{count} deleted."))
+}
+
+/// Fetches the topics, and returns a line for each that says what is deleted; fails if one does not exist.
+async fn describe_deletions(
+    service: &ServiceHandle,
+    names: &[String],
+) -> Result<Vec<String>, Problem> {
+    let topics = service.driver.require_topics()?;
+    let existing = topics.list_topics(service.driver_request()).await?;
+    let mut lines = Vec::new();
+    for name in names {
+        let count = take_topic(existing.clone(), name)?.partitions.len();
+        lines.push(format!(
+            "delete {name}: {count} partitions and all messages in them"
+        ));
+    }
+    Ok(lines)
 }
 
 /// Prints a change that the user is about to confirm; with `--json` as a note on standard error.
@@ -442,9 +461,10 @@ mod tests {
 
     #[test]
     fn a_failed_second_comparison_stops_the_changes() {
-        assert_eq!(check_same_changes(&[], Ok(Vec::new())), Ok(()));
+        let none: &[ResourceChange] = &[];
+        assert_eq!(check_same_changes(none, Ok(Vec::new())), Ok(()));
         let problem = Problem::new(ErrorCode::TopicChangeRefused, "too many partitions");
-        assert_eq!(check_same_changes(&[], Err(problem.clone())), Err(problem));
+        assert_eq!(check_same_changes(none, Err(problem.clone())), Err(problem));
     }
 
     #[test]

@@ -191,3 +191,41 @@ fn report_check(events: &EventSink, check: &VerifyCheck, answer: ProbeAnswer) ->
     });
     has_passed
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use sdtd_driver::DriverRegistry;
+    use sdtd_host::ConnectedHosts;
+    use sdtd_security::ClusterSecrets;
+
+    #[tokio::test(start_paused = true)]
+    async fn patience_multiplies_the_time_for_which_a_check_is_repeated() {
+        let member = json!({ "id": "log.broker@a", "address": "", "local_address": "", "ports": {},
+            "version": "", "unit": "", "log": "", "hooks": "", "env": {} });
+        let role = json!({ "role": { "service": "log", "role": "broker" }, "status": {},
+            "verify": [], "ready": [], "ready_within": 20, "stop_within": 10 });
+        let view = json!({ "cluster": "c", "members": [member], "roles": [role], "roots": {},
+            "verify": [] });
+        let mut view: ClusterView = serde_json::from_value(view).unwrap();
+        // The instance has no such port, so the answer is always "not yet".
+        view.roles[0].verify = vec![Probe::Tcp("client".to_owned())];
+        let prober = Prober::new(
+            Arc::new(view),
+            ConnectedHosts::default(),
+            DriverRegistry::default(),
+            ClusterSecrets::default(),
+        );
+
+        for (patience, seconds) in [(1, 30), (3, 90)] {
+            let prober = prober.clone().with_patience(patience);
+            let began = Instant::now();
+            assert!(!verify_cluster(&prober, &EventSink::discarding()).await);
+            assert_eq!(began.elapsed().as_secs(), seconds);
+        }
+    }
+}

@@ -20,7 +20,12 @@ fn sdtd(home: &Path, words: &[&str]) -> Ran {
 
 /// Locks a host of the cluster `c` as a run on another machine would; returns the file that names the owner.
 pub fn lock_host(home: &Path, host: &str, run: &str) -> PathBuf {
-    let folder = home.join(format!("local/c/{host}/var/lib/sdtd/c/lock"));
+    write_lock_owner(&home.join(format!("local/c/{host}/var/lib/sdtd/c")), run)
+}
+
+/// Writes the lock of a run on another machine into a host's state folder; returns the file that names the owner.
+pub fn write_lock_owner(state_folder: &Path, run: &str) -> PathBuf {
+    let folder = state_folder.join("lock");
     let owner = LockOwner {
         machine: "elsewhere".to_owned(),
         ..LockOwner::current_process(run)

@@ -100,12 +100,16 @@ pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport
             verdict: None,
         },
     };
-    if let Err(reason) = target::suitable_targets(context, drill).await {
-        drill_run.report.ended = DrillOutcome::NotHere;
-        context.report_outcome(drill, "target", Outcome::Skipped { reason });
-        return drill_run.report;
-    }
-    let done = drill_run.run_phases().await;
+    let done = match target::suitable_targets(context, drill).await {
+        Ok(_) => drill_run.run_phases().await,
+        Err(problem) if problem.code == Some(ErrorCode::NoDrillTarget) => {
+            let reason = problem.cause;
+            drill_run.report.ended = DrillOutcome::NotHere;
+            context.report_outcome(drill, "target", Outcome::Skipped { reason });
+            return drill_run.report;
+        }
+        Err(problem) => Err(problem),
+    };
     drill_run.clean_up(done).await;
     let mut report = drill_run.report;
     report.took_ms = elapsed_ms(began);

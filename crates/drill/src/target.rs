@@ -30,56 +30,61 @@ pub fn candidate_targets<'a>(view: &'a ClusterView, drill: &DrillSpec) -> Vec<&'
 /// Returns the members of the drill's roles (for a full disk, those with their own disk), or why the drill can't run.
 ///
 /// # Errors
-/// Why there are none.
+/// `NoDrillTarget` when there are none; another code when a host can't be asked about its disks.
 pub async fn suitable_targets<'a>(
     context: &'a DrillContext,
     drill: &DrillSpec,
-) -> Result<Vec<&'a InstanceView>, String> {
+) -> Result<Vec<&'a InstanceView>, Problem> {
     let all = candidate_targets(&context.prober.view, drill);
     let is_local = |m: &&InstanceView| context.places.get(&m.id.host).is_none_or(|p| p.pidfiles);
     if all.is_empty() {
-        return Err("this cluster has no instance of these roles".to_owned());
+        let why = "this cluster has no instance of these roles";
+        return Err(Problem::new(ErrorCode::NoDrillTarget, why));
     }
     if drill.fault == FaultSpec::CutNetwork && all.iter().all(is_local) {
         let why = "the network of local hosts can't be cut";
-        return Err(why.to_owned());
+        return Err(Problem::new(ErrorCode::NoDrillTarget, why));
     }
     if drill.fault == FaultSpec::KillMove {
-        replication_factors(all.len()).map_err(|problem| problem.cause)?;
+        replication_factors(all.len())?;
     }
     if drill.fault != FaultSpec::DiskFull {
         return Ok(all);
     }
-    let asked = all.into_iter().map(|member| async move {
-        let has = context
-            .drill_host(&member.id.host)?
-            .has_own_disk(&member.id.to_string())
-            .await;
-        has.is_ok_and(|has| has).then_some(member)
-    });
-    let fit: Vec<&InstanceView> = join_all(asked).await.into_iter().flatten().collect();
+    let answers = join_all(all.iter().map(|member| has_own_disk(context, member))).await;
+    let mut fit = Vec::new();
+    for (member, answer) in all.into_iter().zip(answers) {
+        if answer? {
+            fit.push(member);
+        }
+    }
     if fit.is_empty() {
-        return Err(
-            "no instance has its data on a separate disk, and other disks are never filled"
-                .to_owned(),
-        );
+        let why = "no instance has its data on a separate disk, and other disks are never filled";
+        return Err(Problem::new(ErrorCode::NoDrillTarget, why));
     }
     Ok(fit)
+}
+
+/// Asks a member's host whether the member has its data on a separate disk; fails if the host can't be asked.
+async fn has_own_disk(context: &DrillContext, member: &InstanceView) -> Result<bool, Problem> {
+    let Some(host) = context.drill_host(&member.id.host) else {
+        let cause = format!("{} is not connected", member.id.host);
+        return Err(Problem::new(ErrorCode::HostUnreachable, cause));
+    };
+    host.has_own_disk(&member.id.to_string()).await
 }
 
 /// Chooses the member that a drill targets, such as a leader; fails if there is none within 30 seconds.
 ///
 /// # Errors
-/// When no member is suitable, or none matches the selector in time.
+/// When a host can't be asked, no member is suitable, or none matches the selector in time.
 pub async fn choose_target(
     context: &DrillContext,
     drill: &DrillSpec,
     topic: &str,
 ) -> Result<InstanceView, Problem> {
     let began = Instant::now();
-    let all = suitable_targets(context, drill)
-        .await
-        .map_err(|cause| Problem::new(ErrorCode::NoDrillTarget, cause))?;
+    let all = suitable_targets(context, drill).await?;
     loop {
         let found = match &drill.target.which {
             MemberSelector::Any => all.first().copied(),

@@ -9,6 +9,7 @@ pub mod bench;
 mod commands;
 mod cuts;
 mod data;
+mod drills;
 mod driver;
 mod ensemble;
 mod file;

@@ -23,7 +23,8 @@ use std::sync::{Mutex, OnceLock};
 
 use crate::golden::tell;
 use crate::lab::chance::Chance;
-use crate::lab::laptop::{Laptop, run_for, text};
+use crate::lab::laptop::{Laptop, Running, run_for, text};
+use crate::unconfirmed::write_lock_owner;
 
 /// An address that another run, another test, another clone and a user's own cluster do not have.
 fn address(host: u32, network: u32) -> String {
@@ -245,6 +246,7 @@ fn a_cluster_from_nothing_to_nothing() {
     laptop.run(&["verify"]).expect(0);
     laptop.run(&["topics", "describe", "kept"]).expect(0);
     use_the_tools(&laptop, &first_address(&path));
+    refuse_outdated_topic_changes(&laptop, &first_address(&path));
 
     look_around(&laptop);
 
@@ -270,6 +272,31 @@ fn a_cluster_from_nothing_to_nothing() {
     assert!(processes(&laptop).is_empty());
     assert!(!laptop.path("local/tried/n1/var").exists());
     drop(cleared);
+}
+
+/// Checks that a command with `--yes` refuses if its topic changes while it waits for the lock.
+fn refuse_outdated_topic_changes(laptop: &Laptop, address: &str) {
+    laptop.run(&["topics", "create", "late", "--yes"]).expect(0);
+    let grow = format!("kafka-topics.sh --bootstrap-server {address}:9092 --alter --topic late");
+    for (command, partitions) in [("alter late --partitions 4", 2), ("delete late", 3)] {
+        let owners = ["n1", "n2", "n3"].map(|host| {
+            let state_folder = laptop.path(&format!("local/tried/{host}/var/lib/sdtd/tried"));
+            write_lock_owner(&state_folder, "other")
+        });
+        let shown = laptop.write("shown", "");
+        let script = format!("exec sdtd topics {command} --yes --lock-wait 600 >shown");
+        let mut waiting = Running::start(&mut laptop.shell(&script));
+        waiting.until("the change is shown", || {
+            std::fs::read_to_string(&shown).is_ok_and(|lines| lines.contains("partitions"))
+        });
+        tool(laptop, &format!("{grow} --partitions {partitions}"));
+        for owner in owners {
+            std::fs::remove_file(owner).unwrap();
+        }
+        let refused = waiting.wait(600).expect(6);
+        refused.says(&["SDTD-PLAN-01", "nothing was changed"]);
+    }
+    laptop.run(&["topics", "delete", "late", "--yes"]).expect(0);
 }
 
 /// What operators look at: logs, hosts, earlier runs.

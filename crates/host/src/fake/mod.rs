@@ -468,7 +468,7 @@ impl FakeHost {
         running_host(&self.lock_cluster(), &self.host).map(|_| ())
     }
 
-    /// Fakes a script by its text: reboots the host, prints its boot count or a damaged file, or fails; else exits 0.
+    /// Fakes a script by its text: reboots, times out, prints the boot count or a damaged file, or fails; else exits 0.
     ///
     /// # Errors
     /// When the host is off, or its commands are cut off.
@@ -486,8 +486,14 @@ impl FakeHost {
                 state.reboot();
                 return Err(cut_link_error());
             }
+            if script.contains("\nsleep infinity\n") {
+                return Ok(Some(124));
+            }
             if script.contains("boot_id") {
                 line(&format!("@boot {}", state.boots));
+            }
+            if script.contains("\nexit 124\n") {
+                return Ok(Some(124));
             }
             if script.contains("\nfalse\n") {
                 line("it did not work");

@@ -206,9 +206,10 @@ impl Session {
                 "its services were started again; the remaining hosts were not maintained",
             ))
         };
+        // A timeout kills the script before it prints the boot state. Otherwise the exit code is the command's own.
+        let has_timed_out = after.is_none() && matches!(ended, Ok(Some(TIMED_OUT)));
         let rebooted = match &ended {
-            // A command that timed out was killed before the script could print the boot state.
-            Ok(code) if after == Some(false) || *code == Some(TIMED_OUT) => false,
+            Ok(_) if after == Some(false) || has_timed_out => false,
             Ok(_) => {
                 self.wait_for_return(host, remote, &before, RebootExpectation::Certain, task)
                     .await?
@@ -221,7 +222,7 @@ impl Session {
         };
         match ended {
             Ok(Some(0)) => Ok(()),
-            Ok(Some(TIMED_OUT)) => {
+            Ok(_) if has_timed_out => {
                 let within = task.within.as_secs();
                 Err(command_failure(format!(
                     "{host}: `{}` took longer than {within} s",
