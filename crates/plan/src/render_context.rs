@@ -244,6 +244,14 @@ impl<'a> RenderContext<'a> {
         })
     }
 
+    /// Returns the inventory's entry and the facts of each reachable host that it lists, in its order.
+    pub fn listed_hosts_with_facts(&self) -> Vec<(&'a Host, &'a HostFacts)> {
+        self.cluster
+            .listed_hosts()
+            .filter_map(|(name, host)| Some((host, self.facts.get(name)?)))
+            .collect()
+    }
+
     /// Returns the views of all instances that the cluster will have.
     pub fn planned_instances(&self) -> impl Iterator<Item = &InstanceView> {
         let placed = self.placed_instances().iter();

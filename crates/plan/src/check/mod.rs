@@ -22,11 +22,14 @@ pub use foreign_things::OWNERSHIP;
 pub use marked_blocks::damaged_block_checks;
 use serde::Serialize;
 
+use sdtd_facts::HostFacts;
+use sdtd_inventory::Host;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
+use crate::parallel::parallel_map;
 use crate::preflight_fixes::PreflightFix;
 use crate::render_context::RenderContext;
 
@@ -119,27 +122,37 @@ impl HostCheck {
 /// Connections between hosts are tested separately.
 #[must_use]
 pub fn all_checks(context: &RenderContext<'_>, desired: &[DesiredInstance]) -> Vec<HostCheck> {
-    let mut all = Vec::new();
-    for (name, host) in context.cluster.listed_hosts() {
-        if let Some(facts) = context.facts.get(name) {
-            all.push(foreign_things::ownership_check(
-                context, host, facts, desired,
-            ));
-            all.extend(system::system_checks(context, host, facts, desired));
-            all.extend(name_resolution::name_resolution_checks(
-                context, host, facts, desired,
-            ));
-            all.extend(ports_and_memory::port_checks(context, host, facts, desired));
-            all.push(ports_and_memory::memory_check(context, name, desired));
-            all.extend(exposed_secrets::exposed_secret_checks(
-                context, name, desired,
-            ));
-        }
-    }
+    let hosts = context.listed_hosts_with_facts();
+    let by_host = parallel_map(&hosts, |(host, facts)| {
+        host_checks(context, host, facts, desired)
+    });
+    let mut all: Vec<HostCheck> = by_host.into_iter().flatten().collect();
     all.extend(damaged_block_checks(context.cluster, context.facts));
     all.extend(private_addresses::private_address_checks(context));
     all.extend(clocks_and_copies::cluster_checks(context));
     all.extend(outside_access::outside_access_checks(context));
+    all
+}
+
+/// Checks one host's facts: things in the way, the system, name resolution, ports, memory and exposed secrets.
+fn host_checks(
+    context: &RenderContext<'_>,
+    host: &Host,
+    facts: &HostFacts,
+    desired: &[DesiredInstance],
+) -> Vec<HostCheck> {
+    let mut all = vec![foreign_things::ownership_check(
+        context, host, facts, desired,
+    )];
+    all.extend(system::system_checks(context, host, facts, desired));
+    all.extend(name_resolution::name_resolution_checks(
+        context, host, facts, desired,
+    ));
+    all.extend(ports_and_memory::port_checks(context, host, facts, desired));
+    all.push(ports_and_memory::memory_check(context, &host.name, desired));
+    all.extend(exposed_secrets::exposed_secret_checks(
+        context, &host.name, desired,
+    ));
     all
 }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sdtd_catalog::DynamicKeys;
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_facts::{HostFacts, HostRecord};
+use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::move_records::format_move_records;
 use sdtd_plan_model::{FolderClaim, Step};
@@ -16,7 +17,7 @@ use crate::parallel;
 use crate::plan_input::PlanError;
 use crate::role_moves;
 use crate::secret_settings::{
-    restore_secret_values, secret_settings, secrets_file_text, secrets_of_hosts,
+    SecretSetting, restore_secret_values, secret_settings, secrets_file_text, secrets_of_hosts,
 };
 
 use super::stage_context::StageContext;
@@ -44,68 +45,93 @@ pub fn push_host_preparation(
         let texts: Vec<&str> = files.map(|file| file.text.as_str()).collect();
         restore_secret_values(&mut secrets, &stored, &texts);
     }
+    let files = StateFiles {
+        records,
+        secrets: &secrets,
+        moves: &moves,
+    };
+    let hosts = stage.context.listed_hosts_with_facts();
+    let prepared = parallel::parallel_map(&hosts, |(host, facts)| {
+        preparation_steps(stage, files, host, facts)
+    });
     let mut batches = Vec::new();
-    for (name, host) in cluster.listed_hosts() {
-        let Some(facts) = stage.context.facts.get(name) else {
-            continue;
-        };
-        let paths = HostPaths::new(cluster, host);
-        let root = system_file_owner(&paths);
-        let mut steps = StepCollector::default();
-        // Whoever takes the lock cleans this folder; the plan only shows it.
-        let path = paths.relay_folder();
-        let is_left = facts.dirs.contains_key(&path);
-        steps
-            .steps
-            .extend(is_left.then_some(Step::RemoveEmpty { path }));
-        steps.add_folder(facts, &sdtd_folder(paths.state_folder()), root.as_ref());
-        if let Some(ledger) = facts.ledger.as_ref().filter(|_| facts.is_ledger_derived) {
-            let file = DesiredFile {
-                is_internal: false,
-                ..sdtd_file(paths.ledger_file(), ledger.to_text())
-            };
-            steps.add_file(facts, &file, root.as_ref());
-        }
-        // Before the record, which says that the secrets exist.
-        if let Some(text) = secrets_file_text(&secrets, &paths, facts) {
-            let file = DesiredFile {
-                mode: "0600".to_owned(),
-                ..sdtd_file(paths.secrets_file(), text)
-            };
-            steps.add_file(facts, &file, root.as_ref());
-        }
-        if let Some(text) = records.get(name) {
-            let file = sdtd_file(paths.record_file(), text.clone());
-            steps.add_file(facts, &file, root.as_ref());
-        }
-        let services = services_on(stage, name);
-        for service in &services {
-            let user = stage.context.system_user(host, service);
-            steps.add_user(facts, user.as_ref().filter(|user| *user != "root"));
-        }
-        for folder in [paths.package_store(), paths.incoming_folder()] {
-            steps.add_folder(facts, &sdtd_folder(folder), root.as_ref());
-        }
-        if stage.stage.is_final() && !moves.is_empty() {
-            let now = facts.files.get(&paths.moves_file());
-            let text = role_moves::keep_earlier_move_records(&moves, now);
-            let file = sdtd_file(paths.moves_file(), text);
-            steps.add_file(facts, &file, root.as_ref());
-        }
-        push_hooks(stage, &services, &paths, facts, &mut steps);
-        let mut block = Vec::new();
-        for service in &services {
-            block.extend(stage.context.profile_block(host, service)?);
-        }
-        // The shell can only have one cluster's variables: a cluster that lives beside others sets none.
-        let has_block = !block.is_empty() && cluster.prefix.is_none();
-        let block = has_block.then(|| block.join("\n"));
-        steps.add_block(facts, &paths.profile_file(), &paths.block_name(), block);
-        batches.extend(found.batch_on(name, steps));
+    for ((host, _), steps) in hosts.iter().zip(prepared) {
+        batches.extend(found.batch_on(&host.name, steps?));
     }
     let kind = OperationKind::PrepareHosts;
     found.push(Operation::on_hosts(kind, "prepare hosts", batches));
     Ok(())
+}
+
+/// The contents of the files in which hosts keep the cluster's state: records, secrets and unfinished data moves.
+#[derive(Clone, Copy)]
+struct StateFiles<'a> {
+    records: &'a RecordTexts,
+    secrets: &'a [SecretSetting<'a>],
+    moves: &'a str,
+}
+
+/// Collects the steps that give one host its users, folders, state files, hooks and login profile.
+fn preparation_steps(
+    stage: &StageContext<'_>,
+    files: StateFiles<'_>,
+    host: &Host,
+    facts: &HostFacts,
+) -> Result<StepCollector, PlanError> {
+    let (cluster, name) = (stage.context.cluster, &host.name);
+    let paths = HostPaths::new(cluster, host);
+    let root = system_file_owner(&paths);
+    let mut steps = StepCollector::default();
+    // Whoever takes the lock cleans this folder; the plan only shows it.
+    let path = paths.relay_folder();
+    let is_left = facts.dirs.contains_key(&path);
+    steps
+        .steps
+        .extend(is_left.then_some(Step::RemoveEmpty { path }));
+    steps.add_folder(facts, &sdtd_folder(paths.state_folder()), root.as_ref());
+    if let Some(ledger) = facts.ledger.as_ref().filter(|_| facts.is_ledger_derived) {
+        let file = DesiredFile {
+            is_internal: false,
+            ..sdtd_file(paths.ledger_file(), ledger.to_text())
+        };
+        steps.add_file(facts, &file, root.as_ref());
+    }
+    // Before the record, which says that the secrets exist.
+    if let Some(text) = secrets_file_text(files.secrets, &paths, facts) {
+        let file = DesiredFile {
+            mode: "0600".to_owned(),
+            ..sdtd_file(paths.secrets_file(), text)
+        };
+        steps.add_file(facts, &file, root.as_ref());
+    }
+    if let Some(text) = files.records.get(name) {
+        let file = sdtd_file(paths.record_file(), text.clone());
+        steps.add_file(facts, &file, root.as_ref());
+    }
+    let services = services_on(stage, name);
+    for service in &services {
+        let user = stage.context.system_user(host, service);
+        steps.add_user(facts, user.as_ref().filter(|user| *user != "root"));
+    }
+    for folder in [paths.package_store(), paths.incoming_folder()] {
+        steps.add_folder(facts, &sdtd_folder(folder), root.as_ref());
+    }
+    if stage.stage.is_final() && !files.moves.is_empty() {
+        let now = facts.files.get(&paths.moves_file());
+        let text = role_moves::keep_earlier_move_records(files.moves, now);
+        let file = sdtd_file(paths.moves_file(), text);
+        steps.add_file(facts, &file, root.as_ref());
+    }
+    push_hooks(stage, &services, &paths, facts, &mut steps);
+    let mut block = Vec::new();
+    for service in &services {
+        block.extend(stage.context.profile_block(host, service)?);
+    }
+    // The shell can only have one cluster's variables: a cluster that lives beside others sets none.
+    let has_block = !block.is_empty() && cluster.prefix.is_none();
+    let block = has_block.then(|| block.join("\n"));
+    steps.add_block(facts, &paths.profile_file(), &paths.block_name(), block);
+    Ok(steps)
 }
 
 /// Adds the steps that write the hook scripts which these services use to a host, where they are missing or differ.
