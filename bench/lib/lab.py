@@ -3,6 +3,7 @@
 import fcntl
 import os
 import socket
+import struct
 import subprocess
 import sys
 import time
@@ -71,6 +72,21 @@ def wait_for(host, port):
         except OSError:
             time.sleep(0.1)
     sys.exit(f"bench: {host}:{port} does not open")
+
+
+def create_offsets_topic():
+    """Asks for a consumer group's coordinator until there is one, which makes Kafka create `__consumer_offsets`."""
+    # FindCoordinator (key 10), version 0, without a client ID, for the group `b`.
+    request = struct.pack(">hhihh", 10, 0, 1, -1, 1) + b"b"
+    until = time.monotonic() + 120
+    while time.monotonic() < until:
+        with socket.create_connection((address(HOSTS[0]), 9092), timeout=30) as broker:
+            broker.sendall(struct.pack(">i", len(request)) + request)
+            _size, _request_id, error = struct.unpack(">iih", broker.makefile("rb").read(10))
+        if error == 0:
+            return
+        time.sleep(0.2)
+    sys.exit("bench: no broker coordinates consumer groups")
 
 
 def plain_ssh(hosts=HOSTS, config=None, forks=32):
