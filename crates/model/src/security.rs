@@ -1,5 +1,5 @@
-//! The public part of a cluster's security: its phase, authorities, certificates, permissions and secrets source.
-//! Nothing here is secret. Times are seconds since 1970. See `docs/design/security.md`.
+//! A cluster's security: its phase, authorities, certificates and permissions, and where its secrets are kept.
+//! No keys are here. Times are seconds since 1970. See `docs/design/security.md`.
 
 use std::collections::BTreeSet;
 use std::fmt;
