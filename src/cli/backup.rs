@@ -38,7 +38,10 @@ pub struct BackupArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(global: &GlobalArgs, args: &BackupArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_backup_command(
+    global: &GlobalArgs,
+    args: &BackupArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     if let Some(location) = &args.list {
         let run = begin_silent_run(global, opened, "backup").await?;

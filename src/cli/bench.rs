@@ -112,7 +112,10 @@ impl BenchArgs {
 ///
 /// # Errors
 /// When a broker is down, a disk could fill up, or the load fails. A rate that is not reached is no error.
-pub(crate) async fn run(global: &GlobalArgs, args: &BenchArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_bench_command(
+    global: &GlobalArgs,
+    args: &BenchArgs,
+) -> Result<(), CommandFailure> {
     if !args.history {
         return with_reachable_hosts(global, &args.inventory, "bench", async |run, facts| {
             let result = confirm_and_measure(global, args, run, facts).await?;

@@ -44,7 +44,10 @@ pub struct BundleArgs {
 ///
 /// # Errors
 /// When the inventory is wrong, a package is found nowhere, or the file can't be written.
-pub(crate) async fn run(global: &GlobalArgs, args: &BundleArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_bundle_command(
+    global: &GlobalArgs,
+    args: &BundleArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let archs = requested_architectures(args)?;
     let cluster = &opened.loaded.cluster.name;

@@ -14,7 +14,7 @@ use sdtd_run::session::{PackagePolicy, RequestedAction, plan_failure};
 
 use crate::report::{StatusMark, standard_output};
 
-use super::deploy::confirm_and_apply;
+use super::deploy::confirm_and_apply_plan;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
@@ -42,7 +42,10 @@ struct CheckDocument<'a> {
 ///
 /// # Errors
 /// 1 when a check failed, 6 when something on a host conflicts with the cluster, 3 when a host can't be reached.
-pub(crate) async fn run(global: &GlobalArgs, args: &CheckArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_check_command(
+    global: &GlobalArgs,
+    args: &CheckArgs,
+) -> Result<(), CommandFailure> {
     let found = check_hosts(global, args).await?;
     if !args.apply || !found.can_fix {
         return found.result;
@@ -127,7 +130,7 @@ async fn apply_fixes(global: &GlobalArgs, args: &CheckArgs) -> Result<(), Comman
         .prepare_plan(&request, PackagePolicy::OnlyName)
         .await;
     match planned {
-        Ok(planned) => confirm_and_apply(global, run, planned, None).await,
+        Ok(planned) => confirm_and_apply_plan(global, run, planned, None).await,
         Err(failure) => Err(run
             .end_with_failure(Some(failure), "nothing was changed")
             .await),

@@ -95,7 +95,10 @@ impl ConsumeArgs {
 ///
 /// # Errors
 /// When the topic does not exist, partitions can't be read, or it is interrupted before the end.
-pub(crate) async fn run(global: &GlobalArgs, args: &ConsumeArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_consume_command(
+    global: &GlobalArgs,
+    args: &ConsumeArgs,
+) -> Result<(), CommandFailure> {
     let (mut name, mut inventory) = (args.topic.clone(), args.inventory.clone());
     inventory.separate_from_subject("topic", &mut name)?;
     with_reachable_hosts(global, &inventory, "consume", async |run, facts| {

@@ -78,7 +78,10 @@ enum MonitoringFile {
 ///
 /// # Errors
 /// When the inventory is wrong, the address is taken, or a needed password is missing.
-pub(crate) async fn run(global: &GlobalArgs, args: &DashboardArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_dashboard_command(
+    global: &GlobalArgs,
+    args: &DashboardArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     if let Some(file) = args.print {
         return print_text(&format_monitoring_file(&opened, file, args.alert_after));

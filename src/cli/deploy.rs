@@ -64,7 +64,10 @@ pub struct DeployArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(global: &GlobalArgs, args: &DeployArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_deploy_command(
+    global: &GlobalArgs,
+    args: &DeployArgs,
+) -> Result<(), CommandFailure> {
     let saved = args
         .plan
         .as_deref()
@@ -117,7 +120,7 @@ pub(crate) async fn apply_request(
         .prepare_plan(&request, PackagePolicy::Fetch)
         .await
     {
-        Ok(planned) => confirm_and_apply(global, run, planned, edit).await,
+        Ok(planned) => confirm_and_apply_plan(global, run, planned, edit).await,
         Err(failure) => Err(run.end_with_failure(Some(failure), NO_PLAN).await),
     };
     timings.show_after_run(global, &log, done)
@@ -162,7 +165,7 @@ async fn apply_saved_plan(
         on_drift: DriftPolicy::Refuse,
         ..planned
     };
-    confirm_and_apply(global, run, planned, None).await
+    confirm_and_apply_plan(global, run, planned, None).await
 }
 
 /// The last action of a run, after its plan was applied: verify the cluster, show its instances, or nothing.
@@ -203,7 +206,7 @@ impl FollowUpAction {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn confirm_and_apply(
+pub(crate) async fn confirm_and_apply_plan(
     global: &GlobalArgs,
     mut run: CommandRun,
     planned: PreparedPlan,

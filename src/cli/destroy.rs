@@ -8,7 +8,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_run::session::{DataRemoval, Facts, PackagePolicy, RequestedAction};
 
-use super::deploy::confirm_and_apply;
+use super::deploy::confirm_and_apply_plan;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
@@ -26,7 +26,10 @@ pub struct DestroyArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(global: &GlobalArgs, args: &DestroyArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_destroy_command(
+    global: &GlobalArgs,
+    args: &DestroyArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(global, opened, "destroy", UnreachablePolicy::Fatal).await?;
     let removal = match args.keep_data {
@@ -47,7 +50,7 @@ pub(crate) async fn run(global: &GlobalArgs, args: &DestroyArgs) -> Result<(), C
         }
     };
     report_removed_hosts(&run, &planned.facts);
-    confirm_and_apply(global, run, planned, None).await
+    confirm_and_apply_plan(global, run, planned, None).await
 }
 
 /// Warns about hosts that the inventory no longer lists: which `destroy` cleans too, and which keep their files.

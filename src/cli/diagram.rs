@@ -34,7 +34,7 @@ enum DiagramFormat {
 ///
 /// # Errors
 /// When there is no plan.
-pub fn run(global: &GlobalArgs, args: &DiagramArgs) -> Result<(), CommandFailure> {
+pub fn run_diagram_command(global: &GlobalArgs, args: &DiagramArgs) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let planned = plan::plan_offline(&opened)?;
     let diagram = Diagram::new(&opened.loaded.cluster, &opened.catalog, &planned.view);

@@ -22,7 +22,10 @@ pub struct DisconnectArgs {
 ///
 /// # Errors
 /// When the inventory is wrong, or the folder of connections can't be read.
-pub(crate) async fn run(global: &GlobalArgs, args: &DisconnectArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_disconnect_command(
+    global: &GlobalArgs,
+    args: &DisconnectArgs,
+) -> Result<(), CommandFailure> {
     let names = match args.inventory.file() {
         Some(_) => Some(connection_names(global, &args.inventory)?),
         None => None,

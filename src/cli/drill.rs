@@ -107,7 +107,10 @@ struct LoadCheckArgs {
 ///
 /// # Errors
 /// As the exit codes tell: 4 when the verdict is not good, 6 on a cluster that drills are not allowed on.
-pub(crate) async fn run(global: &GlobalArgs, args: &DrillArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_drill_command(
+    global: &GlobalArgs,
+    args: &DrillArgs,
+) -> Result<(), CommandFailure> {
     match &args.what {
         DrillCommand::Load(args) => run_load(global, args).await,
         DrillCommand::Check(args) => run_check(global, args).await,

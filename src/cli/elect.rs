@@ -52,7 +52,7 @@ fn parse_scope(text: &str) -> Result<ElectionScope, String> {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(
+pub(crate) async fn run_elect_command(
     global: &GlobalArgs,
     opened: OpenedInventory,
     args: &ElectArgs,

@@ -101,7 +101,10 @@ const HALF_A_MINUTE: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// 3 when a host can't be reached, 1 when the command failed on one, 130 after Ctrl-C.
-pub(crate) async fn run(global: &GlobalArgs, args: &ExecArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_exec_command(
+    global: &GlobalArgs,
+    args: &ExecArgs,
+) -> Result<(), CommandFailure> {
     let (inventory, command) = split_inventory_and_command(args);
     let run = setup::begin_unlogged_run(global, &inventory, "exec").await?;
     let hosts = run.session.cluster.hosts.keys();

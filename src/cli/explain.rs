@@ -22,7 +22,7 @@ pub struct ExplainArgs {
 ///
 /// # Errors
 /// When there is no such code.
-pub fn run(global: &GlobalArgs, args: &ExplainArgs) -> Result<(), CommandFailure> {
+pub fn run_explain_command(global: &GlobalArgs, args: &ExplainArgs) -> Result<(), CommandFailure> {
     let code = find_code(&args.code)?;
     if global.json {
         return standard_output()

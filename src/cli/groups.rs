@@ -82,7 +82,7 @@ pub struct ResetArgs {
 ///
 /// # Errors
 /// When the group does not exist, has members and is to be changed, or a broker that is needed does not answer.
-pub(crate) async fn run(
+pub(crate) async fn run_groups_command(
     global: &GlobalArgs,
     command: &GroupsCommand,
 ) -> Result<(), CommandFailure> {

@@ -45,7 +45,7 @@ enum HistoryCommand {
 ///
 /// # Errors
 /// When there is no such run, or a log can't be read.
-pub fn run(global: &GlobalArgs, args: &HistoryArgs) -> Result<(), CommandFailure> {
+pub fn run_history_command(global: &GlobalArgs, args: &HistoryArgs) -> Result<(), CommandFailure> {
     let past = list_runs(&UserFolders::find()?.state, args.cluster.as_deref())?;
     match &args.what {
         None => print_runs(global, &past[past.len().saturating_sub(args.last)..]),

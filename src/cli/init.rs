@@ -72,7 +72,7 @@ impl InitArgs {
 ///
 /// # Errors
 /// When an answer is missing or wrong, or there is such a file already.
-pub fn run(global: &GlobalArgs, args: &InitArgs) -> Result<(), CommandFailure> {
+pub fn run_init_command(global: &GlobalArgs, args: &InitArgs) -> Result<(), CommandFailure> {
     let catalog = setup::load_catalog(global)?;
     let asking = QuestionMode::new(global);
     confirm_overwrite(asking, args)?;

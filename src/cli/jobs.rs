@@ -16,7 +16,7 @@ use sdtd_run::session::{PackagePolicy, RequestedAction};
 use crate::report::job_table::{job_rows, write_job_table};
 use crate::report::{remove_control_characters, standard_output};
 
-use super::deploy::{NO_PLAN, confirm_and_apply};
+use super::deploy::{NO_PLAN, confirm_and_apply_plan};
 use super::live_cluster::with_reachable_hosts;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
@@ -64,7 +64,10 @@ pub struct JobArg {
 ///
 /// # Errors
 /// When the job is unknown, its engine does not answer, or the change fails.
-pub(crate) async fn run(global: &GlobalArgs, command: &JobsCommand) -> Result<(), CommandFailure> {
+pub(crate) async fn run_jobs_command(
+    global: &GlobalArgs,
+    command: &JobsCommand,
+) -> Result<(), CommandFailure> {
     match command {
         JobsCommand::List(inventory) => print_jobs(global, inventory).await,
         JobsCommand::Logs { subject, lines } => {
@@ -171,7 +174,7 @@ async fn change_job(
         .prepare_plan(&request, PackagePolicy::OnlyName)
         .await
     {
-        Ok(planned) => confirm_and_apply(global, run, planned, None).await,
+        Ok(planned) => confirm_and_apply_plan(global, run, planned, None).await,
         Err(failure) => Err(run.end_with_failure(Some(failure), NO_PLAN).await),
     }
 }

@@ -37,7 +37,7 @@ pub struct LockRequirementsArgs {
 ///
 /// # Errors
 /// When a file can't be read or written, or a requirement has no wheel for one of the platforms.
-pub(crate) async fn run(
+pub(crate) async fn run_lock_requirements_command(
     global: &GlobalArgs,
     args: &LockRequirementsArgs,
 ) -> Result<(), CommandFailure> {

@@ -67,7 +67,10 @@ pub struct MaintainArgs {
 ///
 /// # Errors
 /// As the exit codes tell; 3 when a host did not come back.
-pub(crate) async fn run(global: &GlobalArgs, args: &MaintainArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_maintain_command(
+    global: &GlobalArgs,
+    args: &MaintainArgs,
+) -> Result<(), CommandFailure> {
     let mut names = args.hosts.clone();
     let inventory = args.inventory.take_from(&mut names);
     if names.is_empty() != args.all {

@@ -49,7 +49,10 @@ struct AvailableMigration {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub(crate) async fn run(global: &GlobalArgs, args: &MigrateArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_migrate_command(
+    global: &GlobalArgs,
+    args: &MigrateArgs,
+) -> Result<(), CommandFailure> {
     let (opened, edit, found) = open_with_migration(global, args)?;
     if !opened.loaded.cluster.services.contains_key(&found.service) {
         let cause = format!("the cluster has no service `{}`", found.service);

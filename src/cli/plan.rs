@@ -126,7 +126,10 @@ fn mask_all_secrets(plan: &Plan) -> Plan {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(global: &GlobalArgs, args: &PlanArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_plan_command(
+    global: &GlobalArgs,
+    args: &PlanArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     if args.offline {
         let mut plan = plan_offline(&opened)?;

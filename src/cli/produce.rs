@@ -144,7 +144,10 @@ impl ProduceArgs {
 ///
 /// # Errors
 /// When the topic does not exist, a line is malformed, or messages are not acknowledged.
-pub(crate) async fn run(global: &GlobalArgs, args: &ProduceArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_produce_command(
+    global: &GlobalArgs,
+    args: &ProduceArgs,
+) -> Result<(), CommandFailure> {
     let (name, inventory) = (&args.topic, args.inventory.clone().into());
     if let Some(file) = args
         .messages

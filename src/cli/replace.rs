@@ -41,7 +41,10 @@ pub struct ReplaceArgs {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub(crate) async fn run(global: &GlobalArgs, args: &ReplaceArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_replace_command(
+    global: &GlobalArgs,
+    args: &ReplaceArgs,
+) -> Result<(), CommandFailure> {
     let (mut name, mut inventory) = (args.host.clone(), args.inventory.clone());
     inventory.separate_from_subject("host", &mut name)?;
     let host = name.parse::<HostName>().map_err(|error| {

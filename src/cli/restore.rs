@@ -39,7 +39,10 @@ pub struct RestoreArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(global: &GlobalArgs, args: &RestoreArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_restore_command(
+    global: &GlobalArgs,
+    args: &RestoreArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(global, opened, "restore", UnreachablePolicy::Fatal).await?;
     let (restore, clients, lock) = match Box::pin(confirm_and_lock(global, args, &mut run)).await {

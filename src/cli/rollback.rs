@@ -26,7 +26,10 @@ pub struct RollbackArgs {
 ///
 /// # Errors
 /// As the exit codes tell; when nothing is known of an earlier state.
-pub(crate) async fn run(global: &GlobalArgs, args: &RollbackArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_rollback_command(
+    global: &GlobalArgs,
+    args: &RollbackArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "rollback", UnreachablePolicy::Fatal).await?;
     let request = args.roll.request(RequestedAction::Rollback);

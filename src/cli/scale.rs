@@ -218,7 +218,10 @@ fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub(crate) async fn run(global: &GlobalArgs, args: &ScaleArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_scale_command(
+    global: &GlobalArgs,
+    args: &ScaleArgs,
+) -> Result<(), CommandFailure> {
     let counts = requested_counts(args)?;
     if !args.on.is_empty() {
         let [(what, n)] = &counts[..] else {

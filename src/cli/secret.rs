@@ -30,7 +30,10 @@ pub struct SecretArgs {
 ///
 /// # Errors
 /// When the cluster has no such secret, or no reachable host keeps it.
-pub(crate) async fn run(global: &GlobalArgs, args: &SecretArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_secret_command(
+    global: &GlobalArgs,
+    args: &SecretArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory.clone().into())?;
     let (cluster, catalog) = (opened.loaded.cluster.clone(), opened.catalog.clone());
     let secrets = secret_settings(&cluster, &catalog);

@@ -58,7 +58,7 @@ pub struct SecurityStepArgs {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless the user agrees.
-pub(crate) async fn run(
+pub(crate) async fn run_security_command(
     global: &GlobalArgs,
     command: &SecurityCommand,
 ) -> Result<(), CommandFailure> {

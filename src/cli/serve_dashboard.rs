@@ -72,7 +72,9 @@ struct HostedSettings {
 ///
 /// # Errors
 /// When a file can't be read, a setting is invalid, or the address is taken.
-pub(crate) async fn run(args: &ServeDashboardArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_serve_dashboard_command(
+    args: &ServeDashboardArgs,
+) -> Result<(), CommandFailure> {
     let mut reloads = signal(SignalKind::hangup()).map_err(output_error)?;
     let settings: HostedSettings = read_json_file(&args.settings)?;
     hide_secrets(vec![settings.password.clone(), settings.peer_token.clone()]);

@@ -82,7 +82,10 @@ pub struct RenderServiceArgs {
 ///
 /// # Errors
 /// 2 when an argument or a service's folder is wrong.
-pub fn run(global: &GlobalArgs, command: &ServiceCommand) -> Result<(), CommandFailure> {
+pub fn run_service_command(
+    global: &GlobalArgs,
+    command: &ServiceCommand,
+) -> Result<(), CommandFailure> {
     match command {
         ServiceCommand::New(args) => create_service(global, args),
         ServiceCommand::Check { dir } => check_services(global, dir),

@@ -75,7 +75,10 @@ struct StatusDocument<'a> {
 ///
 /// # Errors
 /// As the exit codes tell: 3 when a host can't be reached, 4 when an instance or a job is unhealthy.
-pub(crate) async fn run(global: &GlobalArgs, args: &StatusArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_status_command(
+    global: &GlobalArgs,
+    args: &StatusArgs,
+) -> Result<(), CommandFailure> {
     let mut run = setup::begin_unlogged_run(global, &args.inventory, "status").await?;
     let result = loop {
         let result = print_status(global, args, &mut run).await;

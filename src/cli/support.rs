@@ -31,7 +31,10 @@ pub struct SupportArgs {
 ///
 /// # Errors
 /// When the inventory is wrong or the file can't be written; a host out of reach is only named.
-pub(crate) async fn run(global: &GlobalArgs, args: &SupportArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_support_command(
+    global: &GlobalArgs,
+    args: &SupportArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let env = std::env::vars().collect();
     let text = opened.loaded.text.clone();

@@ -24,7 +24,10 @@ pub struct TopArgs {
 ///
 /// # Errors
 /// When no host can be reached.
-pub(crate) async fn run(global: &GlobalArgs, args: &TopArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_top_command(
+    global: &GlobalArgs,
+    args: &TopArgs,
+) -> Result<(), CommandFailure> {
     // A host that comes back must not cause a question about its key on the full screen.
     with_reachable_hosts(&global.without_questions(), &args.inventory, "top", async |run, facts| {
         let session = &run.session;

@@ -144,12 +144,15 @@ impl TopicsCommand {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(global: &GlobalArgs, args: &TopicsArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_topics_command(
+    global: &GlobalArgs,
+    args: &TopicsArgs,
+) -> Result<(), CommandFailure> {
     let mut what = args.what.clone();
     let inventory = what.take_inventory()?;
     let opened = setup::open_inventory(global, &inventory)?;
     if let TopicsCommand::Elect(args) = &what {
-        return super::elect::run(global, opened, args).await;
+        return super::elect::run_elect_command(global, opened, args).await;
     }
     let mut run = setup::begin_run(
         &global.without_screen(),
@@ -158,7 +161,7 @@ pub(crate) async fn run(global: &GlobalArgs, args: &TopicsArgs) -> Result<(), Co
         UnreachablePolicy::Fatal,
     )
     .await?;
-    let result = run_topics_command(global, &what, &mut run).await;
+    let result = run_topic_subcommand(global, &what, &mut run).await;
     let exit = result
         .as_ref()
         .map_or_else(|failure| failure.kind.exit_code(), |()| 0);
@@ -171,7 +174,7 @@ pub(crate) async fn run(global: &GlobalArgs, args: &TopicsArgs) -> Result<(), Co
 }
 
 /// Runs a subcommand of `sdtd topics` other than `elect`. Changes ask the user first, and take the cluster's lock.
-async fn run_topics_command(
+async fn run_topic_subcommand(
     global: &GlobalArgs,
     what: &TopicsCommand,
     run: &mut CommandRun,

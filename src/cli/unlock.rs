@@ -27,7 +27,10 @@ pub struct UnlockArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(global: &GlobalArgs, args: &UnlockArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_unlock_command(
+    global: &GlobalArgs,
+    args: &UnlockArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "unlock", UnreachablePolicy::Fatal).await?;
     match remove_lock(global, &run).await {

@@ -62,7 +62,10 @@ enum UpgradeAction {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub(crate) async fn run(global: &GlobalArgs, args: &UpgradeArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_upgrade_command(
+    global: &GlobalArgs,
+    args: &UpgradeArgs,
+) -> Result<(), CommandFailure> {
     let (UpgradeRequest { service, upgrade }, inventory) = parse_request(args)?;
     let (opened, edit) =
         inventory_edit::open_with_edit(global, &inventory, |_, text| match &upgrade {

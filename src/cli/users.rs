@@ -58,7 +58,10 @@ pub struct ShowUserArgs {
 ///
 /// # Errors
 /// When the cluster has no security or no such login, or does not answer.
-pub(crate) async fn run(global: &GlobalArgs, command: &UsersCommand) -> Result<(), CommandFailure> {
+pub(crate) async fn run_users_command(
+    global: &GlobalArgs,
+    command: &UsersCommand,
+) -> Result<(), CommandFailure> {
     let inventory = match command {
         UsersCommand::List(inventory) => inventory.clone(),
         UsersCommand::Show(ShowUserArgs { inventory, .. })

@@ -39,7 +39,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run(global: &GlobalArgs, args: &VerifyArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_verify_command(
+    global: &GlobalArgs,
+    args: &VerifyArgs,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(global, opened, "verify", UnreachablePolicy::Fatal).await?;
     let facts = match run.session.fetch_all_facts().await {

@@ -100,7 +100,10 @@ impl WatchMemory {
 ///
 /// # Errors
 /// When the inventory is wrong at the start; with `--once` also when an alert is open or can't be sent.
-pub(crate) async fn run(global: &GlobalArgs, args: &WatchArgs) -> Result<(), CommandFailure> {
+pub(crate) async fn run_watch_command(
+    global: &GlobalArgs,
+    args: &WatchArgs,
+) -> Result<(), CommandFailure> {
     let cluster = setup::open_inventory(global, &args.inventory)?
         .loaded
         .cluster

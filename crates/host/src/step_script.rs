@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::format::shell::quote;
-use sdtd_plan_model::marked_block::{block_begin_line, block_end_line};
+use sdtd_plan_model::marked_block::{marked_block_begin_line, marked_block_end_line};
 use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 /// The shell functions that maintain a host's ledger. They expect the folder of sdtd's state in `$state`.
@@ -83,7 +83,7 @@ fn write_step_call(
         Step::Block {
             path, name, after, ..
         } => {
-            let (begin, end) = (block_begin_line(name), block_end_line(name));
+            let (begin, end) = (marked_block_begin_line(name), marked_block_end_line(name));
             let text = after
                 .as_ref()
                 .map(|text| format!("{begin}\n{text}\n{end}\n"));

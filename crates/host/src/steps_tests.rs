@@ -4,7 +4,9 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::Path;
 
-use sdtd_plan_model::marked_block::{block_begin_line, block_end_line, read_block, replace_block};
+use sdtd_plan_model::marked_block::{
+    marked_block_begin_line, marked_block_end_line, read_marked_block, replace_marked_block,
+};
 use sdtd_plan_model::{Step, UnitChange};
 use sdtd_shell_testing::{ScriptOutput, ShellTest};
 
@@ -55,8 +57,8 @@ fn block_step(path: &Path, after: Option<&str>) -> Step {
 
 /// `{` and `}` are the marks of a block.
 fn with_marks(text: &str) -> String {
-    text.replace('{', &block_begin_line(NAME))
-        .replace('}', &block_end_line(NAME))
+    text.replace('{', &marked_block_begin_line(NAME))
+        .replace('}', &marked_block_end_line(NAME))
 }
 
 #[test]
@@ -106,7 +108,7 @@ fn putting_a_block_replaces_own_lines_only() {
                 let wanted = expected
                     .map(|(put, removed)| with_marks(if after.is_some() { put } else { removed }));
                 let case = format!("{:?}: {before:?} {after:?}", test.shell_name());
-                let planned = replace_block(&before, NAME, after);
+                let planned = replace_marked_block(&before, NAME, after);
                 assert_eq!(planned.ok(), wanted, "{case}: as planned");
                 let file = test.write("profile", &before);
                 let (answers, said) = run_steps(&test, &[block_step(&file, after)]);
@@ -146,7 +148,7 @@ fn bytes_that_are_no_text_stay_as_they_are() {
 
 #[test]
 fn a_block_is_read_as_it_will_be_replaced() {
-    let read = |text: &str| read_block(&with_marks(text), NAME);
+    let read = |text: &str| read_marked_block(&with_marks(text), NAME);
     assert_eq!(read("a\n"), Ok(None));
     assert_eq!(read("a\n{\n1\n2\n}\nb\n"), Ok(Some("1\n2".to_owned())));
     assert_eq!(read("{\n}\n"), Ok(Some(String::new())));
@@ -192,8 +194,8 @@ fn a_file_stays_as_it_was_where_there_is_no_room_for_its_new_text() {
             format!(
                 "trap '' XFSZ; ulimit -f 8\nnew() {{ echo new; }}\nput_block '{}' '{}' '{}' {after}",
                 file.display(),
-                block_begin_line(NAME),
-                block_end_line(NAME),
+                marked_block_begin_line(NAME),
+                marked_block_end_line(NAME),
             )
         };
         let out = call(&test, &limited("new"));

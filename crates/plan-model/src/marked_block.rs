@@ -4,13 +4,13 @@ use std::ops::Range;
 
 /// Returns the line that begins a marked block.
 #[must_use]
-pub fn block_begin_line(name: &str) -> String {
+pub fn marked_block_begin_line(name: &str) -> String {
     format!("# >>> {name} (written by sdtd) >>>")
 }
 
 /// Returns the line that ends a marked block.
 #[must_use]
-pub fn block_end_line(name: &str) -> String {
+pub fn marked_block_end_line(name: &str) -> String {
     format!("# <<< {name} <<<")
 }
 
@@ -33,12 +33,12 @@ pub struct UnpairedBlockMark {
 ///
 /// # Errors
 /// When a mark stands alone.
-pub fn replace_block(
+pub fn replace_marked_block(
     text: &str,
     name: &str,
     after: Option<&str>,
 ) -> Result<String, UnpairedBlockMark> {
-    let blocks = find_blocks(text, name)?;
+    let blocks = find_marked_blocks(text, name)?;
     let lines = text.split_inclusive('\n').enumerate();
     let foreign = lines.filter(|(at, _)| !blocks.iter().any(|block| block.contains(at)));
     let mut text: String = foreign.map(|(_, line)| line).collect();
@@ -46,7 +46,7 @@ pub fn replace_block(
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
         }
-        let (begin, end) = (block_begin_line(name), block_end_line(name));
+        let (begin, end) = (marked_block_begin_line(name), marked_block_end_line(name));
         text.push_str(&format!("{begin}\n{after}\n{end}\n"));
     }
     Ok(text)
@@ -56,8 +56,8 @@ pub fn replace_block(
 ///
 /// # Errors
 /// When a mark stands alone.
-pub fn read_block(text: &str, name: &str) -> Result<Option<String>, UnpairedBlockMark> {
-    let blocks = find_blocks(text, name)?;
+pub fn read_marked_block(text: &str, name: &str) -> Result<Option<String>, UnpairedBlockMark> {
+    let blocks = find_marked_blocks(text, name)?;
     let lines: Vec<&str> = text.split('\n').collect();
     let inside = blocks
         .iter()
@@ -67,8 +67,8 @@ pub fn read_block(text: &str, name: &str) -> Result<Option<String>, UnpairedBloc
 }
 
 /// Returns the line ranges of all blocks of this name, with their marks; fails if a mark has no counterpart.
-fn find_blocks(text: &str, name: &str) -> Result<Vec<Range<usize>>, UnpairedBlockMark> {
-    let (begin, end) = (block_begin_line(name), block_end_line(name));
+fn find_marked_blocks(text: &str, name: &str) -> Result<Vec<Range<usize>>, UnpairedBlockMark> {
+    let (begin, end) = (marked_block_begin_line(name), marked_block_end_line(name));
     let unpaired_mark_error = |line: usize, is_begin: bool| {
         let (mark, missing) = match is_begin {
             true => (begin.clone(), end.clone()),

@@ -1,7 +1,7 @@
 //! Compares single things on a host with what they should be: each is unchanged or becomes a step.
 
 use sdtd_facts::HostFacts;
-use sdtd_plan_model::marked_block::read_block;
+use sdtd_plan_model::marked_block::read_marked_block;
 use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
 use crate::desired::{DesiredFile, DesiredFolder};
@@ -92,7 +92,7 @@ impl StepCollector {
             .map(|file| file.text.as_str())
             .unwrap_or_default();
         // The checks have refused a damaged block already, and the step refuses it, too.
-        let before = read_block(text, name).unwrap_or_default();
+        let before = read_marked_block(text, name).unwrap_or_default();
         self.push_if(before != after, || Step::Block {
             path: path.to_owned(),
             name: name.to_owned(),

@@ -15,7 +15,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_plan_model::marked_block::read_block;
+use sdtd_plan_model::marked_block::read_marked_block;
 
 use crate::host_paths::HostPaths;
 use crate::packages;
@@ -104,7 +104,7 @@ fn ledger_from_record(
         .for_each(|path| add_claim(path, PathClaim::Tree));
     let profile = paths.profile_file();
     if let Some(file) = facts.files.get(&profile) {
-        let has_block = !matches!(read_block(&file.text, &paths.block_name()), Ok(None));
+        let has_block = !matches!(read_marked_block(&file.text, &paths.block_name()), Ok(None));
         // On a local host the file is sdtd's own, and is left empty once its block is taken out.
         if !paths.root.is_empty() && (has_block || file.text.is_empty()) {
             add_claim(&profile, PathClaim::File);

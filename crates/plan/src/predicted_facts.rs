@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use sdtd_facts::{DirFact, FileFact, HostFacts, Ledger, PathClaim, UnitFact, parse_record};
 use sdtd_model::id::HostName;
-use sdtd_plan_model::marked_block::replace_block;
+use sdtd_plan_model::marked_block::replace_marked_block;
 use sdtd_plan_model::{Step, UnitChange, Wave};
 
 use crate::desired::DesiredInstance;
@@ -92,7 +92,7 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             }
             let file = host.files.entry(path.clone());
             let file = file.or_insert(FileFact { text, mode, owner });
-            if let Ok(text) = replace_block(&file.text, name, after.as_deref()) {
+            if let Ok(text) = replace_marked_block(&file.text, name, after.as_deref()) {
                 file.text = text;
             }
         }

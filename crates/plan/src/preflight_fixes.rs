@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host};
-use sdtd_plan_model::marked_block::read_block;
+use sdtd_plan_model::marked_block::read_marked_block;
 use sdtd_plan_model::{FolderClaim, Step};
 
 /// The kernel setting for swapping, and its recommended value.
@@ -71,7 +71,7 @@ impl PreflightFix {
             Self::OwnName { .. } => own_name,
         };
         let file = facts.files.get(&path);
-        file.is_none_or(|file| read_block(&file.text, name).is_ok())
+        file.is_none_or(|file| read_marked_block(&file.text, name).is_ok())
     }
 
     /// Returns the reason for the fix, and how to undo it.

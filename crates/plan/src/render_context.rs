@@ -237,11 +237,9 @@ impl<'a> RenderContext<'a> {
 
     /// Returns the reachable hosts that the inventory lists, in its order, each with its paths and its facts.
     pub fn asked_hosts(&self) -> impl Iterator<Item = (&'a HostName, HostPaths, &'a HostFacts)> {
-        let (cluster, facts) = (self.cluster, self.facts);
-        cluster.listed_hosts().filter_map(move |(name, host)| {
-            let paths = HostPaths::new(cluster, host);
-            Some((name, paths, facts.get(name)?))
-        })
+        let cluster = self.cluster;
+        let hosts = self.listed_hosts_with_facts().into_iter();
+        hosts.map(move |(host, facts)| (&host.name, HostPaths::new(cluster, host), facts))
     }
 
     /// Returns the inventory's entry and the facts of each reachable host that it lists, in its order.

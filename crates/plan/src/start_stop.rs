@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
-use sdtd_plan_model::marked_block::read_block;
+use sdtd_plan_model::marked_block::read_marked_block;
 use sdtd_plan_model::{
     Batch, ClusterView, FORMAT, InstanceView, Plan, ResourceChange, RoleView, Step, UnitChange,
     Wave, ledger_removals,
@@ -253,7 +253,7 @@ fn removal_steps(input: PlanInput<'_>, host: &Host, keep_data: bool) -> Vec<Step
         .into_iter()
         .partition(|step| matches!(step, Step::RemoveEmpty { path } if holds_own(path)));
     let profile = facts.files.get(&paths.profile_file());
-    let block = profile.and_then(|file| read_block(&file.text, &paths.block_name()).ok()?);
+    let block = profile.and_then(|file| read_marked_block(&file.text, &paths.block_name()).ok()?);
     if block.is_some() && ledger.blocks.contains(&paths.profile_file()) {
         steps.push(Step::Block {
             path: paths.profile_file(),

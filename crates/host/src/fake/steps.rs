@@ -1,7 +1,7 @@
 //! What steps do to a fake host.
 
 use sdtd_facts::{DirFact, FileFact, PathClaim};
-use sdtd_plan_model::marked_block::replace_block;
+use sdtd_plan_model::marked_block::replace_marked_block;
 use sdtd_plan_model::{Step, UnitChange};
 
 use crate::step_result::StepResult;
@@ -64,7 +64,7 @@ impl FakeHostState {
                 self.claim_path(state_paths, path, is_new.then_some(PathClaim::File));
                 let sign = if after.is_some() { '+' } else { '-' };
                 self.write_ledger(state_paths, &format!("{sign} block \"{path}\"\n"));
-                return self.replace_block(path, name, after.as_deref());
+                return self.replace_marked_block(path, name, after.as_deref());
             }
             Step::Certificate {
                 path, owner, pem, ..
@@ -221,14 +221,14 @@ impl FakeHostState {
 
     /// Writes the marked block `name` into a fake file, or removes it for `None`; `Stale` if its markers are broken.
     /// Creates the file if it is missing.
-    fn replace_block(&mut self, path: &str, name: &str, after: Option<&str>) -> StepResult {
+    fn replace_marked_block(&mut self, path: &str, name: &str, after: Option<&str>) -> StepResult {
         let empty_file = || FileFact {
             text: String::new(),
             mode: "0644".to_owned(),
             owner: "root".to_owned(),
         };
         let file = self.files.entry(path.to_owned()).or_insert_with(empty_file);
-        match replace_block(&file.text, name, after) {
+        match replace_marked_block(&file.text, name, after) {
             Ok(text) => {
                 file.text = text;
                 StepResult::Changed

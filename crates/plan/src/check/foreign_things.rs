@@ -7,7 +7,7 @@ use sdtd_facts::{HostFacts, NeighborCluster, PathClaim};
 use sdtd_inventory::Host;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::text_for_people;
-use sdtd_plan_model::marked_block::read_block;
+use sdtd_plan_model::marked_block::read_marked_block;
 
 use crate::desired::DesiredInstance;
 use crate::host_paths::HostPaths;
@@ -227,7 +227,7 @@ impl ForeignThingFinder<'_> {
         let ledger = self.facts.ledger.as_ref();
         let file = self.facts.files.get(&path)?;
         // A block that lacks a mark is reported by its own check.
-        read_block(&file.text, &self.paths.block_name()).ok()??;
+        read_marked_block(&file.text, &self.paths.block_name()).ok()??;
         let is_own = ledger.is_some_and(|ledger| ledger.blocks.contains(&path));
         (!is_own).then(|| ForeignObstacle {
             text: format!("the block `{}` in {path}", self.paths.block_name()),

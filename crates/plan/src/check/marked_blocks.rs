@@ -6,7 +6,7 @@ use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
-use sdtd_plan_model::marked_block::{UnpairedBlockMark, read_block};
+use sdtd_plan_model::marked_block::{UnpairedBlockMark, read_marked_block};
 
 use crate::host_paths::HostPaths;
 use crate::preflight_fixes::PreflightFix;
@@ -51,7 +51,7 @@ fn damaged_blocks_on_host(cluster: &Cluster, host: &Host, facts: &HostFacts) -> 
 
 /// Returns the mark in a file that lacks its counterpart; `None` if the block is complete or missing.
 fn find_unpaired_mark(facts: &HostFacts, path: &str, name: &str) -> Option<UnpairedBlockMark> {
-    read_block(&facts.files.get(path)?.text, name).err()
+    read_marked_block(&facts.files.get(path)?.text, name).err()
 }
 
 /// Creates a check that describes a block's missing mark; it is `Pass` until the caller makes it fail or warn.

@@ -224,7 +224,7 @@ impl Executor {
                 }
                 return Err(problem);
             }
-            tokio::time::sleep(pause_after(began.elapsed(), pause)).await;
+            tokio::time::sleep(pause_between_probes(began.elapsed(), pause)).await;
         }
     }
 
@@ -347,7 +347,7 @@ impl Executor {
 }
 
 /// Returns the pause between two probes after waiting so long: a twentieth of it, from `shortest` to one second.
-fn pause_after(waited: Duration, shortest: Duration) -> Duration {
+fn pause_between_probes(waited: Duration, shortest: Duration) -> Duration {
     (waited / PAUSE_PART).clamp(shortest, LONGEST_PAUSE)
 }
 
@@ -376,7 +376,7 @@ impl WaitDeadline {
 
     /// Returns the pause before the next probe, which grows with the time waited so far.
     pub(super) fn next_pause(&self, shortest: Duration) -> Duration {
-        pause_after(self.elapsed(), shortest)
+        pause_between_probes(self.elapsed(), shortest)
     }
 
     /// Whether the deadline has passed.
