@@ -183,8 +183,9 @@ fn print_start(
     let (topic, rate) = (&begun.topic, begun.rate);
     let partitions = usize::try_from(begun.partitions).unwrap_or_default();
     let line = format!(
-        "writing {rate} messages per second to {} of {topic}, recorded in {}; stop with Ctrl-C",
+        "writing {rate} messages per second to {} of {topic} with {}, recorded in {}; stop with Ctrl-C",
         count_noun(partitions, "partition"),
+        begun.client,
         args.record.display()
     );
     standard_output().write_line(&line).map_err(output_error)
@@ -307,6 +308,7 @@ fn print_verdict(verdict: &LoadVerdict) -> std::io::Result<()> {
         "Foreign",
     ];
     out.write_table(&headers, &rounds)?;
+    out.write_line(&format!("the topic was read with {}", verdict.client))?;
     let unsure = &verdict.unsure;
     out.write_line(&format!(
         "unknown: {} are stored, {} are not; not recorded: {}; consumer: {} read, {} resets",

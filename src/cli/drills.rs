@@ -409,6 +409,13 @@ fn print_reports(reports: &[DrillReport]) -> std::io::Result<()> {
     ];
     let rows: Vec<Vec<String>> = reports.iter().map(report_row).collect();
     out.write_table(&headers, &rows)?;
+
+    // All drills of a run have the same client.
+    if let Some(verdict) = reports.iter().find_map(|report| report.verdict.as_ref()) {
+        let client = &verdict.client;
+        out.write_line(&format!("  messages were written and read with {client}"))?;
+    }
+
     for report in reports {
         for seen in &report.evidence {
             out.write_line(&format!("  {}: {seen}", report.name))?;

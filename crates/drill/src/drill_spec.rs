@@ -31,11 +31,14 @@ separately, since no broker can detect it. No drill kills sdtd while the members
 the cluster: the lab's case `killed` tests it on separate clusters.
 ";
 
+/// This part names a service, which no file of this crate may do.
+const CLIENTS: &str = include_str!("../../../docs/include/drill-clients.md");
+
 /// Returns the reference of all keys of a drill file, as Markdown.
 #[must_use]
 pub fn drill_reference() -> String {
     let schema = schemars::schema_for!(DrillSpec).to_value();
-    sdtd_catalog::schema_reference(HEAD, "NAME.yaml", &schema)
+    sdtd_catalog::schema_reference(&format!("{HEAD}\n{CLIENTS}"), "NAME.yaml", &schema)
 }
 
 /// A drill as its file describes it: the target, the fault and its duration, and what must be observed.

@@ -115,18 +115,13 @@ impl dyn ServiceDriver {
             .ok_or_else(|| unsupported_problem("unclean elections"))
     }
 
-    /// Returns the capability to test a service under load, or an error if this program was built without it.
+    /// Returns the capability to test a service under load, or an error if the driver lacks it.
     ///
     /// # Errors
-    /// When this program was built without it.
+    /// When the driver lacks it.
     pub fn require_load_test(&self) -> Result<&dyn LoadTest, Problem> {
-        self.load_test().ok_or_else(|| {
-            Problem::new(
-                ErrorCode::ActionUnsupported,
-                "this program was built without drills for this service",
-            )
-            .with_help("build it with all features, as `cargo build` does")
-        })
+        self.load_test()
+            .ok_or_else(|| unsupported_problem("drills"))
     }
 }
 

@@ -63,11 +63,8 @@ impl ServiceDriver for KafkaDriver {
         Some(self)
     }
 
-    /// Returns the capability to test the cluster under load, if built with librdkafka: see `drill/load_test.rs`.
+    /// Returns the capability to test the cluster under load: see `drill/load_test.rs`.
     fn load_test(&self) -> Option<&dyn LoadTest> {
-        #[cfg(feature = "rdkafka")]
-        return Some(self);
-        #[cfg(not(feature = "rdkafka"))]
-        return None;
+        Some(self)
     }
 }

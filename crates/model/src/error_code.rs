@@ -695,8 +695,8 @@ error_codes! {
     }
     ActionUnsupported "SDTD-SERVICE-05" {
         title: "This program has no support for the request",
-        cause: "sdtd was built without the part that the service needs, or the service does not offer it.",
-        remedy: "Use a build with all features.",
+        cause: "The service, or sdtd's driver for it, does not offer what the command needs.",
+        remedy: "If the service is your own, check the driver actions in its `service.yaml`.",
     }
     ServiceTooSlow "SDTD-SERVICE-06" {
         title: "A service did not complete a change in time",

@@ -86,6 +86,8 @@ pub struct LoadStarted {
     pub partitions: i32,
     /// Messages per second.
     pub rate: u32,
+    /// The name of the client that writes and reads the messages.
+    pub client: String,
 }
 
 /// The totals of a finished load: acknowledged, unacknowledged and received messages, and its duration.
@@ -136,6 +138,9 @@ pub struct LoadVerdict {
     pub run: String,
     /// The load's topic.
     pub topic: String,
+    /// The name of the client that read the topic for this verdict.
+    #[serde(default)]
+    pub client: String,
     /// How many messages were acknowledged.
     pub acked: u64,
     /// Counts of the messages that were not acknowledged.

@@ -1,6 +1,7 @@
 //! Checks a finished load: waits for a healthy cluster, reads the topic under every leader, and computes the verdict.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use sdtd_driver::DriverRequest;
@@ -13,7 +14,8 @@ use super::super::exchange::{OutgoingMessage, ThinClient};
 use super::super::members::client_of_service;
 use super::super::{KafkaClient, Result as Answered};
 use super::leaders::{self, ReplicasByPartition};
-use super::load::check_reachable;
+use super::load::{check_reachable, choose_load_client};
+use super::load_client::LoadClient;
 use super::oracle::{self, LoadEvidence, MessageWriter, TopicReadResult};
 use super::reading::read_from_beginning;
 use super::{healed, settings};
@@ -36,6 +38,7 @@ pub async fn check_load(
     let record = LoadRecord::read(&load_check.record)
         .map_err(|e| Problem::new(ErrorCode::LocalFileFailed, format!("{place}: {e}")))?;
     let client = client_of_service(driver_request);
+    let reader = choose_load_client(driver_request);
     let healed = healed::wait_until_healthy(driver_request, &client, load_check.within).await;
     let topic = &record.header.topic;
     let (mut wrong, mut replicas) = (Vec::new(), ReplicasByPartition::new());
@@ -46,12 +49,13 @@ pub async fn check_load(
     wrong.extend(unsuitable_settings(&client, topic, &replicas).await);
     let readings = if healed.is_ok() {
         check_reachable(driver_request).await?;
-        let (readings, trouble) = read_under_each_leader(&client, &record, &replicas).await;
+        let (readings, trouble) =
+            read_under_each_leader(&client, &reader, &record, &replicas).await;
         wrong.extend(trouble);
         readings
     } else {
         // In an unhealthy cluster, read under the current leaders without moving them.
-        vec![read_topic(&client, &record).await]
+        vec![read_topic(&client, &reader, &record).await]
     };
     let verdict = oracle::judge_load(&LoadEvidence {
         record: &record,
@@ -74,6 +78,7 @@ pub async fn check_load(
     };
     let verdict = LoadVerdict {
         healed_ms,
+        client: reader.name().to_owned(),
         ..verdict
     };
     Ok(verdict.with_failures(wrong))
@@ -95,13 +100,15 @@ async fn unsuitable_settings(
 /// Reads the topic with each replica made leader, restores the leaders, and returns (read results, failure messages).
 async fn read_under_each_leader(
     client: &KafkaClient,
+    reader: &Arc<dyn LoadClient>,
     record: &LoadRecord,
     replicas: &ReplicasByPartition,
 ) -> (Vec<TopicReadResult>, Vec<String>) {
     let turns = replicas.values().map(Vec::len).max().unwrap_or_default();
     let (mut readings, mut wrong) = (Vec::new(), Vec::new());
     for turn in 0..turns {
-        match read_under_leader(client, record, &leaders::rotate_replicas(replicas, turn)).await {
+        let order = leaders::rotate_replicas(replicas, turn);
+        match read_under_leader(client, reader, record, &order).await {
             Ok(reading) => readings.push(reading),
             Err(error) => wrong.push(format!("reading {}: {error}", turn + 1)),
         }
@@ -118,11 +125,12 @@ async fn read_under_each_leader(
 /// If a partition's leader changed in the meantime, the result names no leader for it.
 async fn read_under_leader(
     client: &KafkaClient,
+    reader: &Arc<dyn LoadClient>,
     record: &LoadRecord,
     order: &ReplicasByPartition,
 ) -> Answered<TopicReadResult> {
     let before = leaders::make_first_replicas_lead(client, &record.header.topic, order).await?;
-    let mut reading = read_topic(client, record).await;
+    let mut reading = read_topic(client, reader, record).await;
     reading
         .leaders
         .retain(|index, id| before.get(index) == Some(id));
@@ -130,11 +138,16 @@ async fn read_under_leader(
 }
 
 /// Reads the whole topic, and looks up its leaders and the producers of duplicates; errors are noted in the result.
-async fn read_topic(client: &KafkaClient, record: &LoadRecord) -> TopicReadResult {
-    let (connection, header) = (client.librdkafka_settings(), record.header.clone());
+async fn read_topic(
+    client: &KafkaClient,
+    reader: &Arc<dyn LoadClient>,
+    record: &LoadRecord,
+) -> TopicReadResult {
+    let reader = Arc::clone(reader);
+    let header = record.header.clone();
     let known = oracle::acknowledged_ends(record);
     let reading =
-        tokio::task::spawn_blocking(move || read_from_beginning(&connection, &header, &known))
+        tokio::task::spawn_blocking(move || read_from_beginning(reader.as_ref(), &header, &known))
             .await;
     let mut reading = reading.unwrap_or_else(|e| TopicReadResult {
         trouble: vec![format!("the consumer ended: {e}")],

@@ -16,10 +16,12 @@ use sdtd_model::event::Problem;
 
 use super::super::members::{brokers_of, client_of_service};
 use super::super::{ClusterMetadata, KafkaClient, direct_access};
+use super::load_client::LoadClient;
+use super::load_clock::LoadClock;
 use super::produce::produce_messages;
 use super::reading::read_concurrently;
 use super::settings;
-use super::shared_load_state::{LoadClock, SharedLoadState};
+use super::shared_load_state::SharedLoadState;
 
 /// How many replicas a new topic gets at most if the user names no number.
 const COPIES: usize = 3;
@@ -64,8 +66,17 @@ pub async fn prepare_load(
     Ok(Box::new(KafkaLoad {
         load: load.clone(),
         header,
-        connection: client.librdkafka_settings(),
+        client: choose_load_client(driver_request),
     }))
+}
+
+/// Returns the client for a drill's messages: librdkafka if it is built in, else sdtd's own.
+pub fn choose_load_client(driver_request: DriverRequest<'_>) -> Arc<dyn LoadClient> {
+    #[cfg(feature = "rdkafka")]
+    let client = super::rdkafka_client::RdkafkaClient::new(&client_of_service(driver_request));
+    #[cfg(not(feature = "rdkafka"))]
+    let client = super::own_client::OwnClient::for_service(driver_request);
+    Arc::new(client)
 }
 
 /// Fails if this machine can't connect directly to every broker, as clients do.
@@ -103,28 +114,29 @@ async fn create_topic(
     Ok(())
 }
 
-/// A drill's prepared test traffic, ready to start: its parameters, record file header and connection settings.
-struct KafkaLoad {
-    load: LoadSpec,
-    header: LoadRecordHeader,
-    connection: Vec<(String, String)>,
+/// A drill's prepared test traffic, ready to start: its parameters, record file header and client.
+pub(super) struct KafkaLoad {
+    pub load: LoadSpec,
+    pub header: LoadRecordHeader,
+    pub client: Arc<dyn LoadClient>,
 }
 
 #[async_trait]
 impl PreparedLoad for KafkaLoad {
-    /// Returns the event that reports the start: the load's ID, topic, partitions and rate.
+    /// Returns the event that reports the start: the load's ID, topic, partitions, rate and client.
     fn started_event(&self) -> LoadStarted {
         LoadStarted {
             run: self.header.run.clone(),
             topic: self.header.topic.clone(),
             partitions: self.header.partitions,
             rate: self.header.rate,
+            client: self.client.name().to_owned(),
         }
     }
 
     /// Writes, reads and records test messages in a blocking thread until stopped or out of time; returns the totals.
     async fn run(self: Box<Self>, stop: StopSignal) -> Result<LoadSummary, Problem> {
-        // librdkafka blocks in its calls, and the disk does.
+        // The client blocks in its calls, and the disk does.
         let work = tokio::task::spawn_blocking(move || self.run_load(&stop));
         let join_problem = |e: tokio::task::JoinError| {
             Problem::new(ErrorCode::DrillLoadFailed, format!("the load ended: {e}"))
@@ -135,7 +147,7 @@ impl PreparedLoad for KafkaLoad {
 
 impl KafkaLoad {
     /// Creates the record file, then sends, reads and records messages until the load ends. Blocks the thread.
-    fn run_load(self, stop: &StopSignal) -> Result<LoadSummary, Problem> {
+    pub(super) fn run_load(self, stop: &StopSignal) -> Result<LoadSummary, Problem> {
         let clock = LoadClock::start();
         let mut header = self.header;
         header.began = clock.now_ms();
@@ -146,7 +158,7 @@ impl KafkaLoad {
             .map_err(|e| file_problem(e).with_help("name a new file in an existing folder"))?;
         let counters = LoadRecordCounters::default();
         let shared = SharedLoadState {
-            connection: self.connection,
+            client: self.client,
             header,
             clock,
             counters: counters.clone(),

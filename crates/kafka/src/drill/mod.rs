@@ -5,26 +5,26 @@
 //! check ─ record + fresh readings under every leader + settings + state of the cluster ─▶ oracle ─▶ Verdict
 //! ```
 //! [`oracle`], [`healed::find_cluster_problems`] and the reading of a [record](sdtd_driver::drill::record) are pure.
-//! Producing and consuming is librdkafka's work, as in users' own clients; what is asked of the cluster goes through
-//! the thin client.
+//! librdkafka writes and reads the messages if it is built in, and sdtd's own client otherwise (see
+//! `load_client.rs`). All other requests to the cluster go through the thin client.
 
-#[cfg(feature = "rdkafka")]
 mod check;
 pub mod healed;
-#[cfg(feature = "rdkafka")]
 mod leaders;
-#[cfg(feature = "rdkafka")]
 mod load;
-#[cfg(feature = "rdkafka")]
+mod load_client;
+mod load_clock;
 mod load_test;
 pub mod message;
 pub mod oracle;
-#[cfg(feature = "rdkafka")]
+// With librdkafka, only tests use it.
+#[cfg_attr(feature = "rdkafka", allow(dead_code))]
+mod own_client;
 mod produce;
 #[cfg(feature = "rdkafka")]
+mod rdkafka_client;
 mod reading;
 pub mod settings;
-#[cfg(feature = "rdkafka")]
 mod shared_load_state;
 #[cfg(test)]
 mod tests;

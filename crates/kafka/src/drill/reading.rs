@@ -1,20 +1,15 @@
 //! Reads a drill's topic: concurrently with the load, and afterwards from its beginning.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
-use rdkafka::Message as _;
-use rdkafka::client::ClientContext;
-use rdkafka::config::ClientConfig;
-use rdkafka::consumer::{BaseConsumer, Consumer as _, ConsumerContext};
-use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
-use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
-
 use sdtd_driver::drill::TopicPosition;
 use sdtd_driver::drill::record::{LoadRecordEntry, LoadRecordHeader};
 
+use super::load_client::{LoadClient, LoadConsumer, PollError};
 use super::message::{self, StoredMessage};
 use super::oracle::TopicReadResult;
 use super::shared_load_state::SharedLoadState;
@@ -31,48 +26,6 @@ const LATE: Duration = Duration::from_secs(10);
 /// How long to wait before starting a failed consumer again.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// A librdkafka consumer context that discards log messages and errors.
-struct SilentContext;
-
-impl ClientContext for SilentContext {
-    /// Discards librdkafka's log messages.
-    fn log(&self, _: rdkafka::config::RDKafkaLogLevel, _: &str, _: &str) {}
-
-    /// Discards librdkafka's errors.
-    fn error(&self, _: KafkaError, _: &str) {}
-}
-
-impl ConsumerContext for SilentContext {}
-
-/// The librdkafka consumer of a drill, which logs nothing.
-type LoadConsumer = BaseConsumer<SilentContext>;
-
-/// Creates a consumer of all partitions that starts at the offsets in `from`, or at 0 for partitions not listed.
-/// If an offset does not exist on the broker, polling fails instead of skipping ahead.
-fn create_consumer(
-    connection: &[(String, String)],
-    header: &LoadRecordHeader,
-    from: &BTreeMap<i32, i64>,
-) -> KafkaResult<LoadConsumer> {
-    let mut config = ClientConfig::from_iter(connection.to_vec());
-    config
-        .set("client.id", "sdtd-drill")
-        // Partitions are assigned by hand, but librdkafka has no consumer without a group.
-        .set("group.id", format!("sdtd-drill-{}", header.run))
-        .set("enable.auto.commit", "false")
-        .set("auto.offset.reset", "error")
-        .set("socket.timeout.ms", "30000")
-        .set("allow.auto.create.topics", "false");
-    let consumer: LoadConsumer = config.create_with_context(SilentContext)?;
-    let mut wanted = TopicPartitionList::new();
-    for index in 0..header.partitions {
-        let offset = from.get(&index).copied().unwrap_or_default();
-        wanted.add_partition_offset(&header.topic, index, Offset::Offset(offset))?;
-    }
-    consumer.assign(&wanted)?;
-    Ok(consumer)
-}
-
 /// Reads the topic until `over` is set, and records all messages but those of other loads. Starts again after errors.
 pub fn read_concurrently(
     shared: &SharedLoadState,
@@ -83,9 +36,9 @@ pub fn read_concurrently(
     let mut next: BTreeMap<i32, i64> = BTreeMap::new();
     while !over.load(Ordering::SeqCst) {
         // A failed consumer is replaced by one that continues at the same offsets.
-        let why = match create_consumer(&shared.connection, header, &next) {
-            Ok(consumer) => follow_topic(&consumer, shared, entries, over, &mut next),
-            Err(error) => Some(error.to_string()),
+        let why = match shared.client.create_consumer(header, &next) {
+            Ok(mut consumer) => follow_topic(consumer.as_mut(), shared, entries, over, &mut next),
+            Err(why) => Some(why),
         };
         if let Some(why) = why {
             let at = shared.clock.now_ms();
@@ -97,7 +50,7 @@ pub fn read_concurrently(
 
 /// Records received messages and advances `next_offsets` until `should_stop` is set; returns a fatal error, if any.
 fn follow_topic(
-    consumer: &LoadConsumer,
+    consumer: &mut dyn LoadConsumer,
     shared: &SharedLoadState,
     entries: &Sender<LoadRecordEntry>,
     should_stop: &AtomicBool,
@@ -107,14 +60,17 @@ fn follow_topic(
     while !should_stop.load(Ordering::SeqCst) {
         let message = match consumer.poll(POLL) {
             Some(Ok(message)) => message,
-            Some(Err(error)) if is_consumer_unusable(&error) => return Some(error.to_string()),
-            // librdkafka goes on by itself: connections that break, leaders that move.
-            Some(Err(_)) | None => continue,
+            Some(Err(PollError::Fatal(why))) => return Some(why),
+            Some(Err(PollError::Temporary(_))) | None => continue,
         };
-        let (p, o, at) = (message.partition(), message.offset(), shared.clock.now_ms());
+
+        let TopicPosition {
+            partition: p,
+            offset: o,
+        } = message.position;
+        let at = shared.clock.now_ms();
         next_offsets.insert(p, o + 1);
-        let bytes = message.payload().unwrap_or_default();
-        let s = match message::identify_message(bytes, &header.run, p, header.size) {
+        let s = match message::identify_message(&message.payload, &header.run, p, header.size) {
             StoredMessage::Ours(sequence) => Some(sequence),
             StoredMessage::Foreign => None,
             StoredMessage::OtherRun => continue,
@@ -124,27 +80,15 @@ fn follow_topic(
     None
 }
 
-/// Whether a consumer can't continue after this error: an offset does not exist, or the error is fatal.
-fn is_consumer_unusable(error: &KafkaError) -> bool {
-    matches!(
-        error.rdkafka_error_code(),
-        Some(
-            RDKafkaErrorCode::AutoOffsetReset
-                | RDKafkaErrorCode::OffsetOutOfRange
-                | RDKafkaErrorCode::Fatal
-        )
-    )
-}
-
 /// Reads the whole topic from offset 0, waiting for the offsets in `known`; failures are noted in the result.
 /// A broker that just became the leader may report too early an end, until it knows how much is committed.
 pub fn read_from_beginning(
-    connection: &[(String, String)],
+    client: &dyn LoadClient,
     header: &LoadRecordHeader,
     known: &BTreeMap<i32, i64>,
 ) -> TopicReadResult {
     let mut reading = TopicReadResult::default();
-    let consumer = match create_consumer(connection, header, &BTreeMap::new()) {
+    let mut consumer = match client.create_consumer(header, &BTreeMap::new()) {
         Ok(consumer) => consumer,
         Err(error) => {
             reading
@@ -156,7 +100,7 @@ pub fn read_from_beginning(
     };
     let mut ends = BTreeMap::new();
     for index in 0..header.partitions {
-        match partition_end(&consumer, &header.topic, index) {
+        match partition_end(consumer.as_ref(), index) {
             Ok(end) => {
                 ends.insert(index, end);
             }
@@ -166,18 +110,18 @@ pub fn read_from_beginning(
             }
         }
     }
-    read_until_ends(&consumer, header, &ends, known, &mut reading);
+    read_until_ends(consumer.as_mut(), header, &ends, known, &mut reading);
     reading
 }
 
 /// Returns the end offset of a partition; fails if it does not begin at offset 0. Retries for up to 30 s.
-fn partition_end(consumer: &LoadConsumer, topic: &str, index: i32) -> Result<i64, String> {
+fn partition_end(consumer: &dyn LoadConsumer, index: i32) -> Result<i64, String> {
     let until = Instant::now() + LED;
     loop {
-        match consumer.fetch_watermarks(topic, index, ENDS) {
-            Ok((0, end)) => return Ok(end),
-            Ok((first, _)) => {
-                return Err(format!("begins at offset {first}: messages were deleted"));
+        match consumer.fetch_offsets(index, ENDS) {
+            Ok(Range { start: 0, end }) => return Ok(end),
+            Ok(Range { start, .. }) => {
+                return Err(format!("begins at offset {start}: messages were deleted"));
             }
             // The leader has just changed, and the consumer needs a moment to learn that.
             Err(_) if Instant::now() < until => std::thread::sleep(POLL),
@@ -188,7 +132,7 @@ fn partition_end(consumer: &LoadConsumer, topic: &str, index: i32) -> Result<i64
 
 /// Reads messages into `reading` until every partition ends or nothing arrives for a while; notes those cut short.
 fn read_until_ends(
-    consumer: &LoadConsumer,
+    consumer: &mut dyn LoadConsumer,
     header: &LoadRecordHeader,
     reported_ends: &BTreeMap<i32, i64>,
     acknowledged_ends: &BTreeMap<i32, i64>,
@@ -212,22 +156,21 @@ fn read_until_ends(
         }
         let message = match consumer.poll(POLL) {
             Some(Ok(message)) => message,
-            Some(Err(error)) => {
-                trouble = format!(": {error}");
-                if is_consumer_unusable(&error) {
-                    break;
-                }
+            Some(Err(PollError::Temporary(why))) => {
+                trouble = format!(": {why}");
                 continue;
+            }
+            Some(Err(PollError::Fatal(why))) => {
+                trouble = format!(": {why}");
+                break;
             }
             None => continue,
         };
+
         last = Instant::now();
-        let (partition, offset) = (message.partition(), message.offset());
-        let bytes = message.payload().unwrap_or_default();
-        let what = message::identify_message(bytes, &header.run, partition, header.size);
-        reading
-            .found
-            .insert(TopicPosition { partition, offset }, what);
+        let TopicPosition { partition, offset } = message.position;
+        let what = message::identify_message(&message.payload, &header.run, partition, header.size);
+        reading.found.insert(message.position, what);
         if let Some(next) = open.get_mut(&partition) {
             *next = offset + 1;
         }

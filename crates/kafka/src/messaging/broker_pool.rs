@@ -29,7 +29,7 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// A pool with one lazily opened connection to each broker, for asking one broker or the first that answers.
 /// Clones share the connections.
 #[derive(Clone)]
-pub(super) struct BrokerPool {
+pub(crate) struct BrokerPool {
     dialer: Arc<dyn Dialer>,
     endpoints: Arc<BTreeMap<i32, BrokerEndpoint>>,
     client: Arc<KafkaClient>,

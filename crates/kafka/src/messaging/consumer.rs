@@ -40,15 +40,26 @@ const DELIVERY_TIME: Duration = Duration::from_secs(1);
 /// The isolation level that hides messages of open transactions and lists aborted ones.
 const READ_COMMITTED: i8 = 1;
 
+/// What a consumer does if the offset that it wants does not exist.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MissingOffset {
+    /// It continues at the nearest offset that exists, and says so in a note.
+    Skip,
+    /// It fails.
+    Fail,
+}
+
 /// Reads a topic's committed messages into `sink`; if the options name a group, also joins it, commits and leaves.
-pub(super) async fn consume_topic(
+pub(crate) async fn consume_topic(
     pool: &BrokerPool,
     options: &ConsumerOptions,
+    missing_offset: MissingOffset,
     sink: &mut dyn MessageSink,
 ) -> Result<(), Problem> {
     let leaders = PartitionLeaders::watch(pool, &options.topic).await?;
     let mut consumer = TopicConsumer {
         options,
+        missing_offset,
         sink,
         pool: pool.with_own_connections(options.timeout),
         initial_partition_count: leaders.partition_count(),
@@ -169,6 +180,7 @@ enum ReadingEnd {
 /// Reads partitions of one topic from their leaders, and passes the messages to a sink.
 struct TopicConsumer<'a> {
     options: &'a ConsumerOptions,
+    missing_offset: MissingOffset,
     sink: &'a mut dyn MessageSink,
     pool: BrokerPool,
     leaders: PartitionLeaders,
@@ -427,6 +439,10 @@ impl TopicConsumer<'_> {
             };
             match BrokerRefusal::from_code(format!("broker {broker}"), data.error_code, None) {
                 Some(refusal) if refusal.code == ResponseError::OffsetOutOfRange => {
+                    if self.missing_offset == MissingOffset::Fail {
+                        let cause = format!("{id}: offset {offset} does not exist");
+                        return Err(Problem::new(ErrorCode::ServiceRefused, cause));
+                    }
                     cursor.next = NextRead::Lookup(LogPosition::Offset(*offset))
                 }
                 Some(refusal) if refusal.code.is_retriable() => {

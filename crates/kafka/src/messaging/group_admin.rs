@@ -180,7 +180,7 @@ impl BrokerPool {
     }
 
     /// Commits offsets of a group in one request.
-    pub async fn commit_offsets(
+    pub(super) async fn commit_offsets(
         &self,
         identity: &MemberIdentity,
         offsets: &PartitionOffsets,

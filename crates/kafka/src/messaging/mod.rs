@@ -3,13 +3,13 @@
 //! librdkafka opens its own sockets, so it can't use SSH tunnels; this client works wherever sdtd reaches the hosts.
 //! See `docs/design/live-cluster.md`.
 
-mod broker_pool;
-mod consumer;
+pub(crate) mod broker_pool;
+pub(crate) mod consumer;
 mod group_admin;
 mod group_membership;
 mod offset_lookup;
 mod partition_leaders;
-mod producer;
+pub(crate) mod producer;
 mod record_batches;
 
 use std::sync::Arc;
@@ -130,7 +130,7 @@ impl MessageClient for BrokerPool {
     ) -> Result<(), Problem> {
         producer::TopicProducer::connect(self, options)
             .await?
-            .run(input, on_acknowledged)
+            .run(input, &mut |batch, _| on_acknowledged(batch))
             .await
     }
 
@@ -140,7 +140,7 @@ impl MessageClient for BrokerPool {
         options: &ConsumerOptions,
         sink: &mut dyn MessageSink,
     ) -> Result<(), Problem> {
-        consumer::consume_topic(self, options, sink).await
+        consumer::consume_topic(self, options, consumer::MissingOffset::Skip, sink).await
     }
 
     /// Creates a topic whose messages expire, and waits until its partitions have leaders.

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceRes
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use sdtd_driver::messaging::{AcknowledgementHandler, ProducerOptions, QueuedMessage};
+use sdtd_driver::messaging::{ProducerOptions, QueuedMessage};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
@@ -36,6 +36,10 @@ const BATCH_LIMIT: usize = 1_000_000;
 const STICKY_BYTES: usize = 16 << 10;
 /// The last version of `InitProducerId` that all supported brokers consider stable.
 const INIT_VERSION: i16 = 4;
+
+/// Is called with each acknowledged batch, and the offset of its first message. That is `None` if
+/// the broker only confirmed that it has the batch already.
+pub(crate) type BatchHandler<'a> = dyn FnMut(&[QueuedMessage], Option<i64>) + Send + 'a;
 
 /// The unacknowledged messages of a partition, and the state of its current batch.
 #[derive(Default)]
@@ -69,9 +73,10 @@ impl PartitionQueue {
 }
 
 /// An idempotent producer that batches messages and writes them to one topic's partitions, exactly once and in order.
-pub(super) struct TopicProducer<'a> {
+pub(crate) struct TopicProducer<'a> {
     options: &'a ProducerOptions,
     pool: BrokerPool,
+    request_timeout: Duration,
     leaders: PartitionLeaders,
     identity: BatchIdentity,
     queues: BTreeMap<i32, PartitionQueue>,
@@ -95,9 +100,13 @@ impl<'a> TopicProducer<'a> {
             pool.ask_any(|broker| request_producer_id(pool, broker))
         })
         .await?;
+
+        // A third of the time limit leaves time for retries.
+        let request_timeout = options.timeout / 3;
         Ok(Self {
             options,
-            pool: pool.with_own_connections(request_timeout(options)),
+            pool: pool.with_own_connections(request_timeout),
+            request_timeout,
             sticky_partition: fastrand::i32(0..leaders.partition_count()),
             sticky_bytes: STICKY_BYTES,
             leaders,
@@ -111,11 +120,18 @@ impl<'a> TopicProducer<'a> {
         })
     }
 
+    /// Lowers the time limit of one request, after which a frozen leader is given up.
+    pub fn limit_requests_to(mut self, timeout: Duration) -> Self {
+        self.request_timeout = self.request_timeout.min(timeout);
+        self.pool = self.pool.with_own_connections(self.request_timeout);
+        self
+    }
+
     /// Writes messages until `input` is closed and all are acknowledged; fails on a lasting refusal or a timeout.
     pub async fn run(
         mut self,
         mut input: mpsc::Receiver<Vec<QueuedMessage>>,
-        on_acknowledged: &mut AcknowledgementHandler<'_>,
+        on_acknowledged: &mut BatchHandler<'_>,
     ) -> Result<(), Problem> {
         let mut is_input_open = true;
         while is_input_open || self.queued_bytes > 0 {
@@ -212,7 +228,7 @@ impl<'a> TopicProducer<'a> {
                 .with_name(topic_name(&self.options.topic))
                 .with_partition_data(batches);
             // The broker gives up first, so that a slow follower is not mistaken for a dead leader.
-            let timeout_ms = request_timeout(self.options).mul_f32(0.8).as_millis();
+            let timeout_ms = self.request_timeout.mul_f32(0.8).as_millis();
             let request = ProduceRequest::default()
                 .with_acks(ACKS_ALL)
                 .with_timeout_ms(timeout_ms.try_into().unwrap_or(i32::MAX))
@@ -235,7 +251,7 @@ impl<'a> TopicProducer<'a> {
         &mut self,
         broker: i32,
         response: &Result<ProduceResponse>,
-        on_acknowledged: &mut AcknowledgementHandler<'_>,
+        on_acknowledged: &mut BatchHandler<'_>,
     ) -> Result<(), Problem> {
         for queue in self
             .queues
@@ -264,7 +280,8 @@ impl<'a> TopicProducer<'a> {
             let Some(refusal) =
                 refusal.filter(|refusal| refusal.code != ResponseError::DuplicateSequenceNumber)
             else {
-                on_acknowledged(&queue.batch);
+                let has_offset = answer.error_code == 0 && answer.base_offset >= 0;
+                on_acknowledged(&queue.batch, has_offset.then_some(answer.base_offset));
                 self.queued_bytes -= size;
                 queue.sequence = queue.sequence.wrapping_add(queue.batch.len() as i32) & i32::MAX;
                 queue.batch.clear();
@@ -277,7 +294,7 @@ impl<'a> TopicProducer<'a> {
                 } else {
                     QUEUE_LIMIT.max(self.queue_limit / 2)
                 };
-                self.batch_limit = if took < request_timeout(self.options) / 5 {
+                self.batch_limit = if took < self.request_timeout / 5 {
                     self.batch_limit.max(size * 2)
                 } else {
                     STICKY_BYTES.max(size / 2)
@@ -329,11 +346,6 @@ impl<'a> TopicProducer<'a> {
         );
         Err(Problem::new(ErrorCode::PartitionUnavailable, cause).with_log(errors.take(10).collect()).with_help("`sdtd status` shows which brokers are down; unacknowledged messages may or may not be stored"))
     }
-}
-
-/// Returns the time limit of one produce request: a third of `options.timeout`, which leaves time for retries.
-fn request_timeout(options: &ProducerOptions) -> Duration {
-    options.timeout / 3
 }
 
 /// Whether a broker accepted all batches of a request.

@@ -1,0 +1,32 @@
+//! The clock for the times in a load's record.
+
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
+
+/// A clock that starts at the machine's time and is not affected if that is changed later.
+#[derive(Debug, Clone, Copy)]
+pub struct LoadClock {
+    began: Instant,
+    epoch: u64,
+}
+
+impl LoadClock {
+    /// Starts the clock at the machine's current time.
+    pub fn start() -> Self {
+        let epoch = SystemTime::now().duration_since(UNIX_EPOCH);
+        let epoch = epoch.unwrap_or_default().as_millis();
+        Self {
+            began: Instant::now(),
+            epoch: u64::try_from(epoch).unwrap_or_default(),
+        }
+    }
+
+    /// Returns the time in milliseconds since 1970.
+    pub fn now_ms(&self) -> u64 {
+        self.epoch.saturating_add(self.elapsed_ms())
+    }
+
+    /// Returns how many milliseconds ago the clock was started.
+    pub fn elapsed_ms(&self) -> u64 {
+        u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+}
