@@ -31,13 +31,15 @@ pub struct DrillArgs {
 /// The subcommands of `sdtd drill`: `load`, `check`, `list`, `run` and `all`.
 #[derive(Debug, Subcommand)]
 enum DrillCommand {
-    /// Write and read messages at a fixed rate until Ctrl-C, SIGTERM, or the end of a piped input.
+    /// Write and read messages at a fixed rate, and record each acknowledgement.
+    ///
+    /// It runs until Ctrl-C, SIGTERM, or the end of a piped input.
     Load(LoadArgs),
-    /// Check after a load that no acknowledged message is lost, and that the cluster is healthy.
+    /// Check after a load that no message is lost, and the cluster is healthy.
     Check(LoadCheckArgs),
     /// List all drills.
     List,
-    /// Run one drill: cause a fault under load, and check that the cluster recovers without losing messages.
+    /// Cause one fault under load, and check that no message is lost.
     Run(DrillRunArgs),
     /// Run all drills one after another, each on a healthy cluster.
     All(DrillAllArgs),

@@ -29,9 +29,11 @@ use super::{GlobalArgs, InventoryArg, output_error, print_text};
 pub enum GroupsCommand {
     /// List all consumer groups with their members and lag.
     List(InventoryArg),
-    /// Show a group's members, its lag per partition, its rate, and when it will have caught up.
+    /// Show a group's members, lag and rate, and when it will have caught up.
     Describe(GroupArg),
-    /// Move the offsets of a group without members; shows first what is read again or skipped.
+    /// Move the offsets of a group without members.
+    ///
+    /// It first shows what is read again or skipped.
     Reset(ResetArgs),
     /// Delete a group without members, with its offsets.
     Delete(GroupArg),

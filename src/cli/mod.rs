@@ -19,6 +19,7 @@ mod elect;
 mod exec;
 mod explain;
 mod groups;
+mod help;
 mod history;
 mod host_selection;
 mod init;
@@ -62,9 +63,9 @@ mod watch;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use sdtd_model::error::{CommandFailure, EXIT_CODES, FailureKind};
+use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_run::exec::RelayPolicy;
 use sdtd_traffic::message_text::MessageFormat;
@@ -74,7 +75,7 @@ pub use inventory_arg::InventoryArg;
 
 /// Turns a handful of Linux hosts into a correct, highly available data cluster, over SSH.
 #[derive(Debug, Parser)]
-#[command(name = "sdtd", version, after_help = EXIT_CODES, max_term_width = 100)]
+#[command(name = "sdtd", version)]
 pub struct Cli {
     #[command(flatten)]
     global: GlobalArgs,
@@ -99,31 +100,56 @@ pub struct GlobalArgs {
     #[arg(short, long, global = true)]
     yes: bool,
     /// Work on at most N hosts at once.
-    #[arg(long, global = true, default_value_t = 32, value_name = "N")]
+    #[arg(
+        long,
+        global = true,
+        hide_short_help = true,
+        default_value_t = 32,
+        value_name = "N"
+    )]
     forks: usize,
     /// Wait N times as long as usual for services to start and stop, for slow hosts.
-    #[arg(long, global = true, default_value_t = 1, value_name = "N", env = "SDTD_PATIENCE", value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(long, global = true, hide_short_help = true, default_value_t = 1)]
+    #[arg(value_name = "N", env = "SDTD_PATIENCE")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
     patience: u32,
     /// Always let hosts pass packages on to each other, even if this machine could send them quickly.
-    #[arg(long, global = true, conflicts_with = "no_fan_out")]
+    #[arg(
+        long,
+        global = true,
+        hide_short_help = true,
+        conflicts_with = "no_fan_out"
+    )]
     fan_out: bool,
     /// Send each package from this machine to every host; hosts never pass packages on.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, hide_short_help = true)]
     no_fan_out: bool,
     /// Folder of a service, or of several, that extend or override the built-in ones (may be repeated).
-    #[arg(long, global = true, value_name = "DIR", env = "SDTD_TEMPLATES")]
+    #[arg(
+        long,
+        global = true,
+        hide_short_help = true,
+        value_name = "DIR",
+        env = "SDTD_TEMPLATES"
+    )]
     templates: Vec<PathBuf>,
     /// Folder of package files, or a bundle; nothing is downloaded then.
-    #[arg(long, global = true, value_name = "DIR|FILE")]
+    #[arg(long, global = true, hide_short_help = true, value_name = "DIR|FILE")]
     packages: Option<PathBuf>,
     /// Accept and save the SSH keys of unknown hosts.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, hide_short_help = true)]
     accept_new: bool,
     /// Wait up to this many seconds if another run holds the cluster's lock.
-    #[arg(long, global = true, default_value_t = 0, value_name = "SECONDS")]
+    #[arg(
+        long,
+        global = true,
+        hide_short_help = true,
+        default_value_t = 0,
+        value_name = "SECONDS"
+    )]
     lock_wait: u64,
     /// Ask for the sudo password of the hosts.
-    #[arg(long, global = true)]
+    #[arg(long, global = true, hide_short_help = true)]
     ask_become_pass: bool,
 }
 
@@ -176,99 +202,139 @@ impl GlobalArgs {
 /// The subcommands of `sdtd`.
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Write a first inventory from a few questions, or from options.
+    /// Write a first inventory.
+    ///
+    /// It asks a few questions on a terminal. Options answer them in advance.
     Init(init::InitArgs),
-    /// Check whether the hosts are suitable: memory, disks, ports, clocks, names.
+    /// Check whether the hosts are ready.
+    ///
+    /// It looks at memory, disks, ports, clocks and names.
     Check(check::CheckArgs),
-    /// Show what `deploy` would change, and why; changes nothing.
+    /// Show what `deploy` would change, and why.
+    ///
+    /// It changes nothing.
     Plan(plan::PlanArgs),
-    /// Deploy the cluster as the inventory describes it, and verify that it works.
+    /// Make the cluster match the inventory, and verify it.
     Deploy(deploy::DeployArgs),
-    /// Draw the hosts with their instances, ports and connections; contacts no host.
+    /// Draw the hosts, instances and connections.
+    ///
+    /// It contacts no host.
     Diagram(diagram::DiagramArgs),
-    /// Show every instance: state, role, version, memory and health.
+    /// Show the state, version and health of each instance.
     Status(status::StatusArgs),
-    /// Verify that the cluster works: ports, quorum, registrations, a message written and read.
+    /// Test whether the cluster works.
+    ///
+    /// It tests ports, quorums and registrations, and writes and reads a message.
     Verify(verify::VerifyArgs),
-    /// List, describe, create, alter and delete topics, or apply those of the inventory.
+    /// List, create, change and delete topics.
     Topics(topics::TopicsArgs),
     /// Write lines, files or invented samples to a topic.
     Produce(produce::ProduceArgs),
-    /// Print the messages of a topic, or follow it; alone or in a consumer group.
+    /// Print, search or follow the messages of a topic.
+    ///
+    /// It reads alone, or as a member of a consumer group.
     Consume(consume::ConsumeArgs),
-    /// List and describe consumer groups with their lag, reset their offsets, or delete them.
+    /// Show consumer groups and their lag, or reset offsets.
     #[command(subcommand)]
     Groups(groups::GroupsCommand),
-    /// List the inventory's jobs, read their logs, stop and start them, or write a savepoint.
+    /// List, stop and start jobs, and show their logs.
     #[command(subcommand)]
     Jobs(jobs::JobsCommand),
-    /// Watch hosts, instances, topics and groups live; changes nothing.
+    /// Watch hosts, instances, topics and groups live.
     Top(top::TopArgs),
-    /// Serve a live web page of the cluster, with actions, and metrics for Prometheus.
+    /// Serve a live web page, and metrics for Prometheus.
     Dashboard(dashboard::DashboardArgs),
     /// Serve the read-only dashboard on a host; the service `dashboard` starts this.
     #[command(hide = true)]
     ServeDashboard(serve_dashboard::ServeDashboardArgs),
-    /// Check the cluster every few minutes, and send alerts to a webhook or a command.
+    /// Check the cluster regularly, and send alerts.
+    ///
+    /// Alerts go to a webhook or a command. It can also make backups on a schedule.
     Watch(watch::WatchArgs),
-    /// Measure throughput and latency under load, and name what limits the cluster.
+    /// Measure throughput and latency, and name the limit.
     Bench(bench::BenchArgs),
     /// Generate the load of a benchmark; `sdtd bench` starts this.
     #[command(hide = true)]
     BenchWorker,
-    /// Start all instances that do not run, in the right order.
+    /// Start stopped instances, in the right order.
     Start(start_stop::StartStopArgs),
-    /// Stop all running instances, in reverse order.
+    /// Stop running instances, in reverse order.
     Stop(start_stop::StartStopArgs),
-    /// Restart instances one at a time, each only while the others are healthy.
+    /// Restart instances one at a time.
+    ///
+    /// Each restarts only while the others are healthy.
     Restart(start_stop::RestartArgs),
-    /// Change the number of members of a role, in the inventory and in the cluster.
+    /// Change the number of brokers, servers or other members.
+    ///
+    /// It changes both the inventory and the cluster.
     Scale(scale::ScaleArgs),
-    /// Distribute data evenly over the members.
+    /// Distribute data evenly among the members.
     Rebalance(scale::RebalanceArgs),
-    /// Run a command such as `reboot` on one host at a time, with its services stopped and the cluster healthy.
+    /// Run a command such as `reboot` on one host at a time.
+    ///
+    /// Each host's services are stopped meanwhile, and only while the cluster is healthy.
     Maintain(maintain::MaintainArgs),
-    /// Restore the instances of a dead host or disk from the other hosts' replicas.
+    /// Rebuild a dead host or disk from the other replicas.
     Replace(replace::ReplaceArgs),
-    /// Change the version of a service while the cluster runs; `--finalize` makes it permanent.
+    /// Change the version of a service while it runs.
+    ///
+    /// `--finalize` makes the change permanent.
     Upgrade(upgrade::UpgradeArgs),
-    /// Change a setting that needs several steps, all of which can be undone until the last.
+    /// Change a setting that needs several steps, such as KRaft.
+    ///
+    /// All steps but the last can be undone.
     Migrate(migrate::MigrateArgs),
-    /// Undo the last change on each host.
+    /// Undo the last change of settings and packages.
     Rollback(rollback::RollbackArgs),
-    /// Save the data of databases, topics and files in a folder, here or on a host; or list such backups.
+    /// Save databases, topics and files in a folder.
+    ///
+    /// The folder is on this machine or on a host. `--list` shows the backups in it.
     Backup(backup::BackupArgs),
-    /// Fill a deployed cluster from a backup, and compare the counts of every store.
+    /// Fill a deployed cluster from a backup.
+    ///
+    /// Afterwards it compares the counts of every store with the backup.
     Restore(restore::RestoreArgs),
-    /// Remove the cluster from the hosts; lists first what will be deleted.
+    /// Remove the cluster from its hosts.
+    ///
+    /// It first lists what will be deleted.
     Destroy(destroy::DestroyArgs),
-    /// Show the last log lines of every instance, or follow the logs.
+    /// Show or follow the logs of instances.
     Logs(exec::LogsArgs),
     /// Run a command as root on all hosts at once.
     Exec(exec::ExecArgs),
-    /// List earlier runs from this machine, or show the output of one again.
+    /// List earlier runs, or show the output of one again.
+    ///
+    /// It knows the runs from this machine.
     History(history::HistoryArgs),
-    /// Collect everything needed for a support request in one file, with secrets masked.
+    /// Collect one file for someone who helps you.
+    ///
+    /// Secrets are masked in it.
     Support(support::SupportArgs),
-    /// Pack all packages that an inventory needs into one file, for hosts without internet access.
+    /// Pack all packages, for a site without internet access.
     Bundle(bundle::BundleArgs),
-    /// Resolve an app's Python requirements for the hosts, and write them with their hashes to a lock file.
+    /// Lock the Python requirements of an app.
+    ///
+    /// It resolves them for the hosts, and writes them with their hashes to a lock file.
     LockRequirements(lock_requirements::LockRequirementsArgs),
-    /// Cause faults on purpose under load, and check that no message is lost.
+    /// Cause faults on purpose, and check that nothing is lost.
     Drill(drill::DrillArgs),
     /// Remove the cluster's lock after a run died.
     Unlock(unlock::UnlockArgs),
-    /// Close the SSH connections that earlier runs kept open (`ssh: { persist: … }`).
+    /// Close SSH connections that earlier runs kept open.
+    ///
+    /// Runs keep them open if the inventory says `ssh: { persist: … }`.
     Disconnect(disconnect::DisconnectArgs),
-    /// Show what is closed, switch TLS and logins on or off while the cluster runs, or replace the authority.
+    /// Show or switch TLS and logins while the cluster runs.
     #[command(subcommand)]
     Security(security::SecurityCommand),
-    /// List the logins of programs, print the settings of a client, or delete a login.
+    /// List the logins of programs, or print a client's settings.
     #[command(subcommand)]
     Users(users::UsersCommand),
-    /// Print a password or another secret of a service, or list their names.
+    /// Print a password or another secret of a service.
     Secret(secret::SecretArgs),
-    /// Create, check and render the folder of a service of your own; contacts no host.
+    /// Create, check and render a service of your own.
+    ///
+    /// It contacts no host.
     #[command(subcommand)]
     Service(service::ServiceCommand),
     /// Explain an error code: its cause and its remedy.
@@ -295,7 +361,7 @@ pub fn main() -> ExitCode {
     // Processes that outlive sdtd, such as local services, must not inherit a file or a lock of its caller.
     close_fds::set_fds_cloexec(3, &[]);
     sdtd_security::forbid_core_files();
-    let cli = match Cli::try_parse() {
+    let cli = match parse_command_line() {
         Ok(cli) => cli,
         Err(error) => {
             let code = if error.use_stderr() {
@@ -334,6 +400,12 @@ pub fn main() -> ExitCode {
     };
     runtime.shutdown_background();
     code
+}
+
+fn parse_command_line() -> Result<Cli, clap::Error> {
+    let mut command = help::add_help(Cli::command());
+    let mut matches = command.try_get_matches_from_mut(std::env::args_os())?;
+    Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
 /// Options that have a new name; the old ones are still accepted.

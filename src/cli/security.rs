@@ -36,7 +36,9 @@ pub enum SecurityCommand {
     Off(SecurityStepArgs),
     /// Trust a new certificate authority; with `--finalize`, use it and drop the old one.
     ReplaceCa(SecurityStepArgs),
-    /// Write the certificates that clients must trust to CLUSTER.ca.pem beside the inventory, and print its path.
+    /// Write the certificates that clients must trust to a file.
+    ///
+    /// The file is CLUSTER.ca.pem beside the inventory, and its path is printed.
     ExportCa(InventoryArg),
 }
 

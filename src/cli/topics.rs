@@ -87,7 +87,9 @@ enum TopicsCommand {
         #[command(flatten)]
         inventory: InventoryOption,
     },
-    /// Elect a leader for partitions that have none, from a live replica. Messages that only dead replicas have are lost.
+    /// Elect a leader for partitions that have none, from a live replica.
+    ///
+    /// Messages that only dead replicas have are lost.
     Elect(ElectArgs),
     /// Create and change topics as the inventory says.
     Apply {

@@ -28,7 +28,9 @@ use super::{GlobalArgs, InventoryArg, output_error};
 pub enum UsersCommand {
     /// List all logins with their permissions, and how they differ from the inventory.
     List(InventoryArg),
-    /// Print the settings of a client, with the password, and write the file of the authority that they name.
+    /// Print the settings of a client, with the password.
+    ///
+    /// It also writes the file of the certificate authority that they name.
     Show(ShowUserArgs),
     /// Delete a login that the inventory no longer lists.
     Delete {

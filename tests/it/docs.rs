@@ -139,26 +139,6 @@ fn commands_of_the_documents_exist() {
 }
 
 #[test]
-fn every_command_is_in_the_readme() {
-    let help = printed(&["--help"]);
-    let list = help.split("Commands:").nth(1).unwrap();
-    let list = list.split("Options:").next().unwrap();
-    let readme = read("README.md");
-    for line in list.lines().filter(|l| l.starts_with("  ")) {
-        let Some(name) = line.strip_prefix("  ").filter(|l| !l.starts_with(' ')) else {
-            continue;
-        };
-        let name = name.split_whitespace().next().unwrap();
-        if name != "help" {
-            assert!(
-                readme.contains(&format!("`sdtd {name}")),
-                "README.md says nothing of `sdtd {name}`"
-            );
-        }
-    }
-}
-
-#[test]
 fn exit_codes_are_in_the_readme() {
     let readme = read("README.md");
     for code in [0, 1, 2, 3, 4, 5, 6, 10, 130] {

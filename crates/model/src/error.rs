@@ -46,8 +46,9 @@ impl FailureKind {
 
 /// The exit codes, as `--help` shows them.
 pub const EXIT_CODES: &str = "\
-Exit codes: 0 done, 1 failed, 2 wrong arguments or inventory, 3 host unreachable, 4 not verified or unhealthy,
-5 locked by another run, 6 refused as unsafe, 10 changes pending (plan --check), 130 interrupted";
+Exit codes: 0 done, 1 failed, 2 wrong arguments or inventory, 3 host
+unreachable, 4 not verified or unhealthy, 5 locked by another run, 6 refused as
+unsafe, 10 changes pending (plan --check), 130 interrupted.";
 
 /// A failed command: the kind of failure, which decides the exit code, and all problems.
 #[derive(Debug, Clone)]
