@@ -1,5 +1,6 @@
 //! `sdtd init`: a first inventory, by a few questions on a terminal or by flags.
 
+use std::collections::BTreeMap;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
@@ -8,8 +9,8 @@ use anyhow::Context;
 use clap::{Args, ValueHint};
 use indexmap::IndexMap;
 
-use sdtd_catalog::descriptor::CountRule;
-use sdtd_catalog::{Catalog, ServiceFolder};
+use sdtd_catalog::Catalog;
+use sdtd_catalog::descriptor::{CountRule, ServiceVariant};
 use sdtd_inventory::nearest::quote_list;
 use sdtd_inventory::{
     DraftHosts, FindingStyle, Findings, InventoryDraft, InventoryError, ReadContext, RolePlacement,
@@ -50,8 +51,8 @@ pub struct InitArgs {
     /// The login user; by default that of ~/.ssh/config.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// A service (may be repeated); services that it needs are added.
-    #[arg(long = "service", value_name = "NAME")]
+    /// A service, or a variant of one (may be repeated); services that it needs are added.
+    #[arg(long = "service", value_name = "NAME[:VARIANT]")]
     services: Vec<String>,
     /// The number of members of a role, by its inventory key, such as `--count servers=3` (may be repeated).
     #[arg(long = "count", value_name = "KEY=N")]
@@ -129,6 +130,7 @@ fn ask_for_draft(
         cluster,
         hosts,
         services,
+        variants: chosen.variants,
     })
 }
 
@@ -163,8 +165,7 @@ fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, Co
     }
     let question = OptionQuestion {
         list: String::new(),
-        text: "The hosts, such as `pi1.local pi2.local` or `pi[1-5].local`; \
-               or a number of local hosts on this machine"
+        text: "The hosts, such as `pi1 pi2` or `pi[1-5].local`, or a number of local hosts"
             .to_owned(),
         flag: "`--hosts LIST`, or `--local N` for hosts on this machine",
         default: asking.0.then(|| LOCALS.to_owned()),
@@ -221,57 +222,110 @@ fn parse_login(text: &str) -> Result<Option<String>, CommandFailure> {
     Err(usage_error(format!("`{text}` is not a login name"), help))
 }
 
+/// A service that `init` offers: with its default settings, or as one of its variants.
+struct ServiceChoice<'a> {
+    /// What the user types: `SERVICE` or `SERVICE:VARIANT`.
+    name: String,
+    description: &'a str,
+    service: &'a ServiceName,
+    variant: Option<&'a ServiceVariant>,
+}
+
+/// The services of a new inventory in starting order, and the variants that the user chose.
+struct ChosenServices {
+    names: Vec<ServiceName>,
+    variants: BTreeMap<ServiceName, ServiceVariant>,
+}
+
 /// Returns the services to run, from the options or the user's answer, and the services that these need.
 fn ask_for_services(
     asking: QuestionMode,
     args: &InitArgs,
     catalog: &Catalog,
-) -> Result<Vec<ServiceName>, CommandFailure> {
-    let has_roles =
-        |(_, folder): &(&ServiceName, &ServiceFolder)| !folder.descriptor.roles.is_empty();
-    let known: Vec<_> = catalog.iter().filter(has_roles).collect();
-    let format_service = |(name, folder): &(&ServiceName, &ServiceFolder)| {
-        format!("  {name}: {}\n", folder.descriptor.title)
-    };
-    let list: String = known.iter().map(format_service).collect();
+) -> Result<ChosenServices, CommandFailure> {
+    let choices = list_choices(catalog);
     let suggested: Vec<&str> = catalog
         .default_services()
         .map(ServiceName::as_str)
         .collect();
-    let default = (!suggested.is_empty()).then(|| suggested.join(" "));
     let question = OptionQuestion {
-        list,
+        list: format_choices(&choices),
         text: "The services to run (services that they need are added)".to_owned(),
         flag: "`--service NAME`",
-        default,
+        default: (!suggested.is_empty()).then(|| suggested.join(" ")),
     };
-    let parse_answer = |text: &str| {
-        let names = text.split([',', ' ']).filter(|entry| !entry.is_empty());
-        let names: Vec<ServiceName> = names
-            .map(|entry| parse_service(entry, &known))
-            .collect::<Result<_, _>>()?;
-        match catalog.with_dependencies(&names) {
-            all if all.is_empty() => Err(usage_error(
-                "no service was named",
-                "name at least one service",
-            )),
-            all => Ok(all),
-        }
-    };
+
     let given = (!args.services.is_empty()).then(|| args.services.join(" "));
-    asking.answer_for(given.as_deref(), &question, parse_answer)
+    asking.answer_for(given.as_deref(), &question, |text| {
+        parse_services(text, &choices, catalog)
+    })
 }
 
-/// Finds a service by name; the error for an unknown one lists all.
-fn parse_service(
-    entry: &str,
-    known: &[(&ServiceName, &ServiceFolder)],
-) -> Result<ServiceName, CommandFailure> {
-    let found = known.iter().find(|(name, _)| name.as_str() == entry);
-    found.map(|(name, _)| (*name).clone()).ok_or_else(|| {
-        let names = known.iter().map(|(name, _)| name.as_str());
-        let help = format!("known: {}", quote_list(names));
-        usage_error(format!("there is no service `{entry}`"), &help)
+/// Lists the services that have something to run, each followed by its variants.
+fn list_choices(catalog: &Catalog) -> Vec<ServiceChoice<'_>> {
+    let mut choices = Vec::new();
+    for (service, folder) in catalog.iter() {
+        let descriptor = &folder.descriptor;
+        if descriptor.roles.is_empty() {
+            continue;
+        }
+
+        choices.push(ServiceChoice {
+            name: service.to_string(),
+            description: descriptor.description.as_ref().unwrap_or(&descriptor.title),
+            service,
+            variant: None,
+        });
+        for (name, variant) in &descriptor.variants {
+            choices.push(ServiceChoice {
+                name: format!("{service}:{name}"),
+                description: &variant.description,
+                service,
+                variant: Some(variant),
+            });
+        }
+    }
+    choices
+}
+
+fn format_choices(choices: &[ServiceChoice<'_>]) -> String {
+    let widths = choices.iter().map(|choice| choice.name.len());
+    let width = widths.max().unwrap_or_default();
+    choices
+        .iter()
+        .map(|choice| format!("  {:width$}  {}\n", choice.name, choice.description))
+        .collect()
+}
+
+/// Parses the names of choices, separated by commas or blanks, and adds the services they need.
+fn parse_services(
+    text: &str,
+    choices: &[ServiceChoice<'_>],
+    catalog: &Catalog,
+) -> Result<ChosenServices, CommandFailure> {
+    let mut wanted = Vec::new();
+    let mut variants = BTreeMap::new();
+    for entry in text.split([',', ' ']).filter(|entry| !entry.is_empty()) {
+        let Some(choice) = choices.iter().find(|choice| choice.name == entry) else {
+            let known = quote_list(choices.iter().map(|choice| choice.name.as_str()));
+            let cause = format!("there is no service `{entry}`");
+            return Err(usage_error(cause, &format!("known: {known}")));
+        };
+        wanted.push(choice.service.clone());
+        if let Some(variant) = choice.variant {
+            variants.insert(choice.service.clone(), variant.clone());
+        }
+    }
+    if wanted.is_empty() {
+        return Err(usage_error(
+            "no service was named",
+            "name at least one service",
+        ));
+    }
+
+    Ok(ChosenServices {
+        names: catalog.with_dependencies(&wanted, &variants),
+        variants,
     })
 }
 
@@ -280,16 +334,18 @@ fn ask_for_counts(
     asking: QuestionMode,
     args: &InitArgs,
     catalog: &Catalog,
-    chosen: &[ServiceName],
+    chosen: &ChosenServices,
     host_count: usize,
 ) -> Result<IndexMap<ServiceName, IndexMap<String, u16>>, CommandFailure> {
     let given = parse_given_counts(&args.counts)?;
     let (mut all, mut known) = (IndexMap::new(), Vec::new());
-    for name in chosen {
+    for name in &chosen.names {
         let Some(folder) = catalog.service_folder(name) else {
             continue;
         };
-        let settings = folder.descriptor.default_settings();
+        let settings = folder
+            .descriptor
+            .settings_of_variant(chosen.variants.get(name));
         let roles = folder.descriptor.roles_with(&settings);
         let mut own_counts = IndexMap::new();
         for (key, count) in roles_with_counts(roles.map(|(_, role)| role)) {
@@ -467,6 +523,21 @@ fn next_command(global: &GlobalArgs, args: &InitArgs) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_built_in_service_says_what_it_is_for_in_one_line() {
+        let catalog = Catalog::load(&[]).unwrap();
+        let choices = list_choices(&catalog);
+
+        for (choice, line) in choices.iter().zip(format_choices(&choices).lines()) {
+            let descriptor = &catalog.service_folder(choice.service).unwrap().descriptor;
+            assert_ne!(choice.description, descriptor.title);
+            assert!(
+                line.ends_with(choice.description) && line.len() <= 80,
+                "{line}"
+            );
+        }
+    }
 
     #[test]
     fn an_edited_inventory_keeps_its_permissions_despite_the_umask() {

@@ -1,4 +1,5 @@
 title: Apache Airflow
+description: runs workflows of Python tasks on a schedule
 # Tasks report to the API servers through the load balancer, so that each of those may stop.
 needs: [python, postgresql, haproxy]
 versions: { "3.3.2": {} }

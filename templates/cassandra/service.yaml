@@ -1,4 +1,5 @@
 title: Apache Cassandra
+description: a database for many writes, in which every server is equal
 needs: [java]
 versions:
   "5.0.9": { requires: { java: "11" }, values: { jamm: "0.4.0" } }

@@ -1,4 +1,5 @@
 title: Apache Flink
+description: processes streams of messages as they arrive
 needs: [java, zookeeper, hdfs]
 versions:
   # The jobs stop with a savepoint before an upgrade, since processes of two versions can't run a job together.

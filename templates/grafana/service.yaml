@@ -1,4 +1,5 @@
 title: Grafana
+description: charts and alerts in a browser; you provide its package
 # Its servers share a database. Grafana takes only one address for it, so it reaches the primary through the load balancer.
 needs: [postgresql, haproxy]
 # Upstream's Debian package has folders and a user `grafana`.

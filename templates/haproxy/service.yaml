@@ -1,4 +1,5 @@
 title: HAProxy
+description: a load balancer, so that clients can connect to any host
 versions: { distribution: {} }
 # Its package has /etc/haproxy and /var/lib/haproxy, and whoever installed it before may use them.
 folder_name: sdtd-haproxy

@@ -1,4 +1,5 @@
 title: Apache HBase
+description: a database for very large tables, on top of HDFS
 needs: [java, zookeeper, { service: hdfs, when: { storage: hdfs } }]
 versions:
   "2.5.10": {}

@@ -1,4 +1,5 @@
 title: Apache Hadoop HDFS
+description: Hadoop's file system, which spreads large files over hosts
 needs: [java, { service: zookeeper, when: { pair: true } }]
 versions:
   "3.3.6": {}

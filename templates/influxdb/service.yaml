@@ -1,4 +1,5 @@
 title: InfluxDB
+description: a database for measurements over time
 # InfluxDB has no replication. Its servers are independent, and each gets all points from a Telegraf of its own.
 needs: [python]
 # The distribution's package has folders and a user `influxdb` of its own, which can belong to a server that the host had before.

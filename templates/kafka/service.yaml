@@ -1,5 +1,8 @@
 title: Apache Kafka
+description: stores streams of messages for producers and consumers
 suggested: true
+variants:
+  kraft: { description: the same with its own controllers (KRaft) instead of ZooKeeper, settings: { mode: kraft } }
 needs: [java, { service: zookeeper, when: { mode: &zookeeper [zookeeper, controllers-beside, both, brokers-moved] } }]
 versions:
   # The tools' main classes moved from the Scala core to a jar of their own, one after the other.

@@ -1,4 +1,5 @@
 title: keepalived
+description: one IP address that moves to a live host
 # An address that goes to another host when its own is gone, or HAProxy on it is.
 needs: [haproxy]
 versions: { distribution: {} }

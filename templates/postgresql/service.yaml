@@ -1,4 +1,5 @@
 title: PostgreSQL
+description: an SQL database, with standbys that take over
 # Patroni runs PostgreSQL on each server, and elects the primary through ZooKeeper.
 needs: [zookeeper]
 # The distribution's package has folders and a user `postgres` of its own. They can belong to a database that the host had

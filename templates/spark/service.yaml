@@ -1,4 +1,5 @@
 title: Apache Spark
+description: processes large data sets in batches, with SQL or Python
 needs:
   - java
   - zookeeper

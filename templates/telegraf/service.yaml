@@ -1,4 +1,5 @@
 title: Telegraf
+description: copies JSON messages from Kafka into InfluxDB
 # It carries JSON messages from Kafka into the InfluxDB server on its host.
 needs: [kafka, influxdb]
 # Upstream's package has folders and a user `telegraf`, and many hosts have it for their own metrics.

@@ -1,4 +1,5 @@
 title: Apache Zeppelin
+description: notebooks for exploring data in a browser
 needs: [java]
 versions: { "0.9.0": {} }
 package:

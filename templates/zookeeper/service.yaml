@@ -1,4 +1,5 @@
 title: Apache ZooKeeper
+description: elects leaders and keeps metadata for other services
 needs: [java]
 versions:
   # An ordinary roll: servers of both understand each other, and the newer one reads the older one's files.

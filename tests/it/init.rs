@@ -8,12 +8,13 @@ use crate::lab::laptop::{Ran, run_for, sdtd_in};
 use crate::lab::pty::on_a_terminal;
 
 /// What is written, by the flags that ask for it.
-const CASES: [(&str, &str); 7] = [
+const CASES: [(&str, &str); 8] = [
     (
         "five-boards",
         "--cluster velib --hosts pi[1-5].local --user pi --service kafka --count brokers=5",
     ),
     ("this-machine", "--cluster local --local 3 --service kafka"),
+    ("kraft", "--cluster local --local 3 --service kafka:kraft"),
     ("one-host", "--cluster one --hosts db=10.0.0.7"),
     ("two-hosts", "--cluster two --hosts 10.0.0.7,10.0.0.8"),
     (

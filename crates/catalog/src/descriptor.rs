@@ -39,6 +39,9 @@ use sdtd_model::secret::is_secret_key;
 pub struct ServiceDescriptor {
     /// The service's full name, for people.
     pub title: String,
+    /// What the service is for, in up to 60 characters. `sdtd init` shows it, or else the title.
+    #[serde(default)]
+    pub description: Option<String>,
     /// The system user that runs it and owns its files; the service's own name if not given.
     #[serde(default)]
     pub user: Option<String>,
@@ -46,6 +49,10 @@ pub struct ServiceDescriptor {
     /// For services with which most users begin.
     #[serde(default)]
     pub suggested: bool,
+    /// Other ways to set the service up, by name, which `sdtd init` offers as `SERVICE:NAME`.
+    /// For services with several modes.
+    #[serde(default)]
+    pub variants: IndexMap<String, ServiceVariant>,
     /// The name of its folders in `/etc`, `/var/lib` and `/var/log`; the service's name if not given. Needed if the
     /// package has such folders itself.
     #[serde(default)]
@@ -123,6 +130,16 @@ pub struct ServiceDescriptor {
     pub verify: Vec<Probe>,
 }
 
+/// Settings that `sdtd init` offers as a choice, and writes into the inventory.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ServiceVariant {
+    /// How it differs from the service with its default settings, in up to 60 characters.
+    pub description: String,
+    /// The values of the settings.
+    pub settings: BTreeMap<String, serde_json::Value>,
+}
+
 impl ServiceDescriptor {
     /// Returns the version to use if the inventory names none.
     #[must_use]
@@ -134,6 +151,19 @@ impl ServiceDescriptor {
     #[must_use]
     pub fn default_settings(&self) -> BTreeMap<String, serde_json::Value> {
         self.settings_of_version(self.default_version().unwrap_or_default())
+    }
+
+    /// Returns the default settings, overridden by those of a variant if one is given.
+    #[must_use]
+    pub fn settings_of_variant(
+        &self,
+        variant: Option<&ServiceVariant>,
+    ) -> BTreeMap<String, serde_json::Value> {
+        let mut settings = self.default_settings();
+        if let Some(variant) = variant {
+            settings.extend(variant.settings.clone());
+        }
+        settings
     }
 
     /// Returns the default value of each setting (null without one), overridden by what this version enforces.

@@ -13,6 +13,7 @@ use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_model::text_for_people::join_first;
 
 use crate::app_definition::AppDefinition;
+use crate::descriptor::ServiceVariant;
 use crate::earlier_keys::{EarlierDescriptor, read_earlier_descriptor};
 use crate::render::{FolderTemplates, RenderError};
 use crate::{RoleSpec, ServiceDescriptor};
@@ -371,13 +372,18 @@ impl Catalog {
             .filter_map(|(name, folder)| folder.descriptor.suggested.then_some(name))
     }
 
-    /// Returns these services and their default dependencies in starting order, except unknown and package-only ones.
+    /// Returns these services and their dependencies in starting order, except unknown and package-only ones.
+    /// A service that is not in `variants` needs what it needs with its default settings.
     #[must_use]
-    pub fn with_dependencies(&self, wanted: &[ServiceName]) -> Vec<ServiceName> {
+    pub fn with_dependencies(
+        &self,
+        wanted: &[ServiceName],
+        variants: &BTreeMap<ServiceName, ServiceVariant>,
+    ) -> Vec<ServiceName> {
         let (mut sorted, mut seen) = (Vec::new(), BTreeSet::new());
         wanted
             .iter()
-            .for_each(|name| self.visit_dependencies(name, &mut seen, &mut sorted));
+            .for_each(|name| self.visit_dependencies(name, variants, &mut seen, &mut sorted));
         sorted
     }
 
@@ -385,6 +391,7 @@ impl Catalog {
     fn visit_dependencies(
         &self,
         name: &ServiceName,
+        variants: &BTreeMap<ServiceName, ServiceVariant>,
         seen: &mut BTreeSet<ServiceName>,
         sorted: &mut Vec<ServiceName>,
     ) {
@@ -395,10 +402,11 @@ impl Catalog {
             return;
         };
         let descriptor = &folder.descriptor;
-        let needs = descriptor.dependencies_with(&descriptor.default_settings());
+        let settings = descriptor.settings_of_variant(variants.get(name));
+        let needs = descriptor.dependencies_with(&settings);
         needs
             .iter()
-            .for_each(|need| self.visit_dependencies(need, seen, sorted));
+            .for_each(|need| self.visit_dependencies(need, variants, seen, sorted));
         if !folder.descriptor.roles.is_empty() {
             sorted.push(name.clone());
         }
@@ -565,6 +573,15 @@ fn validate_descriptor(descriptor: &ServiceDescriptor) -> Result<(), (String, St
             return Err((
                 format!("settings.{name}"),
                 format!("the setting `{name}` is not valid: {message}"),
+            ));
+        }
+    }
+    for (name, variant) in &descriptor.variants {
+        let mut settings = variant.settings.keys();
+        if let Some(unknown) = settings.find(|key| !descriptor.settings.contains_key(*key)) {
+            return Err((
+                format!("variants.{name}.settings"),
+                format!("the variant `{name}` sets `{unknown}`, which is not in `settings`"),
             ));
         }
     }

@@ -1,10 +1,11 @@
 //! A first inventory, written from a few answers: commented, and good enough to deploy.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use indexmap::IndexMap;
 
-use sdtd_catalog::descriptor::CountRule;
+use sdtd_catalog::descriptor::{CountRule, ServiceVariant};
 use sdtd_catalog::{Catalog, ServiceFolder};
 use sdtd_model::format::yaml::write_scalar;
 use sdtd_model::id::{ClusterName, HostName, ServiceName};
@@ -18,6 +19,8 @@ pub struct InventoryDraft {
     pub hosts: DraftHosts,
     /// Its services in starting order, with the number of instances by inventory key.
     pub services: IndexMap<ServiceName, IndexMap<String, u16>>,
+    /// The variants that were chosen; all other services have their default settings.
+    pub variants: BTreeMap<ServiceName, ServiceVariant>,
 }
 
 /// The hosts of a new inventory: those to reach over SSH, or a number of hosts on this machine.
@@ -103,7 +106,7 @@ impl InventoryDraft {
         for (name, counts) in &self.services {
             let folder = catalog.service_folder(name);
             topics |= folder.is_some_and(|folder| folder.descriptor.topics.is_some());
-            out.push_str(&service_line(name, folder, counts));
+            out.push_str(&service_line(name, folder, self.variants.get(name), counts));
         }
         if topics {
             out.push_str(
@@ -114,21 +117,36 @@ impl InventoryDraft {
     }
 }
 
-/// Formats the inventory line of a service: its default version, instance counts, and `on: all` for roles on all hosts.
+/// Formats the inventory line of a service: its default version, the settings of its variant,
+/// instance counts, and `on: all` for roles on all hosts.
 /// The version is written, since a newer sdtd may have another default.
 fn service_line(
     name: &ServiceName,
     folder: Option<&ServiceFolder>,
+    variant: Option<&ServiceVariant>,
     counts: &IndexMap<String, u16>,
 ) -> String {
     let version = folder.and_then(|folder| folder.descriptor.default_version());
     let version = version.map(|version| format!("version: {}", write_scalar(version)));
+    let settings = variant
+        .iter()
+        .flat_map(|variant| &variant.settings)
+        .map(|(key, value)| match value.as_str() {
+            Some(text) => format!("{key}: {}", write_scalar(text)),
+            // JSON is valid YAML.
+            None => format!("{key}: {value}"),
+        });
     let counts = counts.iter().map(|(key, n)| format!("{key}: {n}"));
     let mut roles = folder
         .into_iter()
         .flat_map(|folder| folder.descriptor.roles.values());
     let everywhere = roles.any(|role| matches!(role.count, CountRule::Everywhere));
     let on = everywhere.then(|| "on: all".to_owned());
-    let options: Vec<String> = version.into_iter().chain(counts).chain(on).collect();
+    let options: Vec<String> = version
+        .into_iter()
+        .chain(settings)
+        .chain(counts)
+        .chain(on)
+        .collect();
     format!("  {name}: {{ {} }}\n", options.join(", "))
 }
