@@ -350,7 +350,10 @@ enum Command {
     #[command(hide = true)]
     Reference {
         /// The reference to print.
-        #[arg(value_parser = ["inventory", "catalog", "catalogue", "templates", "drills", "errors"])]
+        #[arg(value_parser = [
+            "inventory", "catalog", "catalogue", "templates", "drills", "errors", "commands",
+            "exit-codes",
+        ])]
         which: String,
     },
 }
@@ -491,6 +494,8 @@ async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
             print_text(&match which.as_str() {
                 "catalog" | "catalogue" => sdtd_catalog::catalog_reference(),
                 "templates" => sdtd_catalog::template_reference(),
+                "commands" => help::command_reference(&Cli::command()),
+                "exit-codes" => help::exit_code_reference(),
                 "errors" => crate::report::error_reference(),
                 "drills" => sdtd_drill::drill_spec::drill_reference(),
                 _ => sdtd_inventory::inventory_reference(&catalog),

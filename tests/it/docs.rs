@@ -66,6 +66,8 @@ fn references_are_what_the_program_prints() {
     is_printed("docs/reference/templates.md", &["reference", "templates"]);
     is_printed("docs/drills.md", &["reference", "drills"]);
     is_printed("docs/reference/errors.md", &["reference", "errors"]);
+    is_printed("docs/reference/commands.md", &["reference", "commands"]);
+    is_printed("docs/reference/exit-codes.md", &["reference", "exit-codes"]);
     is_printed("docs/inventory.schema.json", &["schema"]);
 }
 
@@ -97,6 +99,8 @@ fn command_words(line: &str) -> Vec<&str> {
         "security",
         "users",
         "service",
+        "drill",
+        "history",
         "completions",
         "schema",
         "help",
@@ -139,10 +143,18 @@ fn commands_of_the_documents_exist() {
 }
 
 #[test]
-fn exit_codes_are_in_the_readme() {
-    let readme = read("README.md");
-    for code in [0, 1, 2, 3, 4, 5, 6, 10, 130] {
-        assert!(readme.contains(&format!("| {code} |")), "exit code {code}");
+fn the_index_lists_every_document() {
+    let index = read("docs/README.md");
+    for document in list_documents() {
+        if let Some(path) = document.strip_prefix("docs/")
+            && path != "README.md"
+            && !path.starts_with("include/")
+        {
+            assert!(
+                index.contains(&format!("]({path})")),
+                "docs/README.md lacks {path}"
+            );
+        }
     }
 }
 

@@ -28,6 +28,33 @@ pub enum FailureKind {
 }
 
 impl FailureKind {
+    /// All kinds, in the order of their exit codes.
+    pub const ALL: [Self; 8] = [
+        Self::Failed,
+        Self::Usage,
+        Self::Unreachable,
+        Self::Unverified,
+        Self::Locked,
+        Self::Refused,
+        Self::Pending,
+        Self::Interrupted,
+    ];
+
+    /// Returns what the exit code of this kind of failure means, for the reference.
+    #[must_use]
+    pub const fn meaning(self) -> &'static str {
+        match self {
+            Self::Failed => "something failed",
+            Self::Usage => "wrong use, or a mistake in the inventory",
+            Self::Unreachable => "a host could not be reached",
+            Self::Unverified => "the cluster does not work as it should",
+            Self::Locked => "another run holds the cluster's lock",
+            Self::Refused => "refused, because it would not be safe",
+            Self::Pending => "changes are pending (`plan --check`)",
+            Self::Interrupted => "interrupted",
+        }
+    }
+
     /// Returns the exit code of this kind of failure.
     #[must_use]
     pub const fn exit_code(self) -> u8 {
