@@ -99,7 +99,7 @@ for p in "${state%/*}"/*/record.json "${state%/*}"/*/ledger; do
 done
 set -f
 # The kernel gives a number in one go only, and a shell would read it byte by byte.
-[ ! -r /proc/sys/vm/swappiness ] || texts=/proc/sys/vm/swappiness$nl$texts
+[ ! -r /proc/sys/vm/swappiness ] || texts=/proc/sys/vm/swappiness$nl/proc/swaps$nl$texts
 # shellcheck disable=SC2086
 QUOTING_STYLE=literal stat --printf 'path\t%n\t%f\t%U\t%s\t%Y\t%N\n' $there 2>/dev/null
 # shellcheck disable=SC2086
@@ -134,6 +134,7 @@ set -f
       for (n = 0; (getline line <file) > 0; n++) {
         if (others) print_trees(line)
         else if (file == "/proc/sys/vm/swappiness") print "swappiness\t" line
+        else if (file == "/proc/swaps") { if (n == 1) print "swap\tyes" }
         else { if (n == 0) print "text\t" file; print "|" line }
       }
       close(file)

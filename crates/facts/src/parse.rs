@@ -267,11 +267,11 @@ impl FactsReader {
         }
         let arch = self.architecture()?;
         let record = self.host_record()?;
+        let swappiness = self.swappiness();
         let (ledger, neighbours) = match self.values.get("record-path") {
             Some(path) => split_off_ledgers(&mut self.files, path.trim_end_matches("/record.json")),
             None => (None, BTreeMap::new()),
         };
-        let swappiness = self.values.get("swappiness").and_then(|v| v.parse().ok());
         let number_value = |name: &str| self.values.get(name).and_then(|v| v.parse::<i64>().ok());
         let text_value = |name: &str| self.values.get(name).cloned().unwrap_or_default();
         let missing_value_error = |name: &str| FactsError::Torn(format!("{name} is missing"));
@@ -310,6 +310,12 @@ impl FactsReader {
             resolves: self.resolves,
             swappiness,
         })
+    }
+
+    /// Returns `vm.swappiness` if the host has swap: without any, the setting has no effect.
+    fn swappiness(&self) -> Option<u32> {
+        self.values.get("swap")?;
+        self.values.get("swappiness")?.parse().ok()
     }
 
     /// Parses the host's record; `None` if it has none.
@@ -487,6 +493,16 @@ fn parse_proc_listener(local: &str) -> Option<ListeningPort> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn swappiness_only_counts_on_a_host_with_swap() {
+        let mut reader = FactsReader::default();
+        reader.values.insert("swappiness".into(), "60".into());
+        assert_eq!(reader.swappiness(), None);
+
+        reader.values.insert("swap".into(), "yes".into());
+        assert_eq!(reader.swappiness(), Some(60));
+    }
 
     #[test]
     fn the_architecture_is_that_of_the_programs() {
