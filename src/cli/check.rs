@@ -164,7 +164,7 @@ fn print_checks(
             hosts.dedup();
             out.write_check(StatusMark::Done, what, width, &hosts.join(", "))?;
             for check in passed.iter().filter(|_| global.verbose) {
-                out.write_line(&format!("    {}: {}", check.host, check.found))?;
+                out.write_wrapped(&format!("    {}: {}", check.host, check.found))?;
             }
         }
         for (hosts, check) in
@@ -177,7 +177,7 @@ fn print_checks(
             };
             out.write_check(mark, what, width, &found)?;
             if let Some(help) = &check.help {
-                out.write_line(&format!("    help: {help}"))?;
+                out.write_wrapped(&format!("    help: {help}"))?;
             }
             if args.apply && check.fix.is_none() {
                 out.write_line("    sdtd can't fix this for you")?;

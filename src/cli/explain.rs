@@ -29,7 +29,9 @@ pub fn run_explain_command(global: &GlobalArgs, args: &ExplainArgs) -> Result<()
             .write_json(&code.explanation())
             .map_err(output_error);
     }
-    super::print_text(&error_explanation(code))
+    standard_output()
+        .write_wrapped(error_explanation(code).trim_end())
+        .map_err(output_error)
 }
 
 /// Parses an error code. For an unknown one, the error suggests the most similar code.

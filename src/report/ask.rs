@@ -9,6 +9,7 @@ use sdtd_model::event::SCHEMA;
 
 use super::error_text::failure_text;
 use super::secret_mask::SecretMask;
+use super::wrap::{terminal_width, wrap_text};
 
 /// The environment variable by which a program, such as the dashboard, says that it answers on standard input.
 pub const ANSWERS_VARIABLE: &str = "SDTD_ANSWERS_ON_STDIN";
@@ -103,7 +104,7 @@ pub fn ask_secret(question: &str) -> io::Result<String> {
 /// Prints a note to standard error.
 pub fn print_note(text: &str) {
     // If this can't be written, there is nowhere to report that.
-    let _ = writeln!(anstream::stderr().lock(), "note: {text}");
+    let _ = write_to_stderr(&format!("note: {text}"));
 }
 
 /// Prints a failure with secrets masked: to standard error, or as a JSON object to standard output.
@@ -116,10 +117,11 @@ pub fn print_failure(failure: &CommandFailure, as_json: bool) {
         SecretMask::default().mask_value(&mut document);
         writeln!(io::stdout().lock(), "{document}")
     } else {
-        writeln!(
-            anstream::stderr().lock(),
-            "{}",
-            SecretMask::default().mask_text(&failure_text(failure))
-        )
+        write_to_stderr(&SecretMask::default().mask_text(&failure_text(failure)))
     };
+}
+
+fn write_to_stderr(text: &str) -> io::Result<()> {
+    let wrapped = wrap_text(text, terminal_width(&console::Term::stderr()));
+    writeln!(anstream::stderr().lock(), "{wrapped}")
 }

@@ -35,6 +35,7 @@ mod tests;
 mod timing;
 pub mod top_screen;
 mod top_view;
+mod wrap;
 
 use std::io;
 

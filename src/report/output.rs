@@ -15,7 +15,8 @@ use sdtd_model::event::Problem;
 
 use super::secret_mask::SecretMask;
 use super::style::{self, StatusMark};
-use super::table::format_table;
+use super::table::{format_table, format_table_within};
+use super::wrap::{terminal_width, wrap_text};
 
 /// A text output, such as standard output. It masks secrets, and removes colors if they are not supported.
 pub struct Output {
@@ -23,6 +24,8 @@ pub struct Output {
     colour: bool,
     secrets: SecretMask,
     closed: bool,
+    /// Whether it is standard output, whose terminal decides where long lines wrap.
+    is_stdout: bool,
 }
 
 impl std::fmt::Debug for Output {
@@ -39,7 +42,10 @@ impl Output {
     #[must_use]
     pub fn stdout(secrets: SecretMask) -> Self {
         let choice = anstream::AutoStream::choice(&io::stdout());
-        Self::to_writer(io::stdout(), choice).with_mask(secrets)
+        Self {
+            is_stdout: true,
+            ..Self::to_writer(io::stdout(), choice).with_mask(secrets)
+        }
     }
 
     /// Creates an output that writes to `writer` and masks only the secrets registered with `hide_secrets`.
@@ -50,6 +56,7 @@ impl Output {
             colour: color != ColorChoice::Never,
             secrets: SecretMask::default(),
             closed: false,
+            is_stdout: false,
         }
     }
 
@@ -108,7 +115,22 @@ impl Output {
         self.write_raw(&format!("{dressed}\n"))
     }
 
-    /// Writes several lines at once, with secrets masked; nothing if there are none.
+    /// Returns the number of columns; `None` unless the output is a terminal.
+    fn width(&self) -> Option<usize> {
+        terminal_width(&console::Term::stdout()).filter(|_| self.is_stdout)
+    }
+
+    /// Writes a text for people and a line break. On a terminal, long lines wrap between words.
+    ///
+    /// # Errors
+    /// When it cannot be written; a reader that went away is no error.
+    pub fn write_wrapped(&mut self, text: &str) -> io::Result<()> {
+        // Secrets are masked first: one that is split over two lines would not be found.
+        let wrapped = wrap_text(&self.format_text(text), self.width());
+        self.write_raw(&format!("{wrapped}\n"))
+    }
+
+    /// Writes several lines for people at once, as [`Output::write_wrapped`]; nothing if there are none.
     ///
     /// # Errors
     /// As [`Output::write_line`].
@@ -116,7 +138,7 @@ impl Output {
         if lines.is_empty() {
             Ok(())
         } else {
-            self.write_line(&lines.join("\n"))
+            self.write_wrapped(&lines.join("\n"))
         }
     }
 
@@ -162,7 +184,7 @@ impl Output {
         found: &str,
     ) -> io::Result<()> {
         let what = style::pad_right(what, width);
-        self.write_line(&format!(
+        self.write_wrapped(&format!(
             "{} {what}  {}",
             mark.colored(),
             style::remove_control_characters(found)
@@ -174,7 +196,19 @@ impl Output {
     /// # Errors
     /// As [`Output::write_line`].
     pub fn write_table(&mut self, headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
-        self.write_line(&format_table(headers, rows))
+        let Some(width) = self.width() else {
+            return self.write_line(&format_table(headers, rows));
+        };
+        // Secrets are masked first: one that is split over two lines would not be found.
+        let masked_rows: Vec<Vec<String>> = rows
+            .iter()
+            .map(|row| {
+                row.iter()
+                    .map(|cell| self.secrets.mask_text(cell))
+                    .collect()
+            })
+            .collect();
+        self.write_line(&format_table_within(headers, &masked_rows, width))
     }
 
     /// Writes a diff, with its added and removed lines in color.
@@ -198,7 +232,7 @@ impl Output {
             .iter()
             .cloned()
             .chain(help)
-            .try_for_each(|line| self.write_line(&format!("    {line}")))
+            .try_for_each(|line| self.write_wrapped(&format!("    {line}")))
     }
 
     /// Writes and flushes a text without masking; a closed pipe is no error, and makes later writes do nothing.

@@ -1,6 +1,7 @@
 //! Tables as commands show them: no frame, columns aligned, two spaces between.
 
 use comfy_table::{Table, presets};
+use console::measure_text_width;
 
 use super::style;
 
@@ -28,9 +29,82 @@ pub fn format_table(headers: &[&str], rows: &[Vec<String>]) -> String {
         .join("\n")
 }
 
+/// Formats a table like [`format_table`], and wraps cells between words until it fits `width`.
+///
+/// Names and addresses have no spaces and are never broken, so the table may still be too wide.
+pub(super) fn format_table_within(headers: &[&str], rows: &[Vec<String>], width: usize) -> String {
+    let mut widths: Vec<usize> = headers
+        .iter()
+        .map(|header| measure_text_width(header))
+        .collect();
+    let mut least_widths = widths.clone();
+    for row in rows {
+        for ((cell, most), least) in row.iter().zip(&mut widths).zip(&mut least_widths) {
+            *most = measure_text_width(cell).max(*most);
+            *least = cell
+                .split(' ')
+                .map(measure_text_width)
+                .fold(*least, usize::max);
+        }
+    }
+
+    // The column with the most room to give becomes narrower, so that few cells wrap.
+    let gaps = 2 * headers.len().saturating_sub(1);
+    while widths.iter().sum::<usize>() + gaps > width {
+        let columns = widths.iter_mut().zip(&least_widths);
+        match columns.max_by_key(|(now, least)| **now - **least) {
+            Some((now, least)) if *now > *least => *now -= 1,
+            _ => return format_table(headers, rows),
+        }
+    }
+
+    let mut lines = Vec::new();
+    for row in rows {
+        let cells: Vec<Vec<String>> = row
+            .iter()
+            .zip(&widths)
+            .map(|(cell, width)| wrap_cell(cell, *width))
+            .collect();
+        for n in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+            let line = cells
+                .iter()
+                .map(|cell| cell.get(n).cloned().unwrap_or_default());
+            lines.push(line.collect());
+        }
+    }
+    format_table(headers, &lines)
+}
+
+fn wrap_cell(text: &str, width: usize) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut() {
+            Some(line) if measure_text_width(line) + 1 + measure_text_width(word) <= width => {
+                line.push(' ');
+                line.push_str(word);
+            }
+            _ => lines.push(word.to_owned()),
+        }
+    }
+    lines
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cells_wrap_between_words_on_a_narrow_terminal() {
+        let rows = [vec![
+            "db.node@pi1".to_owned(),
+            "waits for a majority".to_owned(),
+        ]];
+        let text = format_table_within(&["Instance", "State"], &rows, 25);
+        assert_eq!(
+            anstream::adapter::strip_str(&text).to_string(),
+            "Instance     State\ndb.node@pi1  waits for a\n             majority"
+        );
+    }
 
     #[test]
     fn columns_line_up() {
