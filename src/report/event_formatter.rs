@@ -115,7 +115,12 @@ impl EventFormatter {
                 lines.extend(self.line_at(Verbosity::Normal, line));
             }
             EventKind::Phase { name } => {
-                lines.extend(self.line_at(Verbosity::Normal, lines::phase_heading(name)))
+                // It is a part of planning, whose heading would have nothing below it.
+                let level = match name.as_str() {
+                    "moves" => Verbosity::Verbose,
+                    _ => Verbosity::Normal,
+                };
+                lines.extend(self.line_at(level, lines::phase_heading(name)))
             }
             EventKind::HostFacts { host, summary } => {
                 let width = widen_to(&mut self.widths.host, host.as_str());
@@ -255,7 +260,7 @@ impl EventFormatter {
                     return None;
                 }
                 let width = self.widths.host;
-                self.line_at(Verbosity::Normal, lines::waiting(who, width, why))
+                self.line_at(Verbosity::Normal, lines::waiting(who, width, wave, why))
             }
             _ => None,
         }

@@ -41,6 +41,7 @@ pub(super) fn phase_title(name: &str) -> &str {
         "packages" => "Preparing packages",
         "bundle" => "Writing the bundle",
         "plan" => "Planning",
+        "moves" => "Planning the data moves",
         "apply" => "Applying",
         "backup" => "Backing up",
         "checksums" => "Checking the backup",
@@ -162,13 +163,16 @@ pub(super) fn wave_finished(
     format!("{} {title}  {}  {time}", mark.colored(), parts.join(", "))
 }
 
-/// Returns the line for a host's finished batch: its steps, changes and duration.
+/// Returns the line for a host's finished batch: its wave, steps, changes and duration.
+///
+/// Waves run side by side, so the title above the line may be that of another one.
 pub(super) fn batch_finished(ended: &FinishedBatch, width: usize) -> String {
     let (mark, changed) = match ended.changed {
         0 => (StatusMark::Held, "unchanged".to_owned()),
         changed => (StatusMark::Done, format!("{changed} changed")),
     };
-    let text = format!("{}, {changed}", count_noun(ended.steps, "step"));
+    let counts = format!("{}, {changed}", count_noun(ended.steps, "step"));
+    let text = with_detail(&ended.wave, &counts);
     status_row(
         mark,
         ended.host.as_str(),
@@ -233,15 +237,9 @@ pub(super) fn transfer_finished(host: &str, width: usize, what: &str, total: u64
     )
 }
 
-/// Returns the line for a wait: who is waited for, and why.
-pub(super) fn waiting(who: &str, width: usize, why: &str) -> String {
-    status_row(
-        StatusMark::Waiting,
-        who,
-        width,
-        &remove_control_characters(why),
-        "",
-    )
+/// Returns the line for a wait: who is waited for, in which wave, and why.
+pub(super) fn waiting(who: &str, width: usize, wave: &str, why: &str) -> String {
+    status_row(StatusMark::Waiting, who, width, &with_detail(wave, why), "")
 }
 
 /// Returns the lines of a warning: its text with the error code, then the remedy.

@@ -52,6 +52,7 @@ pub(super) struct BatchProgress {
 /// A host's batch of steps that has ended without a failure, with its duration and its numbers of steps and changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FinishedBatch {
+    pub wave: String,
     pub host: HostName,
     pub steps: usize,
     pub changed: usize,
@@ -133,6 +134,7 @@ impl RunProgress {
         batch.ended = true;
         sum.ended += 1;
         (!outcome.is_failed()).then(|| FinishedBatch {
+            wave: wave.to_owned(),
             host: host.clone(),
             steps: batch.steps,
             changed: batch.changed,
