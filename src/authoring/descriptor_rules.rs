@@ -81,6 +81,7 @@ fn allowed_names<'a>(
         | "Probe.http.port"
         | "Probe.send.port"
         | "LoadBalancedEndpoint.port"
+        | "ClientAddressSpec.port"
         | "RoleTlsSpec.ports"
         | "RoleTlsSpec.replaced_ports"
         | "RoleSpec.stored_addresses" => {
@@ -123,7 +124,9 @@ fn allowed_names<'a>(
             "later role",
             roles.rev().take_while(|role| *role != own_role).collect(),
         ),
-        "PackageSpec.chosen_by" | "InstanceNumberRule.first_setting" => (
+        "PackageSpec.chosen_by"
+        | "ServiceDescriptor.floating_address"
+        | "InstanceNumberRule.first_setting" => (
             "setting",
             descriptor.settings.keys().map(String::as_str).collect(),
         ),

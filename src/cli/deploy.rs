@@ -11,6 +11,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, HostSummary, InstanceSummary, Problem, RunSummary};
 use sdtd_model::id::{InstanceId, ServiceName};
+use sdtd_plan::client_addresses::client_addresses;
 use sdtd_plan::plan_text::{PlanDetail, changes_text, plan_text};
 use sdtd_plan::planner::missing_marker_warnings;
 use sdtd_plan_model::{ClusterView, Plan};
@@ -274,6 +275,7 @@ pub(crate) async fn confirm_and_apply_plan(
             _ => ("deployed and verified", "sdtd status"),
         };
         headline.clone_into(&mut summary.headline);
+        summary.addresses = client_addresses(&run.session.cluster, &run.session.catalog, &view);
         summary.next = next_steps(follow_up, left);
         summary.next.push(format!("{next} {}", run.path.display()));
     } else {
@@ -388,6 +390,10 @@ async fn finish_unchanged(
         headline: format!("no changes: {things}"),
         ..RunSummary::default()
     };
+    if follow_up == FollowUpAction::VerifyAndPlan {
+        summary.addresses =
+            client_addresses(&run.session.cluster, &run.session.catalog, &plan.view);
+    }
     if follow_up == FollowUpAction::VerifyAndPlan && run.verification_state().is_pending() {
         let why = "the last change was not verified; verifying it now";
         run.events
@@ -548,7 +554,7 @@ async fn verify_result(
         Ok(None) if !are_healthy => Ok(super::status::instance_summaries(&prober).await.0),
         Ok(None) => Ok(instances),
         Ok(Some(left)) => {
-            let text = plan_text(&left, PlanDetail::Usual);
+            let text = plan_text(&left, PlanDetail::Steps);
             let problem = Problem::new(
                 ErrorCode::PlanNotStable,
                 format!("a second plan right after the deployment is not empty:\n{text}"),

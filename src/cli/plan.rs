@@ -100,7 +100,7 @@ impl SavedPlan {
         };
         self.plan.basis == present.basis
             && (!self.is_masked
-                || plan_text(&shown, PlanDetail::Usual) == plan_text(&self.plan, PlanDetail::Usual))
+                || plan_text(&shown, PlanDetail::Steps) == plan_text(&self.plan, PlanDetail::Steps))
     }
 }
 
@@ -205,8 +205,12 @@ fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> Result<(), C
     let printed = if global.json {
         out.write_json(&mask_plan(plan))
     } else {
-        let budget = memory_text(plan);
-        out.write_diff(format!("{}\n\n{budget}", plan_text(plan, detail).trim_end()).trim_end())
+        let mut text = plan_text(plan, detail);
+        // An empty plan has no overview, and `plan` is where people look up the use of memory.
+        if plan.is_empty() {
+            text = format!("{text}\n{}", memory_text(plan));
+        }
+        out.write_diff(text.trim_end())
     };
     printed.map_err(output_error)?;
     if args.check && !plan.is_empty() {

@@ -9,8 +9,9 @@ use serde::Serialize;
 use sdtd_facts::UnitFact;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{InstanceSummary, Problem};
+use sdtd_model::text_for_people::describe_version;
 use sdtd_plan::{migrations, versions};
-use sdtd_plan_model::InstanceView;
+use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::session::Facts;
 use sdtd_run::verify::{InstanceStatus, Prober};
 
@@ -165,7 +166,7 @@ fn table_cells(row: &InstanceRow) -> Vec<String> {
             false => row.state.clone(),
         },
         row.role.clone(),
-        row.version.clone(),
+        describe_version(&row.version).to_owned(),
         row.uptime_s
             .map(|s| format_duration(s * 1000))
             .unwrap_or_default(),
@@ -224,7 +225,7 @@ async fn instance_row(
         uptime_s: unit.uptime_s,
         memory_mb: unit.memory_mb,
         restarts: unit.restarts,
-        address: client_address(member),
+        address: client_address(&prober.view, member),
         ports: member.ports.clone(),
         healthy: asked.is_healthy,
         health: asked.health,
@@ -233,8 +234,11 @@ async fn instance_row(
 }
 
 /// Returns the address at which clients reach an instance, with its port if there is one.
-fn client_address(member: &InstanceView) -> String {
-    member.client_port().map_or_else(
+fn client_address(view: &ClusterView, member: &InstanceView) -> String {
+    let named_port = view
+        .role_view(&member.id)
+        .and_then(|role| member.ports.get(role.client_port.as_ref()?).copied());
+    named_port.or(member.client_port()).map_or_else(
         || member.address.clone(),
         |port| format!("{}:{port}", member.address),
     )
@@ -268,7 +272,7 @@ async fn instance_summary(prober: &Prober, member: &InstanceView) -> (InstanceSu
     };
     let summary = InstanceSummary {
         instance: member.id.clone(),
-        address: client_address(member),
+        address: client_address(&prober.view, member),
         state,
         version: asked.version.unwrap_or_else(|| member.version.clone()),
     };

@@ -42,6 +42,10 @@ fn describe_workload(workload: &Workload) -> String {
     )
 }
 
+/// The sentence below the forecast's table.
+const LOAD_EXPLAINED: &str =
+    "A host writes its load to disk. It also receives and sends as much over its link.";
+
 /// Formats a benchmark's forecast: a table of each host's expected load, link speed and free disk, then warnings.
 #[must_use]
 pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
@@ -58,7 +62,7 @@ pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
             warnings.push(format!("The link of {name} can't carry that uncompressed."));
         }
         let load = load.map_or(
-            format!("{} of the rate", format_percent(host.load_factor)),
+            format!("{} of what is written", format_percent(host.load_factor)),
             format_throughput,
         );
         rows.push(vec![
@@ -81,17 +85,9 @@ pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
         "Other clients will be slower while it runs. It uses half of the free space at most."
             .to_owned(),
     );
-    let table = format_table(
-        &[
-            "Host",
-            "To disk, and on the link each way",
-            "Link speed",
-            "Free disk",
-        ],
-        &rows,
-    );
+    let table = format_table(&["Host", "Load", "Link speed", "Free disk"], &rows);
     format!(
-        "{} {}\n\n{table}\n\n{}",
+        "{} {}\n\n{table}\n\n{LOAD_EXPLAINED}\n\n{}",
         strong("Benchmark:"),
         describe_workload(workload),
         format_warnings(&warnings)

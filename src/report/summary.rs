@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use owo_colors::OwoColorize;
 
-use sdtd_model::event::{HostSummary, InstanceSummary, Problem, RunSummary};
-use sdtd_model::text_for_people::without_digits;
+use sdtd_model::event::{ClientAddress, HostSummary, InstanceSummary, Problem, RunSummary};
+use sdtd_model::text_for_people::{describe_version, without_digits};
 
 use super::lines;
 use super::style::{
-    StatusMark, count_noun, faint, format_duration, remove_control_characters, strong,
+    StatusMark, count_noun, faint, format_duration, pad_right, remove_control_characters, strong,
 };
 use super::table::format_table;
 
@@ -29,6 +29,7 @@ pub(super) fn summary_lines(summary: &RunSummary) -> Vec<String> {
             .iter()
             .map(|error| lines::problem_lines("", error)),
     );
+    blocks.extend(address_blocks(&summary.addresses));
     blocks.push(final_lines(summary));
     let mut all = Vec::new();
     for block in blocks.into_iter().filter(|block| !block.is_empty()) {
@@ -93,11 +94,38 @@ fn instance_table(instances: &[InstanceSummary]) -> Vec<String> {
             let named = [row.instance.to_string(), row.address.clone()];
             named
                 .into_iter()
-                .chain([row.state.clone(), row.version.clone()])
+                .chain([row.state.clone(), describe_version(&row.version).to_owned()])
                 .collect()
         })
         .collect();
     table_lines(&["Instance", "Address", "State", "Version"], &rows)
+}
+
+/// Returns the addresses for clients, and those of web pages, each below a heading.
+fn address_blocks(addresses: &[ClientAddress]) -> [Vec<String>; 2] {
+    let names: Vec<String> = addresses
+        .iter()
+        .map(|address| remove_control_characters(&format!("{} {}", address.service, address.name)))
+        .collect();
+    let width = names
+        .iter()
+        .map(|name| name.chars().count())
+        .max()
+        .unwrap_or(0);
+
+    [("For clients", false), ("Web pages", true)].map(|(heading, is_page)| {
+        let mut block = Vec::new();
+        for (name, address) in names.iter().zip(addresses) {
+            if address.is_page == is_page {
+                let address = remove_control_characters(&address.address);
+                block.push(format!("  {}  {address}", pad_right(name, width)));
+            }
+        }
+        if !block.is_empty() {
+            block.insert(0, format!("  {}", strong(heading)));
+        }
+        block
+    })
 }
 
 /// Returns a table of the hosts with changes or failures, and a line that counts the others; empty if there are none.
@@ -170,6 +198,37 @@ mod tests {
             changed: 0,
             failed: vec![problem],
         }
+    }
+
+    #[test]
+    fn a_run_ends_with_the_addresses_for_clients_and_the_pages() {
+        let address = |name: &str, address: &str, is_page| ClientAddress {
+            service: "db".parse().expect("a service"),
+            name: name.to_owned(),
+            address: address.to_owned(),
+            is_page,
+        };
+        let summary = RunSummary {
+            headline: "deployed".to_owned(),
+            addresses: vec![
+                address("ui", "http://oak:80", true),
+                address("servers", "oak:1,elm:1", false),
+            ],
+            ..RunSummary::default()
+        };
+
+        let text = summary_lines(&summary).join("\n");
+        assert_eq!(
+            anstream::adapter::strip_str(&text).to_string(),
+            "
+  For clients
+  db servers  oak:1,elm:1
+
+  Web pages
+  db ui       http://oak:80
+
+✓ deployed  0ms"
+        );
     }
 
     #[test]

@@ -56,6 +56,7 @@ roles:
   api:
     count: { key: { name: apis, default: 2 } }
     ports: { http: 8180 }
+    addresses: { web: { port: http, page: true } }
     tls: { stays_open: { http: "it needs a login, but has no TLS; only the load balancer's port has" } }
     # No `check`: a server opens its port only when it is ready. Each HTTP check would cost it three queries, and a busy
     # server would fail it.

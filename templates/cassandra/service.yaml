@@ -87,6 +87,7 @@ roles:
     id: { first: 1, last: 999 }
     # Drivers learn the addresses of all servers from any of them, so there is no endpoint on a load balancer.
     ports: { cql: 9042, peer: 7000, jmx: 7199 }
+    addresses: { contact points: { port: cql } }
     stored_addresses: [peer]
     tls: { stays_open: { cql: "anyone can read and change all data: clients can use TLS, but need neither it nor a login" } }
     # With a heap of 256 MiB a server takes 620 MiB.

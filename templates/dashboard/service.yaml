@@ -22,6 +22,7 @@ roles:
     count: everywhere
     monitor: { reads_messages_when: { messages: true } }
     ports: { http: 7381 }
+    addresses: { web: { port: http, page: true } }
     # Each has charts of its own, which begin when it starts.
     endpoints: { web: { port: http, balancer_port: 7380, balance: sticky, check: &ready { http: { port: http, path: /ready } } } }
     tls:

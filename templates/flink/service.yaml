@@ -42,6 +42,7 @@ roles:
   jobmanager:
     count: { key: { name: jobmanagers, default: 2 } }
     ports: { rest: 8081, job-rpc: 6123, blobs: 6124 }
+    addresses: { ui: { port: rest, page: true } }
     # An uploaded jar stays on the JobManager that received it.
     endpoints: { ui: { port: rest, balancer_port: 19081, balance: sticky } }
     memory: { heap: { percent: 8, min: 192, max: 1024, fixed_rule: true }, overhead: 300 }

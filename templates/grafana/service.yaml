@@ -56,6 +56,7 @@ roles:
     count: { key: { name: servers, default: 2 } }
     # At `alerting`, by TCP and UDP, the servers agree on which of them sends an alert. Upstream's 9094 is a port of Kafka.
     ports: { http: 3000, alerting: 3094 }
+    addresses: { web: { port: http, page: true } }
     endpoints:
       # Logins are in the database, so any server will do. `/api/health` would fail on all of them while PostgreSQL fails over.
       web: { port: http, balancer_port: 19300, check: &answers { http: { port: http, path: /healthz } }, idle_timeout: 3600 }

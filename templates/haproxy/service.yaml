@@ -39,6 +39,7 @@ roles:
   proxy:
     count: everywhere
     ports: { stats: 8404 }
+    addresses: { statistics: { port: stats, page: true, when: { open_stats: true } } }
     load_balancer: true
     tls:
       reloads: true
@@ -56,7 +57,9 @@ roles:
       ready_within: 30
     ready: &taken [{ exec: { hook: hooks/taken.sh, within: 10 } }, { tcp: stats }]
     restart: { within: 60 }
-    status: { health: [{ exec: { hook: hooks/taken.sh, within: 10 } }, &members { http: { port: stats, path: /fronts } }] }
+    status:
+      version: { http: { port: stats, path: "/;up;norefresh;scope=stats", pattern: ' version (\d+(?:\.\d+)+)' } }
+      health: [{ exec: { hook: hooks/taken.sh, within: 10 } }, &members { http: { port: stats, path: /fronts } }]
     # The columns act, scur, stot and bout of the statistics as CSV (management guide, section 9.1).
     metrics:
       - probe: { http: { port: stats, path: "/;csv" } }

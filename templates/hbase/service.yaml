@@ -96,6 +96,7 @@ roles:
   master:
     count: { key: { name: masters, default: 2 } }
     ports: { master: 16000, master-http: 16010 }
+    addresses: { master-ui: { port: master-http, page: true } }
     endpoints: { master-ui: { port: master-http, balancer_port: 19010 } }
     memory: { heap: { percent: 8, min: 128, max: 1024, fixed_rule: true }, overhead: 150 }
     files: &files

@@ -168,6 +168,10 @@ roles:
     count: { key: { name: namenodes, default: 1, max: 2 } }
     id: { first: 1, last: 99 }
     ports: { names: 8020, names-http: 9870 }
+    addresses:
+      # With two NameNodes, clients need HDFS's configuration instead of an address.
+      file system: { port: names, scheme: hdfs, when: { pair: false } }
+      names-ui: { port: names-http, page: true }
     stored_addresses: [names]
     # The one at work: the other one shows what it does not lead.
     endpoints: { names-ui: { port: names-http, balancer_port: 19870, check: { http: { port: names-http, path: /isActive } } } }

@@ -42,6 +42,7 @@ roles:
     count: { key: { name: servers, default: 2 } }
     # `backup` is only open to the host itself. control.py answers at `state`.
     ports: { http: 8086, state: 8087, backup: 8088 }
+    addresses: { queries: { port: http, scheme: http } }
     endpoints:
       # One server answers all queries, so that a chart does not jump between two that are a second apart.
       queries: { port: http, balancer_port: 8186, balance: single, check: &current { http: { port: state, path: /current } } }

@@ -340,6 +340,7 @@ roles:
     id: { first: 1, last: 999, first_setting: first_id }
     # Programs log in at `secure`. Brokers and sdtd show a certificate at `peers`. Further brokers of a host count up.
     ports: { client: 9092, secure: 9094, peers: 9294, outside: 19092 }
+    addresses: { bootstrap: { port: client }, secure-bootstrap: { port: secure } }
     tls: &tls
       ports: [secure, peers]
       replaced_ports: { client: peers }
@@ -375,7 +376,7 @@ roles:
     scale: { option: brokers, before_removal: [{ driver: kafka/empty }] }
     ready: [{ tcp: client }, { driver: kafka/in-sync }]
     restart:
-      before: [{ driver: kafka/whole }]
+      before: [{ driver: kafka/replication }]
       unhealthy_first:
         healthy: [{ tcp: client }, { driver: kafka/serves }]
         before: [{ driver: kafka/others }]
@@ -412,7 +413,7 @@ roles:
       refill: { action: kafka/replicas, started: [{ tcp: client }, { tcp: controller }, { driver: kafka/quorum }] }
     ready: [{ tcp: client }, { tcp: controller }, { driver: kafka/in-sync }]
     restart:
-      before: [{ driver: kafka/quorum }, { driver: kafka/whole }]
+      before: [{ driver: kafka/quorum }, { driver: kafka/replication }]
       unhealthy_first:
         healthy: [{ tcp: client }, { tcp: controller }, { driver: kafka/serves }]
         before: [{ driver: kafka/quorum-others }, { driver: kafka/others }]
@@ -429,5 +430,5 @@ roles:
       - { driver: kafka/registered }
 verify:
   - { driver: kafka/controller-elected }
-  - { driver: kafka/whole }
+  - { driver: kafka/replication }
   - { driver: kafka/round-trip }

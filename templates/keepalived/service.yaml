@@ -15,6 +15,7 @@ settings:
   address: { type: text, help: "the floating IP address with its prefix length, such as `10.0.0.100/24`; no other machine may use it", default: "" }
   interface: { type: text, help: the network interface for the address on all hosts; that of the default route if not given, default: "" }
   router: { type: integer, help: "the virtual router id, from 1 to 255; it must be unique in the network", default: 51 }
+floating_address: address
 refuses:
   - when: { address: "" }
     because: keepalived needs a floating address

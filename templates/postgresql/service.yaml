@@ -133,6 +133,7 @@ roles:
   server:
     count: { key: { name: servers, default: 3 } }
     ports: { sql: 5432, api: 8008 }
+    addresses: { servers: { port: sql, scheme: postgresql } }
     tls:
       reloads: true
       names: "{{ services.keepalived.settings.address | split('/') | first if 'keepalived' in services else '' }}"

@@ -53,6 +53,9 @@ roles:
   master:
     count: { key: { name: masters, default: 2 } }
     ports: { master: 7077, master-http: 7080, rest: 6066 }
+    addresses:
+      master: { port: master, scheme: spark }
+      ui: { port: master-http, page: true }
     endpoints:
       ui:
         port: master-http
@@ -138,6 +141,7 @@ roles:
   history:
     count: { key: { name: history_servers, default: 1, min: 0, max: 1 } }
     ports: { history-http: 18080 }
+    addresses: { history-ui: { port: history-http, page: true } }
     endpoints: { history-ui: { port: history-http, balancer_port: 19088 } }
     memory: { heap: { percent: 6, min: 160, max: 1024, fixed_rule: true }, overhead: 170 }
     files: *files

@@ -76,6 +76,7 @@ roles:
     count: { key: { name: servers, default: 3, odd: true } }
     id: { first: 1, last: 255 }
     ports: { client: 2181, peer: 2888, election: 3888 }
+    addresses: { connect string: { port: client } }
     # No reload: the client port keeps the certificate of its start.
     tls:
       stays_open:

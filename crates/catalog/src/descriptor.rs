@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use super::backup_spec::BackupSpec;
+pub use super::client_address::ClientAddressSpec;
 pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey};
 pub use super::data_folder::DataFolderSpec;
 pub use super::lifecycle::{
@@ -115,6 +116,11 @@ pub struct ServiceDescriptor {
     /// *templates* get the values of the app's instance, so they read this service as `services.<service>`.
     #[serde(default)]
     pub references: IndexMap<String, String>,
+    /// The setting with an IP address that is always on a healthy host of the load balancer. A
+    /// deployment then prints this address instead of those of the hosts.
+    /// For services that move an address between hosts.
+    #[serde(default)]
+    pub floating_address: Option<String>,
     /// How `sdtd backup` saves the service's data. A service with `topics` does not need it.
     #[serde(default)]
     pub backup: Option<BackupSpec>,
@@ -284,6 +290,25 @@ impl ServiceDescriptor {
             }
         }
         hooks
+    }
+
+    /// Describes a condition in the words of the inventory, such as `` `mode: other` ``.
+    ///
+    /// Users can't write a `true_if_several` setting, so its count is named instead.
+    #[must_use]
+    pub fn describe_condition(&self, when: &SettingCondition) -> String {
+        let mut parts = Vec::new();
+        for (name, value) in when.values_as_text() {
+            let setting = self.settings.get(name);
+            parts.push(
+                match setting.and_then(|setting| setting.true_if_several.as_ref()) {
+                    Some(count) if value == "true" => format!("more than one of `{count}`"),
+                    Some(count) => format!("`{count}: 1`"),
+                    None => format!("`{name}: {value}`"),
+                },
+            );
+        }
+        parts.join(" and ")
     }
 
     /// Returns the services that this one depends on directly with these settings.

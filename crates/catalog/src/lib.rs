@@ -2,6 +2,7 @@
 
 pub mod app_definition;
 mod backup_spec;
+mod client_address;
 mod config_keys;
 mod data_folder;
 pub mod descriptor;

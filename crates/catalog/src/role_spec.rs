@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_model::security::SecurityPhase;
 
+use super::client_address::ClientAddressSpec;
 use super::data_folder::DataFolderSpec;
 use super::lifecycle::{DynamicQuorumSpec, Lifecycle, StaticQuorumSpec};
 use super::load_balancing::LoadBalancedEndpoint;
@@ -38,6 +39,10 @@ pub struct RoleSpec {
     /// The ports of an instance, by name; the first is the port for clients.
     #[serde(default)]
     pub ports: IndexMap<String, u16>,
+    /// The addresses that a deployment prints at its end, by what clients call them, such as
+    /// `bootstrap`. Those of `endpoints` and `outside` are printed without this key.
+    #[serde(default)]
+    pub addresses: IndexMap<String, ClientAddressSpec>,
     /// The ports at which clients reach the instances through the load balancer, by name.
     #[serde(default)]
     pub endpoints: IndexMap<String, LoadBalancedEndpoint>,

@@ -30,6 +30,21 @@ impl SettingCondition {
         self.0.keys().map(String::as_str)
     }
 
+    /// Returns each setting with the value that a user would write for it.
+    pub fn values_as_text(&self) -> impl Iterator<Item = (&str, String)> {
+        self.0.iter().map(|(name, wanted)| {
+            // The values after the first are intermediate values of migrations.
+            let first = match wanted {
+                Json::Array(several) => several.first().unwrap_or(&Json::Null),
+                one => one,
+            };
+            let text = first
+                .as_str()
+                .map_or_else(|| first.to_string(), str::to_owned);
+            (name.as_str(), text)
+        })
+    }
+
     /// Whether the condition is empty, so that it always holds.
     #[must_use]
     pub fn is_always(&self) -> bool {
@@ -40,16 +55,9 @@ impl SettingCondition {
 impl std::fmt::Display for SettingCondition {
     /// Writes the condition as in an inventory, such as `mode: other, sharded: true`; of a list, only the first value.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        // The values after the first are intermediate values of migrations.
-        let first = |value: &Json| match value {
-            Json::Array(several) => several.first().cloned().unwrap_or_default(),
-            one => one.clone(),
-        };
-        let value = |value: &Json| match first(value) {
-            Json::String(text) => text,
-            other => other.to_string(),
-        };
-        let parts = self.0.iter().map(|(w, v)| format!("{w}: {}", value(v)));
+        let parts = self
+            .values_as_text()
+            .map(|(name, value)| format!("{name}: {value}"));
         f.write_str(&parts.collect::<Vec<_>>().join(", "))
     }
 }

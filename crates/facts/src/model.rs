@@ -68,7 +68,7 @@ pub struct HostFacts {
     /// Whether the host could look up names: one that is missing in [`Self::resolves`] is unknown to it.
     #[serde(default)]
     pub looks_up: bool,
-    /// `vm.swappiness`, where it can be read.
+    /// `vm.swappiness`; `None` if it can't be read, or has no effect because the host has no swap.
     pub swappiness: Option<u32>,
     /// The host's record of the cluster, if it has one.
     pub record: Option<HostRecord>,
@@ -280,6 +280,9 @@ pub struct HostRecord {
     /// The new names of renamed hosts, by old name: hosts that were unreachable then still use the old ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<HostName, HostName>,
+    /// The topics of the inventory, so that a plan can say when one of them has left it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub topics: BTreeSet<String>,
 }
 
 /// Whether a record lists no hosts, so that its field is omitted in JSON.

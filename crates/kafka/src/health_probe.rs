@@ -22,7 +22,8 @@ impl HealthProbe for KafkaDriver {
             "controller" => probe_is_controller(&client, request).await,
             "controller-elected" => probe_has_controller(&client, request).await,
             "quorum" => controller_probes::all_controllers_in_sync(request).await,
-            "whole" => gates::probe_all_in_sync(&client, request).await,
+            // `whole` is its name in the service folders of earlier versions.
+            "replication" | "whole" => gates::probe_all_in_sync(&client, request).await,
             "serves" => gates::probe_serves_clients(request).await,
             "others" => gates::probe_stop_of_unhealthy_broker(&client, request).await,
             "min-isr" | "together" => gates::probe_min_isr(&client, request).await,
@@ -101,8 +102,8 @@ async fn probe_is_registered(
     })
 }
 
-/// Probes the member's role: `Yes` with `controller ID` (active), `broker ID` or `voter ID`; `NotYet` if unregistered.
-/// Only brokers have to be registered.
+/// Probes the member's role: `broker ID` or `voter ID`, and for the active controller
+/// `controller and broker ID` or `controller ID`. A broker that is not registered is `NotYet`.
 async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(request) else {
         return Ok(missing_number());
@@ -115,7 +116,8 @@ async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<
         active_controller(client, request).await? == Some(id),
         serves,
     ) {
-        (true, _) => "controller",
+        (true, true) => "controller and broker",
+        (true, false) => "controller",
         (false, true) => "broker",
         (false, false) => "voter",
     };

@@ -754,6 +754,11 @@ error_codes! {
         cause: "It does not have the format that `sdtd produce` was given. The lines before it were sent, none after it.",
         remedy: "Correct the line and send the rest. To send each line as it is, use `--format text`.",
     }
+    TopicUnlisted "SDTD-TOPIC-11" {
+        title: "A topic is no longer in the inventory",
+        cause: "It was removed from `topics:`. A deploy never deletes a topic, so it keeps its messages and settings.",
+        remedy: "If it is no longer needed, delete it with `sdtd topics delete`.",
+    }
     UnknownGroup "SDTD-GROUP-01" {
         title: "There is no such consumer group",
         cause: "No consumer has joined it, or its offsets have expired.",

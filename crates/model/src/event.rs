@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::error_code::{ErrorCode, deserialize_known_code};
-use crate::id::{HostName, InstanceId};
+use crate::id::{HostName, InstanceId, ServiceName};
 
 /// The version of the event format; it grows when a field changes its meaning.
 pub const SCHEMA: u32 = 1;
@@ -307,10 +307,27 @@ pub struct RunSummary {
     pub problems: Vec<Problem>,
     /// The instances in the table at the end of the report.
     pub instances: Vec<InstanceSummary>,
+    /// The addresses for clients and of web pages, after a deployment.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<ClientAddress>,
     /// The next useful command, or what to do about the failure.
     pub next: Vec<String>,
     /// How long the run took in milliseconds.
     pub took_ms: u64,
+}
+
+/// An address at which programs or people reach a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientAddress {
+    /// The service.
+    pub service: ServiceName,
+    /// What clients call it, such as `bootstrap`.
+    pub name: String,
+    /// The text for a client's settings or for a browser. Equivalent URLs have spaces between them.
+    pub address: String,
+    /// Whether it is a web page.
+    #[serde(rename = "page")]
+    pub is_page: bool,
 }
 
 /// How many steps changed something on a host, and what failed there.

@@ -22,6 +22,15 @@ pub fn count_noun(number: usize, noun: &str) -> String {
     format!("{number} {noun}{plural}")
 }
 
+/// Returns a version for people. Services whose package apt chooses call theirs `distribution`.
+#[must_use]
+pub fn describe_version(version: &str) -> &str {
+    match version {
+        "distribution" => "from apt",
+        number => number,
+    }
+}
+
 /// Formats an integer with a separator between groups of three digits: `184,213`.
 #[must_use]
 pub fn group_digits(number: u64, separator: &str) -> String {

@@ -43,6 +43,9 @@ pub struct Plan {
     /// How the plan uses the memory of each host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub memory: Vec<MemoryBudget>,
+    /// The instances of the view that the cluster did not have before.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub new_instances: BTreeSet<InstanceId>,
 }
 
 impl Plan {
@@ -643,6 +646,9 @@ pub struct RoleView {
     /// What its instances may see of topics; `None` unless the role is a monitor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monitor: Option<MonitorAccess>,
+    /// The name of the port for clients if that is not the first: a load balancer's first endpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_port: Option<String>,
 }
 
 /// An instance as probes and drivers see it: addresses, ports, version, unit and files.

@@ -34,7 +34,7 @@ pub(super) fn view_of_context(context: &RenderContext<'_>) -> ClusterView {
             continue;
         };
         for (role, role_spec) in folder.descriptor.roles_with(&wanted.settings) {
-            roles.push(role_view(wanted, role, role_spec));
+            roles.push(role_view(context, wanted, role, role_spec));
         }
         verify.push((service.clone(), folder.descriptor.verify.clone()));
     }
@@ -64,7 +64,12 @@ pub(super) fn view_of_context(context: &RenderContext<'_>) -> ClusterView {
 }
 
 /// Returns the probes and time limits of a role, from its descriptor.
-fn role_view(service: &Service, role: &RoleName, role_spec: &RoleSpec) -> RoleView {
+fn role_view(
+    context: &RenderContext<'_>,
+    service: &Service,
+    role: &RoleName,
+    role_spec: &RoleSpec,
+) -> RoleView {
     let monitor = role_spec
         .monitor
         .as_ref()
@@ -72,8 +77,16 @@ fn role_view(service: &Service, role: &RoleName, role_spec: &RoleSpec) -> RoleVi
             Some(condition) if condition.holds_with(&service.settings) => MonitorAccess::Messages,
             _ => MonitorAccess::Metadata,
         });
+    // A load balancer's own ports come first, but its clients come for those of other services.
+    let client_port = if role_spec.load_balancer {
+        let endpoints = context.cluster.balanced_endpoints(context.catalog);
+        endpoints.first().map(|endpoint| endpoint.title())
+    } else {
+        None
+    };
     RoleView {
         monitor,
+        client_port,
         role: RoleRef {
             service: service.name.clone(),
             role: role.clone(),

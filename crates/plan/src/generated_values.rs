@@ -171,6 +171,7 @@ mod tests {
             hosts: Arc::default(),
             replaced: BTreeMap::new(),
             renamed: BTreeMap::new(),
+            topics: std::collections::BTreeSet::new(),
         });
         let marker = "/var/lib/sdtd/c/units/log-broker/once-format".to_owned();
         facts.markers.extend(used.then_some(marker));

@@ -112,6 +112,7 @@ pub fn plan_job_action(
         warnings: Vec::new(),
         left: Vec::new(),
         memory: Vec::new(),
+        new_instances: std::collections::BTreeSet::new(),
     }
 }
 

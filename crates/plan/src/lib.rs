@@ -3,6 +3,7 @@
 pub mod addresses;
 pub mod certificates;
 pub mod check;
+pub mod client_addresses;
 pub mod cluster_description;
 pub mod cluster_view;
 mod command_line;
@@ -35,6 +36,8 @@ mod migrations_tests;
 mod missing_data;
 mod obsolete_files;
 mod operations;
+#[cfg(test)]
+mod output_tests;
 pub mod ownership;
 pub mod packages;
 mod parallel;
@@ -44,6 +47,7 @@ mod placement_conflicts;
 mod plan_basis;
 pub mod plan_input;
 pub mod plan_options;
+mod plan_overview;
 pub mod plan_text;
 pub mod planner;
 pub mod planning_context;
@@ -68,6 +72,7 @@ mod shell_profile;
 mod stage_planner;
 pub mod start_stop;
 mod template_values;
+mod unlisted_topics;
 pub mod versions;
 
 pub use plan_input::{PlanError, PlanInput};

@@ -75,6 +75,7 @@ fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, Strin
         hosts: Arc::default(),
         replaced: BTreeMap::new(),
         renamed: BTreeMap::new(),
+        topics: std::collections::BTreeSet::new(),
     });
     let facts = BTreeMap::from([("a".parse().unwrap(), facts)]);
     let options = PlanOptions {

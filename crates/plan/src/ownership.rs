@@ -159,6 +159,6 @@ pub fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a
 #[must_use]
 pub fn help_for_taken_host(other: &str) -> String {
     format!(
-        "use other hosts, or destroy {other} first (`sdtd destroy` with its inventory); to run both on the same hosts, write `prefix: NAME` at the top of this inventory, and give its services their own `ports:`"
+        "if this is that cluster, write `cluster: {other}` again: a cluster can't be renamed. Otherwise use other hosts, or destroy {other} first (`sdtd destroy` with its inventory); to run both on the same hosts, write `prefix: NAME` at the top of this inventory, and give its services their own `ports:`"
     )
 }

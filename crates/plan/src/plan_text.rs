@@ -1,4 +1,7 @@
-//! Writes plans as text for people: the changes with their reasons, and with masked secrets.
+//! Writes plans as text for people: an overview, then the changes with their reasons.
+//!
+//! What a person can't decide on is left out unless they ask: folders, new files and sdtd's own
+//! records. Changed lines and removals are always shown. Secrets are masked.
 
 use std::fmt::Write as _;
 
@@ -7,16 +10,26 @@ use similar::{ChangeTag, TextDiff};
 use sdtd_model::error_code::code_suffix;
 use sdtd_model::event::Problem;
 use sdtd_model::secret::mask_line;
-use sdtd_model::text_for_people::describe_plan_size;
+use sdtd_model::text_for_people::{count_noun, describe_plan_size};
 use sdtd_plan_model::job_model::JobAction;
-use sdtd_plan_model::{Batch, ClusterView, MemoryDemand, Plan, Step, Wave};
+use sdtd_plan_model::{Batch, FolderClaim, Plan, Step, UnitChange, Wave};
 
-/// How much a plan's text shows: the usual diffs, or also new files in full and sdtd's internal files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub use crate::plan_overview::memory_text;
+use crate::plan_overview::{describe_width, instance_of_unit, overview_text, without_root};
+
+/// How many lines of changes fit between the overview and the question on a usual terminal.
+const LINES_ON_A_SCREEN: usize = 25;
+
+/// How much a plan's text shows. Each level shows all that the one before it does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PlanDetail {
-    /// The changed lines of files, and the sizes of new files.
+    /// What a person decides on: changed lines, removals, and what happens to instances.
     Usual,
-    /// New files in full, and sdtd's internal files, too.
+    /// Every step, except those that write sdtd's own files. New files are only named.
+    Steps,
+    /// The names of sdtd's own files, and the changed lines of the hosts' records.
+    Records,
+    /// The content of new files and of sdtd's own files.
     Full,
 }
 
@@ -28,12 +41,31 @@ pub fn plan_text(plan: &Plan, detail: PlanDetail) -> String {
 }
 
 /// Returns a plan as text, with its warnings and follow-up notes but without the summary.
+///
+/// If `detail` would hide all changes, the text has as much more detail as it takes to show some.
 #[must_use]
 pub fn changes_text(plan: &Plan, detail: PlanDetail) -> String {
-    let mut out = String::new();
-    for wave in &plan.waves {
-        write_wave(&mut out, wave, &plan.view, detail);
+    let overview = overview_text(plan);
+    let mut out = overview.clone();
+
+    let mut detail = detail;
+    let mut waves = waves_text(plan, detail);
+    for more in [PlanDetail::Steps, PlanDetail::Records] {
+        if waves.is_empty() && detail < more {
+            detail = more;
+            waves = waves_text(plan, detail);
+        }
     }
+    out.push_str(&waves);
+
+    // The overview must be on the screen when the user is asked.
+    if detail == PlanDetail::Usual
+        && waves.lines().count() > LINES_ON_A_SCREEN
+        && !overview.is_empty()
+    {
+        let _ = write!(out, "In short:\n{overview}");
+    }
+
     for warning in plan.warnings.iter().filter(|_| !plan.is_empty()) {
         out.push_str(&warning_text(warning));
     }
@@ -44,6 +76,18 @@ pub fn changes_text(plan: &Plan, detail: PlanDetail) -> String {
             "! {}{}\n    help: {help}",
             left.cause,
             code_suffix(left.code)
+        );
+    }
+
+    let batches = plan.waves.iter().flat_map(|wave| &wave.batches);
+    let hidden: usize = batches
+        .map(|batch| batch.steps.len() - shown_steps(plan, batch, detail).count())
+        .sum();
+    if detail == PlanDetail::Usual && hidden > 0 {
+        let hidden = count_noun(hidden, "routine step");
+        let _ = writeln!(
+            out,
+            "`-v` also shows {hidden}, such as folders, new files and sdtd's own records."
         );
     }
     out
@@ -61,79 +105,46 @@ pub fn warning_text(warning: &Problem) -> String {
     out
 }
 
-/// Returns how the plan uses the memory of each host, as text.
-#[must_use]
-pub fn memory_text(plan: &Plan) -> String {
+fn waves_text(plan: &Plan, detail: PlanDetail) -> String {
     let mut out = String::new();
-    let planned = plan.memory.iter().filter(|budget| budget.planned_mb > 0);
-    for (n, budget) in planned.enumerate() {
-        if n == 0 {
-            out.push_str("Memory in MiB: planned of usable of total\n");
-        }
-        let part = |part: &MemoryDemand| {
-            let (id, mb) = (&part.instance, part.heap_mb + part.overhead_mb);
-            format!("{}.{} {mb}", id.service, id.role)
-        };
-        let parts: Vec<String> = budget.parts.iter().map(part).collect();
-        let (host, planned, usable, total) = (
-            &budget.host,
-            budget.planned_mb,
-            budget.usable_mb,
-            budget.total_mb,
-        );
-        let list = parts.join(", ");
-        let _ = writeln!(out, "  {host}  {planned} of {usable} of {total}: {list}");
-        let format_shrunk_heap = |part: &MemoryDemand| {
-            let (id, heap) = (&part.instance, part.heap_mb);
-            let usual = part.usual_heap_mb?;
-            Some(format!(
-                "{}.{} {heap} instead of {usual}",
-                id.service, id.role
-            ))
-        };
-        let shrunk: Vec<String> = budget.parts.iter().filter_map(format_shrunk_heap).collect();
-        if !shrunk.is_empty() {
-            let _ = writeln!(out, "    heaps reduced to fit: {}", shrunk.join(", "));
-        }
+    for wave in &plan.waves {
+        write_wave(&mut out, plan, wave, detail);
     }
     out
 }
 
-/// Appends the text of a wave: its title, its batches with equal ones merged, and its job and driver changes.
-fn write_wave(out: &mut String, wave: &Wave, view: &ClusterView, detail: PlanDetail) {
-    let order = match wave.width {
-        Some(1) => ", one at a time".to_owned(),
-        Some(n) => format!(", {n} at a time"),
-        None => String::new(),
-    };
-    let _ = writeln!(out, "{}{order}", wave.title);
-    for (lines, hosts) in group_equal_batches(wave, view, detail) {
-        let _ = writeln!(out, "  {hosts}");
+/// Appends a wave's title, its batches, and its job and driver changes; nothing if all are hidden.
+fn write_wave(out: &mut String, plan: &Plan, wave: &Wave, detail: PlanDetail) {
+    let mut body = String::new();
+    for (lines, hosts) in group_equal_batches(plan, wave, detail) {
+        let _ = writeln!(body, "  {hosts}");
         for line in lines.lines() {
-            let _ = writeln!(out, "    {line}");
+            let _ = writeln!(body, "    {line}");
         }
     }
     for change in &wave.jobs {
-        let _ = writeln!(out, "  {}: {}", change.engine, change.text);
+        let _ = writeln!(body, "  {}: {}", change.engine, change.text);
     }
     for change in &wave.resources {
-        let _ = writeln!(out, "  {}", change.text);
+        let _ = writeln!(body, "  {}", change.text);
     }
-    let _ = writeln!(out);
+
+    // A wave without steps only waits for something, which its title says.
+    let has_steps = wave.batches.iter().any(|batch| !batch.steps.is_empty());
+    if body.is_empty() && has_steps {
+        return;
+    }
+    let _ = writeln!(out, "{}{}\n{body}", wave.title, describe_width(wave.width));
 }
 
-/// Groups the batches of a wave that have the same text; returns pairs of the text and its comma-separated hosts.
-/// Paths of a local host are written without its root.
-fn group_equal_batches(
-    wave: &Wave,
-    view: &ClusterView,
-    detail: PlanDetail,
-) -> Vec<(String, String)> {
+/// Returns each text that batches of a wave have, with their hosts separated by commas.
+/// Batches that show nothing are left out.
+fn group_equal_batches(plan: &Plan, wave: &Wave, detail: PlanDetail) -> Vec<(String, String)> {
     let mut groups: Vec<(String, Vec<&str>)> = Vec::new();
     for batch in &wave.batches {
-        let mut text = batch_text(batch, detail);
-        if let Some(root) = view.roots.get(&batch.host) {
-            text = text.replace(root, "");
+        let text = without_root(plan, &batch.host, &batch_text(plan, batch, detail));
+        if text.is_empty() {
+            continue;
         }
         match groups.iter_mut().find(|(lines, _)| *lines == text) {
             Some((_, hosts)) => hosts.push(batch.host.as_str()),
@@ -146,24 +157,92 @@ fn group_equal_batches(
         .collect()
 }
 
-/// Returns the text of a batch: its reasons and its steps.
-fn batch_text(batch: &Batch, detail: PlanDetail) -> String {
+/// Returns the text of a batch: its reasons and the steps that are shown.
+fn batch_text(plan: &Plan, batch: &Batch, detail: PlanDetail) -> String {
     let mut out = String::new();
-    if !batch.because.is_empty() {
+    // A new instance needs no reason to start.
+    let is_obvious = detail == PlanDetail::Usual && sets_up_new_instance(plan, batch);
+    if !batch.because.is_empty() && !is_obvious {
         let _ = writeln!(out, "because: {}", batch.because.join(", "));
     }
-    for step in &batch.steps {
+    for step in shown_steps(plan, batch, detail) {
         write_step(&mut out, step, detail);
     }
     out
 }
 
-/// Appends the text of a step, with a diff of its file; internal files are left out unless full detail is wanted.
-fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
+/// Whether a batch configures or starts a new instance. Later stages may restart that instance.
+fn sets_up_new_instance(plan: &Plan, batch: &Batch) -> bool {
+    batch.steps.iter().any(|step| match step {
+        Step::Unit {
+            unit,
+            to: UnitChange::Enable | UnitChange::Start,
+            ..
+        } => instance_of_unit(plan, &batch.host, unit)
+            .is_some_and(|instance| plan.new_instances.contains(&instance.id)),
+        _ => false,
+    })
+}
+
+fn shown_steps<'a>(
+    plan: &'a Plan,
+    batch: &'a Batch,
+    detail: PlanDetail,
+) -> impl Iterator<Item = &'a Step> {
+    let steps = batch.steps.iter();
+    steps.filter(move |step| detail >= least_detail(plan, batch, step))
+}
+
+/// Returns the level of detail from which a step is shown.
+fn least_detail(plan: &Plan, batch: &Batch, step: &Step) -> PlanDetail {
     match step {
         Step::File {
             is_internal: true, ..
-        } if detail == PlanDetail::Usual => {}
+        } => PlanDetail::Records,
+        // The folder is somebody else's, and gets another owner.
+        Step::Dir {
+            claim: FolderClaim::Borrowed,
+            ..
+        } => PlanDetail::Usual,
+        // The overview names the packages.
+        Step::Dir { .. }
+        | Step::File { before: None, .. }
+        | Step::Link { before: None, .. }
+        | Step::Package { .. }
+        | Step::Distribution { .. }
+        | Step::RemoveEmpty { .. } => PlanDetail::Steps,
+        Step::Remove { path, data: false } if is_below_state_folder(plan, path) => {
+            PlanDetail::Steps
+        }
+        Step::Unit {
+            to: UnitChange::Enable,
+            ..
+        } if sets_up_new_instance(plan, batch) => PlanDetail::Steps,
+        _ => PlanDetail::Usual,
+    }
+}
+
+fn is_below_state_folder(plan: &Plan, path: &str) -> bool {
+    path.contains(&format!("/var/lib/sdtd/{}/", plan.view.cluster))
+}
+
+/// Appends the text of a step, with a diff of its file.
+fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
+    match step {
+        // Of sdtd's own files only the record says something to people, and another has secrets.
+        Step::File {
+            path,
+            before: Some(_),
+            is_internal: true,
+            ..
+        } if detail < PlanDetail::Full && !path.ends_with("/record.json") => {
+            let _ = writeln!(out, "~ {step}");
+        }
+        Step::File {
+            before: Some(before),
+            after,
+            ..
+        } if before == after => _ = writeln!(out, "~ {step}: its owner or permissions"),
         Step::File {
             before: Some(before),
             after,
@@ -173,7 +252,11 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
             out.push_str(&diff_text(before, after));
         }
         Step::File { after, .. } => {
-            let _ = writeln!(out, "+ {step} ({} lines)", after.lines().count());
+            let _ = writeln!(
+                out,
+                "+ {step} ({})",
+                count_noun(after.lines().count(), "line")
+            );
             if detail == PlanDetail::Full {
                 out.push_str(&diff_text("", after));
             }

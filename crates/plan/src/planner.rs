@@ -14,8 +14,9 @@ use sdtd_plan_model::move_records::MovesByRole;
 use sdtd_plan_model::{FORMAT, Plan, ResourceChange};
 
 use crate::check;
-use crate::check::HostCheck;
+use crate::check::{CheckVerdict, HostCheck};
 use crate::cluster_view::view_of_placement;
+use crate::current_instances::valid_records;
 use crate::desired::DesiredFile;
 use crate::finalization::{finalization_spec, versions_not_finalized};
 use crate::heaps::HeapSizes;
@@ -26,6 +27,7 @@ use crate::memory_budget::memory_budgets;
 use crate::migrations;
 use crate::migrations::MigrationPhase;
 use crate::missing_data;
+use crate::placement::Placement;
 use crate::placement_conflicts::placement_conflicts;
 use crate::plan_basis::plan_basis;
 use crate::plan_input::{PackageTrees, PlanError, PlanInput};
@@ -44,6 +46,7 @@ use crate::security_steps::{security_change_refusal, with_security_steps};
 use crate::stage_planner::{
     StageSources, append_waves, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
+use crate::unlisted_topics::unlisted_topic_warnings;
 use crate::versions;
 
 /// Creates the plan that changes the hosts to what the inventory wants; refuses unsafe changes and failed checks.
@@ -89,7 +92,9 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         }
     }
     append_waves(&mut plan.waves, job_start_waves(input));
-    plan.warnings.extend(warnings);
+    warnings.retain(|check| is_worth_a_warning(check, input, &plan));
+    plan.warnings
+        .extend(check::problems_with_verdict(&warnings, CheckVerdict::Warn));
     if let Some(last) = phases.last() {
         plan.warnings.extend(open_port_warning(PlanInput {
             cluster: &last.cluster,
@@ -101,6 +106,22 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         return Err(PlanError::Refused(refused));
     }
     Ok(plan)
+}
+
+/// Whether a plan shows the warning of a check.
+///
+/// The state of a host is shown when the host gets its first files or a new instance. After that it
+/// would come with every command and hide what is new; `sdtd check` still shows it.
+fn is_worth_a_warning(check: &HostCheck, input: PlanInput<'_>, plan: &Plan) -> bool {
+    // These say what the plan itself exposes, or leaves undone.
+    let is_about_the_plan = matches!(
+        check.code,
+        Some(ErrorCode::SecretExposed | ErrorCode::OutsideAccess | ErrorCode::MarkedBlockDamaged)
+    );
+    let facts = input.facts.get(&check.host);
+    is_about_the_plan
+        || facts.is_none_or(|facts| facts.record.is_none())
+        || plan.new_instances.iter().any(|id| id.host == check.host)
 }
 
 /// Creates the deploy plan from the inventory and the hosts' facts alone, without package files or answers of drivers.
@@ -147,6 +168,7 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
         input.cluster,
         input.facts,
     ));
+    warnings.extend(unlisted_topic_warnings(input));
     let mut left = versions::finalization_pending_notes(then);
     left.extend(migrations::migration_pending_notes(input));
     left.extend(pending_security_notes(&last.security));
@@ -159,7 +181,20 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
         warnings,
         left,
         memory: memory_budgets(&render_context(then, &placement, &PackageTrees::new())),
+        new_instances: unrecorded_instances(input, &placement),
     }
+}
+
+fn unrecorded_instances(input: PlanInput<'_>, placement: &Placement) -> BTreeSet<InstanceId> {
+    let mut instances: BTreeSet<InstanceId> = placement
+        .instances
+        .iter()
+        .map(|(id, _)| id.clone())
+        .collect();
+    for record in valid_records(input.cluster, input.facts) {
+        instances.retain(|id| !record.placement.contains_key(id));
+    }
+    instances
 }
 
 /// Whether a phase is the last of its plan, or an earlier one after which the hosts' facts must be predicted.
@@ -177,7 +212,7 @@ fn add_phase(
     input: PlanInput<'_>,
     position: PhasePosition,
     plan: &mut Plan,
-) -> Result<(Vec<Problem>, Option<Facts>), PlanError> {
+) -> Result<(Vec<HostCheck>, Option<Facts>), PlanError> {
     let placement = planned_placement(input.cluster, input.catalog, input.facts);
     let mut refused: Vec<Problem> = placement.refused.clone();
     refused.extend(unreachable_host_refusals(input, &placement));

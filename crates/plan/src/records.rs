@@ -23,6 +23,7 @@ use crate::plan_input::PlanInput;
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 use crate::security_steps::security_record_during;
+use crate::unlisted_topics::topics_to_record;
 
 /// The end of the key under which an instance's first data folder is recorded.
 const FIRST_FOLDER: &str = " first data folder";
@@ -214,6 +215,7 @@ pub(super) fn new_records(
     let (hosts, fixed) = (Arc::new(hosts), Arc::new(fixed));
     let placed = Arc::new(there.cloned().collect());
     let versions = versions_to_record(input, placement);
+    let topics = topics_to_record(input);
     let mut on: BTreeMap<&HostName, Vec<&DesiredInstance>> = BTreeMap::new();
     for one in desired {
         on.entry(&one.member.id.host).or_default().push(one);
@@ -246,6 +248,7 @@ pub(super) fn new_records(
             hosts: Arc::clone(&hosts),
             replaced: replaced.clone(),
             renamed: input.cluster.renamed.clone(),
+            topics: topics.clone(),
         };
         records.insert(host.clone(), record);
     }

@@ -224,6 +224,7 @@ mod tests {
                 hosts: Arc::new(BTreeMap::from(known.clone())),
                 replaced: BTreeMap::new(),
                 renamed: BTreeMap::new(),
+                topics: BTreeSet::new(),
             });
             (name(own), facts)
         });

@@ -11,7 +11,7 @@ use sdtd_model::id::HostName;
 use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
 
 use crate::check;
-use crate::check::CheckVerdict;
+use crate::check::{CheckVerdict, HostCheck};
 use crate::desired::DesiredInstance;
 use crate::empty_data_guard::EmptyDataGuard;
 use crate::host_replacement;
@@ -127,7 +127,7 @@ pub(super) fn append_waves(all: &mut Vec<Wave>, waves: Vec<Wave>) {
 pub(super) struct PlannedStage {
     pub(super) waves: Vec<Wave>,
     pub(super) unchanged: usize,
-    pub(super) warnings: Vec<Problem>,
+    pub(super) warnings: Vec<HostCheck>,
     pub(super) desired: Vec<DesiredInstance>,
 }
 
@@ -193,7 +193,8 @@ pub(super) fn plan_stage(
     if !blocked.is_empty() {
         return Err(PlanError::Blocked(blocked));
     }
-    let warnings = check::problems_with_verdict(&checks, CheckVerdict::Warn);
+    let mut warnings = checks;
+    warnings.retain(|check| check.verdict == CheckVerdict::Warn);
     let roles = ordered_roles(input);
     let stage = StageContext {
         input,

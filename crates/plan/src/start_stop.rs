@@ -460,6 +460,7 @@ pub(super) fn plan_in_sequence(
         unchanged: 0,
         warnings: Vec::new(),
         memory: Vec::new(),
+        new_instances: BTreeSet::new(),
         left: Vec::new(),
     }
 }

@@ -270,6 +270,7 @@ fn closing() -> Vec<(u64, EventKind)> {
                     instance("db.node@pi1", "leader"),
                     instance("db.node@pi3", "down"),
                 ],
+                addresses: Vec::new(),
                 next: vec!["sdtd deploy shelf.yaml".to_owned()],
                 took_ms: 10_500,
             }),

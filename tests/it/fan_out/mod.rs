@@ -149,6 +149,7 @@ impl Bench {
             format: sdtd_plan_model::FORMAT,
             basis: String::new(),
             memory: Vec::new(),
+            new_instances: BTreeSet::new(),
             view: ClusterView {
                 security: sdtd_model::security::SecurityState::default(),
                 cluster: "lab".parse().unwrap(),

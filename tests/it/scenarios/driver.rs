@@ -259,7 +259,7 @@ impl HealthProbe for FakeDriver {
         };
         match (call.action, call.member) {
             ("empty", Some(member)) => self.empty(member),
-            ("whole" | "round-trip", _) => self.whole(call, "client"),
+            ("replication" | "round-trip", _) => self.whole(call, "client"),
             ("quorum", _) => self.whole(call, "controller"),
             ("others" | "quorum-others", Some(member)) => match self.whole_without(call, member) {
                 ProbeAnswer::Broken(_) => ProbeAnswer::NotYet("others are not whole".to_owned()),

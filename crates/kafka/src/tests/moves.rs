@@ -153,7 +153,7 @@ async fn a_leaving_broker_is_emptied() {
         told,
         [
             "move 2 partitions, 1500 B: velib-2 [3] -> [1], velib-1 [2,3] -> [2,1]",
-            "put the leaders of 2 partitions back",
+            "elect the preferred leaders of 2 partitions",
         ]
     );
     assert_eq!(
@@ -307,7 +307,7 @@ async fn replicas_of_a_move_that_has_just_ended_are_no_copies_wanted() {
         told,
         [
             "move 1 partition, 500 B: velib-1 [2,3] -> [2,1]",
-            "put the leaders of 1 partition back"
+            "elect the preferred leaders of 1 partition"
         ]
     );
 }
@@ -436,7 +436,7 @@ async fn one_that_starts_empty_is_filled_again_at_a_limited_speed() {
         told[1].starts_with("wait for all replicas of 1 partition to be back, "),
         "{told:?}"
     );
-    assert_eq!(told[2], "put the leaders of 1 partition back");
+    assert_eq!(told[2], "elect the preferred leaders of 1 partition");
 
     // Before it starts: whoever has a copy sends it slowly, and it fetches slowly.
     bench.make(&refilling.before_start[0]).await.unwrap();

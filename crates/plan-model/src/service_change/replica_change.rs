@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_model::text_for_people::join_first;
+use sdtd_model::text_for_people::{count_noun, join_first};
 
 /// The number of partitions that are named in one line.
 const NAMED: usize = 3;
@@ -152,7 +152,7 @@ impl fmt::Display for ReplicaChange {
             }
             Self::RestoreLeaders { partitions } => {
                 let count = count_partitions(partitions);
-                write!(f, "put the leaders of {count} back")
+                write!(f, "elect the preferred leaders of {count}")
             }
             Self::SetThrottle(throttle) => {
                 let rate = format_bytes(throttle.rate);
@@ -163,9 +163,9 @@ impl fmt::Display for ReplicaChange {
             }
             Self::RemoveThrottle(throttle) => write!(
                 f,
-                "remove the throttles that moves left on {} topics and {} brokers",
-                throttle.topics().len(),
-                throttle.brokers.len()
+                "remove the throttles that moves left on {} and {}",
+                count_noun(throttle.topics().len(), "topic"),
+                count_noun(throttle.brokers.len(), "broker")
             ),
             Self::Cancel { partitions, .. } => {
                 let count = count_partitions(partitions);

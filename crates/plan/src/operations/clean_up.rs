@@ -40,7 +40,7 @@ pub fn push_move_record_removal(stage: &StageContext<'_>, found: &mut FoundOpera
         batches.extend(found.batch_on(name, steps));
     }
     let kind = OperationKind::ClearMoveRecords;
-    push_final_operation(kind, "clear the list of finished moves", batches, found);
+    push_final_operation(kind, "mark the data moves as finished", batches, found);
 }
 
 /// The hosts' records at the start and at the end of a stage, and the data folders, for the stage's last record update.

@@ -98,7 +98,7 @@ pub fn push_data_folder_records(
         batches,
         ..Wave::default()
     };
-    let title = format!("record data folders of {}", role.role);
+    let title = format!("remember where {} keeps its data", role.role);
     // One after another, since they write the same file.
     let after = [
         Dependency::Service(role.role.service.clone()),

@@ -165,7 +165,8 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
         let removed = ledger_removals(ledger, is_inside).into_iter();
         steps.extend(removed.map(|step| match step {
             Step::Remove { path, .. } => {
-                let data = desired.data.contains(&path);
+                // The ledger may only have a folder above the data.
+                let data = desired.data.iter().any(|folder| is_within(folder, &path));
                 Step::Remove { path, data }
             }
             other => other,

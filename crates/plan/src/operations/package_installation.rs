@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
+use sdtd_model::text_for_people::describe_version;
 use sdtd_plan_model::Step;
 
 use crate::compare::StepCollector;
@@ -43,7 +44,7 @@ pub fn push_package_installation(
                 batches.push(batch);
             }
         }
-        let title = format!("install {service} {}", wanted.version);
+        let title = format!("install {service} {}", describe_version(&wanted.version));
         let operation = Operation::on_hosts(OperationKind::InstallPackage, title, batches);
         found.push(Operation {
             service: Some(service.clone()),

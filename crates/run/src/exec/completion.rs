@@ -569,6 +569,7 @@ mod tests {
             format: sdtd_plan_model::FORMAT,
             basis: String::new(),
             memory: Vec::new(),
+            new_instances: std::collections::BTreeSet::new(),
             view: view.clone(),
             waves: waves.into(),
             unchanged: 0,
