@@ -22,6 +22,7 @@ mod key_rules;
 mod load_balancing;
 mod loader;
 mod memory;
+mod missing_space;
 pub mod model;
 pub mod nearest;
 mod outside_addresses;

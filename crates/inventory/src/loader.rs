@@ -9,6 +9,7 @@ use sdtd_model::id::ClusterName;
 use sdtd_model::security::SecurityPhase;
 
 use super::finding::{Finding, FindingSeverity, Findings};
+use super::missing_space::explain_missing_space;
 use super::model::Cluster;
 use super::reader::{InventoryReader, ReadContext, describe_value};
 use super::security_model::SecuritySwitch;
@@ -144,6 +145,18 @@ fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
 /// # Errors
 /// When anything is an error: all findings, errors and warnings.
 pub fn check_inventory(
+    text: &str,
+    context: &ReadContext<'_>,
+) -> Result<(Cluster, Vec<Finding>), Vec<Finding>> {
+    read_inventory(text, context).map_err(|mut findings| {
+        for finding in &mut findings {
+            explain_missing_space(finding, text);
+        }
+        findings
+    })
+}
+
+fn read_inventory(
     text: &str,
     context: &ReadContext<'_>,
 ) -> Result<(Cluster, Vec<Finding>), Vec<Finding>> {

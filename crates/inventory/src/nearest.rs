@@ -6,6 +6,21 @@ pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) ->
     find_nearest(word, known).map(|near| format!("did you mean `{near}`?"))
 }
 
+/// Like [`did_you_mean`], but also knows another form of the word: `replicas` for `replication`.
+pub(super) fn suggest_key(word: &str, known: &[&str]) -> Option<String> {
+    /// How many first letters two words must share. Fewer are shared by unrelated keys.
+    const STEM: usize = 6;
+
+    did_you_mean(word, known.iter().copied()).or_else(|| {
+        let stem = word.get(..STEM)?;
+        let mut related = known.iter().filter(|key| key.starts_with(stem));
+        match (related.next(), related.next()) {
+            (Some(key), None) => Some(format!("did you mean `{key}`?")),
+            _ => None,
+        }
+    })
+}
+
 /// Returns `did you mean …?` if a known name is similar, else a list of the three nearest; `None` if none is known.
 #[must_use]
 pub fn suggest_names(name: &str, mut known: Vec<&str>) -> Option<String> {

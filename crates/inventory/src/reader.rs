@@ -7,7 +7,7 @@ use sdtd_model::error_code::ErrorCode;
 
 use super::finding::Finding;
 use super::inventory_keys::InventoryKey;
-use super::nearest::{did_you_mean, quote_for_message, quote_list};
+use super::nearest::{quote_for_message, quote_list, suggest_key};
 use super::variables::InventoryVariables;
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 
@@ -67,7 +67,7 @@ impl<'a> InventoryReader<'a> {
     /// Reports an unknown key, and suggests the most similar known one.
     pub(super) fn report_unknown_key(&mut self, entry: &MapEntry, what: &str, known: &[&str]) {
         let known_keys = || quote_list(known.iter().copied());
-        let help = did_you_mean(&entry.key, known.iter().copied())
+        let help = suggest_key(&entry.key, known)
             .unwrap_or_else(|| format!("the keys here are {}", known_keys()));
         let cause = format!("{what} has no key {}", quote_for_message(&entry.key));
         self.add_finding(

@@ -63,7 +63,11 @@ pub fn inventory_reference(catalog: &Catalog) -> String {
                 .iter()
                 .map(|need| match need.condition() {
                     None => format!("`{}`", need.service()),
-                    Some(when) => format!("`{}` (with `{when}`)", need.service()),
+                    Some(when) => format!(
+                        "`{}` (with {})",
+                        need.service(),
+                        descriptor.describe_condition(when)
+                    ),
                 })
                 .collect();
             out.push_str(&format!(" Needs {}.", needs.join(" and ")));
@@ -82,7 +86,7 @@ pub fn inventory_reference(catalog: &Catalog) -> String {
                 out.push_str(&table_row(
                     &name,
                     describe_setting_type(spec),
-                    &setting_help(spec),
+                    &setting_help(descriptor, spec),
                 ));
             }
         }

@@ -299,7 +299,7 @@ fn read_settings(
             .settings_before_migration(&service.settings);
         if !when.holds_with(&service.settings) && !before.any(|settings| when.holds_with(&settings))
         {
-            report_meaningless_key(reader, entry, [when]);
+            report_meaningless_key(reader, context, entry, [when]);
         }
     }
 }
@@ -403,7 +403,7 @@ fn read_per_host(
     if number > 1 && !roles.any(|(_, role)| role.max_per_host(number) > 1) {
         let all = context.descriptor().roles.values();
         let several = all.filter(|role| role.max_per_host(number) > 1);
-        report_meaningless_key(reader, entry, several.map(|role| &role.when));
+        report_meaningless_key(reader, context, entry, several.map(|role| &role.when));
         return 1;
     }
     number
@@ -426,7 +426,12 @@ fn read_count(
         .iter()
         .find(|(_, role)| role.when.holds_with(settings))
     else {
-        report_meaningless_key(reader, entry, meant.iter().map(|(_, role)| &role.when));
+        report_meaningless_key(
+            reader,
+            context,
+            entry,
+            meant.iter().map(|(_, role)| &role.when),
+        );
         return;
     };
     let limits = PlacementLimits {
@@ -442,10 +447,14 @@ fn read_count(
 /// Reports an error for a key that has no effect, and names the conditions (`when`) under which it would have one.
 fn report_meaningless_key<'a>(
     reader: &mut InventoryReader<'_>,
+    context: &ServiceReadContext<'_>,
     entry: &MapEntry,
     when: impl IntoIterator<Item = &'a SettingCondition>,
 ) {
-    let when: Vec<String> = when.into_iter().map(|when| format!("`{when}`")).collect();
+    let when: Vec<String> = when
+        .into_iter()
+        .map(|when| context.descriptor().describe_condition(when))
+        .collect();
     let cause = format!("`{}` has no effect here", entry.key);
     let help = format!(
         "it only applies with {}; remove it, or add the other setting",

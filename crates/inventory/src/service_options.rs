@@ -144,7 +144,7 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
         add(
             name,
             ServiceOptionType::Setting(setting),
-            &setting_help(setting),
+            &setting_help(descriptor, setting),
         );
     }
     options
@@ -188,7 +188,7 @@ fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceO
     }
     for (role, spec) in &descriptor.roles {
         if let CountRule::Key { name, .. } = &spec.count {
-            let help = count_help(role, spec);
+            let help = count_help(descriptor, role, spec);
             add(name, ServiceOptionType::Count, &help);
         }
     }
@@ -283,7 +283,7 @@ pub(super) fn data_folder_limit(descriptor: &ServiceDescriptor) -> DataFolderLim
 }
 
 /// Returns the help text of a role's count key, with its limits, default and condition; empty if it has no such key.
-fn count_help(role: &RoleName, spec: &RoleSpec) -> String {
+fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) -> String {
     let CountRule::Key {
         default,
         min,
@@ -305,18 +305,18 @@ fn count_help(role: &RoleName, spec: &RoleSpec) -> String {
         || " Required.".to_owned(),
         |default| format!(" {default} if not given, or as many as the hosts allow."),
     );
-    let with = describe_condition(&spec.when);
+    let with = describe_condition(descriptor, &spec.when);
     format!(
         "The number of members of role {role}{odd}{least}{most}; or a list of hosts.{default}{with}"
     )
 }
 
 /// Returns the sentence that says with which settings a key has an effect; empty if it always has one.
-fn describe_condition(when: &SettingCondition) -> String {
+fn describe_condition(descriptor: &ServiceDescriptor, when: &SettingCondition) -> String {
     if when.is_always() {
         return String::new();
     }
-    format!(" Only with `{when}`.")
+    format!(" Only with {}.", descriptor.describe_condition(when))
 }
 
 /// Lists a service's port names with their defaults, including the load balancer's, as one text for the help.
@@ -335,7 +335,7 @@ fn ports_help(descriptor: &ServiceDescriptor) -> String {
 }
 
 /// Returns a setting's description for the inventory reference: its meaning, default and condition.
-pub(super) fn setting_help(setting: &SettingSpec) -> String {
+pub(super) fn setting_help(descriptor: &ServiceDescriptor, setting: &SettingSpec) -> String {
     let mut help = setting.help.trim().trim_end_matches('.').to_owned();
     if let Some(first) = help.get(..1) {
         help = format!("{}{}", first.to_uppercase(), &help[1..]);
@@ -345,5 +345,8 @@ pub(super) fn setting_help(setting: &SettingSpec) -> String {
         Some(value) => format!(" `{value}` if not given."),
         None => String::new(),
     };
-    format!("{help}.{default}{}", describe_condition(&setting.when))
+    format!(
+        "{help}.{default}{}",
+        describe_condition(descriptor, &setting.when)
+    )
 }

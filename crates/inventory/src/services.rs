@@ -143,17 +143,7 @@ fn add_dependencies(
                 services.insert(need, service);
             }
             Some(folder) => {
-                let line = folder
-                    .descriptor
-                    .roles
-                    .values()
-                    .find_map(|role| match &role.count {
-                        CountRule::Key { name, default, .. } => {
-                            Some(format!("{need}: {{ {name}: {} }}", default.unwrap_or(1)))
-                        }
-                        _ => None,
-                    });
-                let line = line.unwrap_or_else(|| format!("{need}: {{ on: all }}"));
+                let line = smallest_entry(folder, &need);
                 let cause = format!("`{of}` needs `{need}`, which is not in the inventory");
                 let folder = catalog.service_folder(&of).zip(services.get(&of));
                 let other =
@@ -163,6 +153,30 @@ fn add_dependencies(
                 reader.add_finding(finding);
             }
         }
+    }
+}
+
+/// Returns the shortest entry for a service under `services`, such as `db: {}`.
+///
+/// It has only the counts without a default. The defaults fit any number of hosts and any mode.
+fn smallest_entry(folder: &ServiceFolder, name: &ServiceName) -> String {
+    let settings = folder.descriptor.default_settings();
+    let mut required = Vec::new();
+    for (_, role) in folder.descriptor.roles_with(&settings) {
+        if let CountRule::Key {
+            name,
+            default: None,
+            min,
+            ..
+        } = &role.count
+        {
+            required.push(format!("{name}: {}", min.max(&1)));
+        }
+    }
+    if required.is_empty() {
+        format!("{name}: {{}}")
+    } else {
+        format!("{name}: {{ {} }}", required.join(", "))
     }
 }
 

@@ -1,0 +1,3 @@
+cluster: c
+hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
+services: { hdfs: { namenodes: 1, journalnodes: 3 } }

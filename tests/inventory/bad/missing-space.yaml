@@ -1,0 +1,6 @@
+cluster: c
+hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
+services:
+  zookeeper:
+    servers:3
+  kafka: { brokers:3 }
