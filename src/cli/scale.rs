@@ -7,7 +7,7 @@ use clap::{Arg, ArgMatches, Args, FromArgMatches, value_parser};
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::CountRule;
-use sdtd_inventory::edit::{EditError, set_list, set_scalar};
+use sdtd_inventory::edit::{EditError, list_names, set_list, set_scalar};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -345,10 +345,47 @@ fn set_counts(
         let Some((service, key)) = find_count_key(catalog, what) else {
             return Err(unknown_role_error(what));
         };
-        let changed = set_scalar(&text, &["services", &service, &key], &n.to_string());
-        text = changed.map_err(edit_by_hand_error)?;
+        text = set_count(&text, &service, &key, *n)?;
     }
     Ok(text)
+}
+
+/// Returns the inventory's text with one role's new number of members.
+///
+/// Where the role lists its hosts, the user has chosen them, so sdtd does not choose the new ones.
+/// The list grows without `--on` only if there is no choice: the role is to be on all hosts.
+fn set_count(text: &str, service: &str, key: &str, count: u16) -> Result<String, CommandFailure> {
+    let path = ["services", service, key];
+    let Some(mut members) = list_names(text, &path) else {
+        return set_scalar(text, &path, &count.to_string()).map_err(edit_by_hand_error);
+    };
+    let count = usize::from(count);
+    let mut unused = list_names(text, &["hosts"]).unwrap_or_default();
+    unused.retain(|host| !members.contains(host));
+
+    let help = match count.checked_sub(members.len()) {
+        Some(0) => return Ok(text.to_owned()),
+        Some(new) if new == unused.len() => {
+            members.extend(unused);
+            let members: Vec<&str> = members.iter().map(String::as_str).collect();
+            return set_list(text, &path, &members).map_err(edit_by_hand_error);
+        }
+        Some(new) if new < unused.len() => {
+            let example = unused[..new].join(",");
+            format!("say where the new members go, for example with `--on {example}`")
+        }
+        Some(new) => format!(
+            "add {} more under `hosts:`, then run the same command again",
+            new - unused.len()
+        ),
+        None => "remove hosts from that list, then run `sdtd deploy`".to_owned(),
+    };
+    let cause = format!(
+        "`{}` lists its hosts, and sdtd does not choose which {count} it should have",
+        path.join(".")
+    );
+    let problem = Problem::new(ErrorCode::InventoryNotEditable, cause).with_help(help);
+    Err(CommandFailure::new(FailureKind::Usage, problem))
 }
 
 /// Creates the error for a role that does not exist or has no number of members.
@@ -391,6 +428,19 @@ mod tests {
         assert_eq!(parsed("none"), Ok(None));
         for wrong in ["", "M", "0", "5X", "-1", "99999999999G"] {
             assert!(parsed(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_list_of_hosts_grows_only_where_there_is_no_choice() {
+        let text = "hosts: { a: x, b: x, c: x }\nservices: { s: { members: [b] } }\n";
+        let scale_to = |count| set_count(text, "s", "members", count);
+        assert_eq!(scale_to(1).unwrap(), text);
+        assert_eq!(scale_to(3).unwrap(), text.replace("[b]", "[b, a, c]"));
+
+        for (count, advice) in [(0, "remove hosts"), (2, "`--on a`"), (5, "add 2 more")] {
+            let help = scale_to(count).unwrap_err().problems.remove(0).help;
+            assert!(help.as_ref().unwrap().contains(advice), "{help:?}");
         }
     }
 

@@ -77,6 +77,24 @@ pub fn set_list(text: &str, path: &[&str], new: &[&str]) -> Result<String, EditE
     set_value(text, path, &flow, Json::from(new))
 }
 
+/// Returns the items of the list, or the keys of the map, at a path of keys in a YAML text.
+/// `None` if there is something else, or the text is not YAML.
+#[must_use]
+pub fn list_names(text: &str, path: &[&str]) -> Option<Vec<String>> {
+    let (root, _) = yaml_tree::parse_yaml(text).ok()?;
+    match &root.find_path(path)?.value {
+        YamlValue::Map(entries) => Some(entries.iter().map(|entry| entry.key.clone()).collect()),
+        YamlValue::Seq(items) => {
+            let names = items.iter().map(|item| match &item.value {
+                YamlValue::Scalar(scalar) => Some(scalar.text.clone()),
+                _ => None,
+            });
+            names.collect()
+        }
+        YamlValue::Scalar(_) | YamlValue::Null => None,
+    }
+}
+
 /// Returns the text with the value at `path` set to `new` (YAML); fails unless only that changes, to `meant` (JSON).
 fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String, EditError> {
     let name = || path.join(".");
