@@ -176,10 +176,6 @@ impl Catalog {
     /// When a folder can't be read, or a descriptor is wrong (with file, line and column).
     pub fn load(dirs: &[PathBuf]) -> Result<Self, CatalogError> {
         let mut catalog = Self::list_embedded()?;
-        // A debug build reads `templates/` from disk, where a descriptor may be invalid.
-        if cfg!(debug_assertions) {
-            catalog.add_services(read_embedded_folders(|_| true), Path::new(EMBEDDED))?;
-        }
         for dir in dirs {
             catalog.add_directory(dir)?;
         }
@@ -307,9 +303,11 @@ impl Catalog {
         let (folder, files) =
             read_embedded_folders(|folder| folder == name.as_str()).pop_first()?;
         let dir = Path::new(EMBEDDED).join(folder);
-        self.parse_folder(files, &dir)
-            .ok()
-            .map(|(folder, _)| folder)
+        let parsed = self.parse_folder(files, &dir);
+
+        // A debug build reads `templates/` from disk, where a developer may have made a mistake.
+        debug_assert!(parsed.is_ok(), "{:?}", parsed.err().map(|e| e.to_string()));
+        parsed.ok().map(|(folder, _)| folder)
     }
 
     /// Returns the name of a service's folders on hosts, such as that in `/etc`: by default the service's own name.
