@@ -4,6 +4,7 @@
 say() { printf '%s\n' "$*"; }
 die() { printf '%s: %s\n' "$(basename "$0")" "$*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null 2>&1; }
+is_root() { [[ $(id -u) == 0 ]]; }
 
 # Each word of a list is TOOL:PACKAGE. Prints the packages whose tool is not there, each once.
 missing() { # TOOL:PACKAGE…
@@ -18,7 +19,7 @@ install_packages() { # PACKAGE…
   (($#)) || return 0
   local sudo=()
   has apt-get || die "these are missing, and there is no apt-get here to install them: $*"
-  if [[ $(id -u) != 0 ]]; then
+  if ! is_root; then
     sudo -n true 2>/dev/null || die "these packages are missing: $*
   this needs root, or a sudo that asks no password. Run this, then the same command again:
     sudo apt-get update && sudo apt-get install -y --no-install-recommends $*"

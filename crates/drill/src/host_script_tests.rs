@@ -1,6 +1,6 @@
 //! What `host.sh` does to a host, in each shell that it may have: with tools that only write down what they are asked.
 //!
-//! Faults that need root or real services are in the lab (`tests/it/lab/cases/drills.rs`): a network that is really cut, and a
+//! Faults that need root or real services are in the lab (`tests/lab/drill.rs`): a network that is really cut, and a
 //! disk that is filled (`begin_disk`, `hold`, `end_disk`). Faults of processes without systemd are tested in `drill_host.rs`.
 
 use std::fs;

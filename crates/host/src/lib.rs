@@ -16,6 +16,8 @@ mod ledger_tests;
 mod local_machine;
 pub mod lock;
 #[cfg(test)]
+mod lock_protocol_tests;
+#[cfg(test)]
 mod lock_race_tests;
 mod lock_request;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Tests over files: the sample inventories, and `tests/inventory/`, where each bad inventory has the findings
+//! Tests over files: the sample inventories, and `tests/fixtures/`, where each bad inventory has the findings
 //! that it must give.
 
 use std::path::{Path, PathBuf};
@@ -49,7 +49,8 @@ fn sample_inventories_load_and_are_warned_of_what_they_say_themselves() {
 
 /// The catalog, with the services of the tests.
 fn wider() -> Catalog {
-    Catalog::load(&[root().join("tests/inventory/templates")]).expect("good descriptors")
+    Catalog::load(&[root().join("crates/inventory/tests/fixtures/templates")])
+        .expect("good descriptors")
 }
 
 /// Compares with the file beside the inventory.
@@ -80,7 +81,7 @@ fn outcome(path: &Path, catalog: &Catalog) -> Result<LoadedInventory, Findings> 
 #[test]
 fn bad_inventories_have_the_findings_beside_them() {
     let catalog = wider();
-    for path in files("tests/inventory/bad") {
+    for path in files("crates/inventory/tests/fixtures/bad") {
         let findings = outcome(&path, &catalog).expect_err(&path.display().to_string());
         for finding in &findings.findings {
             assert!(
@@ -97,20 +98,27 @@ fn bad_inventories_have_the_findings_beside_them() {
             );
         }
         assert!(!findings.to_string().contains("s3cret"), "{findings}");
-        golden("tests/inventory/bad", &path, &findings.to_string());
+        golden(
+            "crates/inventory/tests/fixtures/bad",
+            &path,
+            &findings.to_string(),
+        );
     }
 }
 
 #[test]
 fn good_inventories_become_the_clusters_beside_them() {
     let catalog = wider();
-    for path in files("tests/inventory/good") {
+    for path in files("crates/inventory/tests/fixtures/good") {
         let loaded = outcome(&path, &catalog).unwrap_or_else(|findings| panic!("{findings}"));
         assert!(loaded.warnings.is_empty(), "{}", loaded.warnings);
         let shown = serde_json::to_string_pretty(&loaded.cluster).expect("a cluster is data");
-        let here = root().join("tests/inventory").display().to_string();
+        let here = root()
+            .join("crates/inventory/tests/fixtures")
+            .display()
+            .to_string();
         golden(
-            "tests/inventory/good",
+            "crates/inventory/tests/fixtures/good",
             &path,
             &shown.replace(&here, "<tests>"),
         );
@@ -191,7 +199,7 @@ fn any_text_gives_a_cluster_or_findings_with_a_place() {
     let mut good = 0;
     for path in files("inventories")
         .into_iter()
-        .chain(files("tests/inventory/good"))
+        .chain(files("crates/inventory/tests/fixtures/good"))
     {
         let text = std::fs::read_to_string(&path).expect("readable");
         for _ in 0..600 {
@@ -326,7 +334,7 @@ fn yaml_errors_do_not_show_the_secrets_of_apps() {
 
 #[test]
 fn findings_are_data_too() {
-    let path = root().join("tests/inventory/bad/even-quorum.yaml");
+    let path = root().join("crates/inventory/tests/fixtures/bad/even-quorum.yaml");
     let findings = outcome(&path, &wider()).expect_err("a bad inventory");
     let json = serde_json::to_value(&findings).expect("findings are data");
     assert_eq!(json["findings"][0]["severity"], "error");

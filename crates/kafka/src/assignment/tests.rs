@@ -1,6 +1,8 @@
-//! Ten thousand clusters by chance, each against an answer that was found another way.
+//! Ten thousand random clusters, each against an answer that was found another way.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use fastrand::Rng;
 
 use super::{
     AssignableBroker, AssignedPartition, AssignmentGoal, AssignmentOutcome, MoveObstacle,
@@ -9,31 +11,15 @@ use super::{
 
 mod exact;
 
-/// A small generator (SplitMix64): a seed brings a failure back.
-struct Chance(u64);
-
-impl Chance {
-    fn new(what: &str) -> Self {
-        let given = std::env::var("SDTD_SEED").ok().and_then(|s| s.parse().ok());
-        let seed = given.unwrap_or(20_240_229);
-        eprintln!("{what}: SDTD_SEED={seed}");
-        Self(seed)
-    }
-
-    fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((z ^ (z >> 31)) % end as u64).unwrap()
-    }
-
-    fn in_a_hundred(&mut self, n: usize) -> bool {
-        self.below(100) < n
-    }
+/// Returns a generator seeded by `SDTD_SEED`, or else by a fixed number.
+fn seeded_rng() -> Rng {
+    let given = std::env::var("SDTD_SEED")
+        .ok()
+        .map(|seed| seed.parse().unwrap());
+    Rng::with_seed(given.unwrap_or(20_240_229))
 }
 
-/// What is made by chance.
+/// Which features the random clusters have.
 #[derive(Clone, Copy)]
 struct Kind {
     units: bool,
@@ -41,14 +27,14 @@ struct Kind {
     copies: bool,
 }
 
-fn brokers(chance: &mut Chance, kind: Kind) -> Vec<AssignableBroker> {
-    let count = 2 + chance.below(6);
-    let units = 1 + chance.below(count);
+fn brokers(rng: &mut Rng, kind: Kind) -> Vec<AssignableBroker> {
+    let count = 2 + rng.usize(..6);
+    let units = 1 + rng.usize(..count);
     let mut brokers: Vec<AssignableBroker> = (1..=count)
         .map(|id| AssignableBroker {
             id: i32::try_from(id).unwrap(),
-            unit: kind.units.then(|| format!("r{}", chance.below(units))),
-            leaving: kind.leaving && chance.in_a_hundred(25),
+            unit: kind.units.then(|| format!("r{}", rng.usize(..units))),
+            leaving: kind.leaving && rng.u8(..100) < 25,
             free: None,
         })
         .collect();
@@ -57,28 +43,24 @@ fn brokers(chance: &mut Chance, kind: Kind) -> Vec<AssignableBroker> {
 }
 
 /// Topics on some of the brokers, so that others are joining.
-fn partitions(
-    chance: &mut Chance,
-    brokers: &[AssignableBroker],
-    kind: Kind,
-) -> Vec<AssignedPartition> {
+fn partitions(rng: &mut Rng, brokers: &[AssignableBroker], kind: Kind) -> Vec<AssignedPartition> {
     let staying = brokers.iter().filter(|b| !b.leaving).count();
-    let old = 1 + chance.below(brokers.len());
+    let old = 1 + rng.usize(..brokers.len());
     let mut all = Vec::new();
-    for topic in 0..1 + chance.below(4) {
-        let copies = 1 + chance.below(old.min(staying).min(4));
-        let wanted = match kind.copies && chance.in_a_hundred(40) {
-            true => 1 + chance.below(staying.min(4)),
+    for topic in 0..1 + rng.usize(..4) {
+        let copies = 1 + rng.usize(..old.min(staying).min(4));
+        let wanted = match kind.copies && rng.u8(..100) < 40 {
+            true => 1 + rng.usize(..staying.min(4)),
             false => copies,
         };
-        for index in 0..1 + chance.below(8) {
+        for index in 0..1 + rng.usize(..8) {
             let mut ids: Vec<i32> = brokers.iter().take(old).map(|b| b.id).collect();
-            let replicas = (0..copies).map(|_| ids.swap_remove(chance.below(ids.len())));
+            let replicas = (0..copies).map(|_| ids.swap_remove(rng.usize(..ids.len())));
             all.push(AssignedPartition {
                 topic: format!("t{topic}"),
                 index: i32::try_from(index).unwrap(),
                 replicas: replicas.collect(),
-                bytes: chance.below(1000) as u64,
+                bytes: rng.usize(..1000) as u64,
                 wanted,
                 ..AssignedPartition::default()
             });
@@ -202,7 +184,7 @@ fn decided(
 }
 
 fn even_out(
-    chance: &mut Chance,
+    rng: &mut Rng,
     kind: Kind,
 ) -> (
     Vec<AssignableBroker>,
@@ -210,8 +192,8 @@ fn even_out(
     AssignmentOutcome,
 ) {
     let (brokers, before, outcome) = loop {
-        let brokers = brokers(chance, kind);
-        let before = partitions(chance, &brokers, kind);
+        let brokers = brokers(rng, kind);
+        let before = partitions(rng, &brokers, kind);
         if let Some(outcome) = decided(&brokers, &before, true) {
             break (brokers, before, outcome);
         }
@@ -229,14 +211,14 @@ fn even_out(
 
 #[test]
 fn growing_moves_the_lower_bound_and_no_replica_more() {
-    let mut chance = Chance::new("growing");
+    let mut rng = seeded_rng();
     let kind = Kind {
         units: false,
         leaving: false,
         copies: false,
     };
     for _ in 0..10_000 {
-        let (brokers, before, outcome) = even_out(&mut chance, kind);
+        let (brokers, before, outcome) = even_out(&mut rng, kind);
         let bound = min_replicas_to_copy(&brokers, &before);
         assert_eq!(outcome.replicas, bound, "{brokers:?}\n{before:?}");
         let loads = loads(&brokers, &after(&before, &outcome));
@@ -247,14 +229,14 @@ fn growing_moves_the_lower_bound_and_no_replica_more() {
 
 #[test]
 fn whatever_changes_moves_as_few_as_an_exact_solver_does() {
-    let mut chance = Chance::new("whatever changes");
+    let mut rng = seeded_rng();
     for n in 0..10_000 {
         let kind = Kind {
             units: false,
             leaving: n % 2 == 0,
             copies: n % 3 != 0,
         };
-        let (brokers, before, outcome) = even_out(&mut chance, kind);
+        let (brokers, before, outcome) = even_out(&mut rng, kind);
         let best = exact::fewest(&brokers, &before).unwrap();
         assert_eq!(outcome.replicas, best.0, "{brokers:?}\n{before:?}");
     }
@@ -262,7 +244,7 @@ fn whatever_changes_moves_as_few_as_an_exact_solver_does() {
 
 #[test]
 fn with_units_as_few_move_as_an_exact_solver_moves() {
-    let mut chance = Chance::new("units");
+    let mut rng = seeded_rng();
     let mut compared = 0;
     for n in 0..10_000 {
         let kind = Kind {
@@ -270,7 +252,7 @@ fn with_units_as_few_move_as_an_exact_solver_moves() {
             leaving: n % 2 == 0,
             copies: n % 3 != 0,
         };
-        let (brokers, before, outcome) = even_out(&mut chance, kind);
+        let (brokers, before, outcome) = even_out(&mut rng, kind);
         let Some((moved, uneven)) = exact::fewest(&brokers, &before) else {
             continue;
         };
@@ -289,7 +271,7 @@ fn with_units_as_few_move_as_an_exact_solver_moves() {
 /// More copies than units: no flow any more. Against every choice there is, on clusters of a few brokers.
 #[test]
 fn with_more_copies_than_units_the_gap_is_small() {
-    let mut chance = Chance::new("more copies than units");
+    let mut rng = seeded_rng();
     let kind = Kind {
         units: true,
         leaving: true,
@@ -297,8 +279,8 @@ fn with_more_copies_than_units_the_gap_is_small() {
     };
     let (mut compared, mut more, mut uneven) = (0, 0, 0);
     while compared < 2000 {
-        let brokers = brokers(&mut chance, kind);
-        let mut before = partitions(&mut chance, &brokers, kind);
+        let brokers = brokers(&mut rng, kind);
+        let mut before = partitions(&mut rng, &brokers, kind);
         before.truncate(4);
         if brokers.len() > 5 || exact::fewest(&brokers, &before).is_some() {
             continue;
@@ -322,15 +304,15 @@ fn with_more_copies_than_units_the_gap_is_small() {
 
 #[test]
 fn only_what_must_be_done_is_done() {
-    let mut chance = Chance::new("only what must be");
+    let mut rng = seeded_rng();
     for n in 0..10_000 {
         let kind = Kind {
             units: n % 2 == 0,
             leaving: true,
             copies: n % 3 == 0,
         };
-        let brokers = brokers(&mut chance, kind);
-        let before = partitions(&mut chance, &brokers, kind);
+        let brokers = brokers(&mut rng, kind);
+        let before = partitions(&mut rng, &brokers, kind);
         let Some(outcome) = decided(&brokers, &before, false) else {
             continue;
         };
@@ -363,14 +345,14 @@ fn only_what_must_be_done_is_done() {
 
 #[test]
 fn the_order_of_what_is_given_does_not_matter() {
-    let mut chance = Chance::new("the order");
+    let mut rng = seeded_rng();
     let kind = Kind {
         units: true,
         leaving: true,
         copies: true,
     };
     for _ in 0..1000 {
-        let (mut brokers, mut before, outcome) = even_out(&mut chance, kind);
+        let (mut brokers, mut before, outcome) = even_out(&mut rng, kind);
         brokers.reverse();
         before.reverse();
         assert_eq!(

@@ -2,7 +2,7 @@
 //!
 //! Each writer escapes what its format would read as something else, so that the service gets exactly the text that
 //! the inventory holds. A value that needs no escaping is written unchanged: a file that differs restarts its
-//! service. The tests read files back with each format's own reader (`tests/it/formats.rs`). Words of a shell are
+//! service. The tests read files back with each format's own reader (`tests/catalog/formats.rs`). Words of a shell are
 //! always quoted by [`crate::format::shell::quote`].
 
 pub mod directives;

@@ -83,10 +83,6 @@ async fn an_unreachable_repository_is_not_waited_for_twice() {
 /// Slow and dependent on this machine: needs mvn and a repository it can reach.
 #[tokio::test]
 async fn real_jars_are_assembled() {
-    let has_mvn = std::process::Command::new("mvn").arg("-v").output().is_ok();
-    if !has_mvn {
-        return;
-    }
     let lock = locks().into_iter().find_map(|(_, text)| {
         let line = text
             .lines()
@@ -131,9 +127,6 @@ async fn a_runtime_of_the_local_jdk_is_linked() {
     wanted.sources = vec![PackageSource::Jlink {
         modules: vec!["java.base".into()],
     }];
-    if bench.package_cache.find_jdk_for(&wanted).is_err() {
-        return;
-    }
     let got = bench.resolve(&wanted).await.unwrap();
     assert_eq!((got.format, got.strip), (ArchiveFormat::TarGz, 0));
     assert_eq!(bench.package_cache.find_cached(&wanted), Some(got.clone()));

@@ -1,5 +1,5 @@
 //! What `hold.sh`, `pull.sh` and `serve.sh` do on hosts, in each shell that a host may have. Real servers of SSH are in
-//! `tests/it/fan_out` and in the lab (`tests/it/lab/cases/fan_out.rs`).
+//! `tests/hosts/package_relay.rs` and in the lab (`tests/lab/package_relay.rs`).
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};

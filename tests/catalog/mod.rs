@@ -1,0 +1,13 @@
+//! The built-in services: what their templates render to, and the rules that each must follow.
+
+mod apps;
+mod config_keys;
+mod descriptors;
+mod error_messages;
+mod folder_packages;
+mod formats;
+mod heaps;
+mod hooks;
+mod safe_settings;
+mod scripts;
+mod service_names;

@@ -1,0 +1,204 @@
+//! `sdtd backup`, `restore` and the schedule of `watch`, with the services in
+//! `tests/fixtures/backup` on local hosts.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+
+use crate::support::cli::{Cli, CommandOutput, RunningCommand, path_str};
+use crate::support::golden::project_path;
+use crate::support::locks::{has_logged, lock_host};
+
+/// A deployed cluster with a ledger on the hosts `a` and `b`, and a clerk on `a`. It is destroyed
+/// when dropped.
+struct LedgerCluster(Cli);
+
+impl LedgerCluster {
+    fn deploy() -> Self {
+        let cluster = Self(Cli::new());
+        cluster.0.write_inventory(
+            "cluster: c\nhosts:\n  a: { connection: local, address: 127.0.9.3 }\n  \
+             b: { connection: local, address: 127.0.9.4 }\nservices:\n  ledger: {}\n  clerk: { workers: [a] }\n",
+        );
+        cluster.run("deploy").assert_success();
+        cluster
+    }
+
+    fn run(&self, command: &str) -> CommandOutput {
+        self.start(command).wait(600)
+    }
+
+    fn start(&self, command: &str) -> RunningCommand {
+        let templates = project_path("tests/fixtures/backup");
+        let options = ["--templates", path_str(&templates), "--yes"];
+        let arguments: Vec<&str> = command.split(' ').chain(options).collect();
+        RunningCommand::start(&mut self.0.sdtd(&arguments))
+    }
+
+    fn data_file(&self, host: &str, name: &str) -> PathBuf {
+        self.0
+            .path(&format!("local/c/{host}/var/lib/ledger/server/{name}"))
+    }
+
+    fn write_file(&self, host: &str, name: &str, content: impl AsRef<[u8]>) {
+        fs::write(self.data_file(host, name), content).unwrap();
+    }
+
+    fn read_lines(&self, host: &str) -> Vec<u8> {
+        fs::read(self.data_file(host, "lines")).unwrap()
+    }
+
+    /// Returns the clerk's pid, or `None` if it is stopped.
+    fn clerk_process(&self) -> Option<String> {
+        let file = "local/c/a/var/lib/sdtd/c/units/clerk-worker/pid";
+        fs::read_to_string(self.0.path(file)).ok()
+    }
+
+    /// Returns everything in the folder `saved`, also hidden folders, oldest first.
+    fn list_saved(&self) -> Vec<PathBuf> {
+        let entries = fs::read_dir(self.0.path("saved")).unwrap();
+        let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        paths.sort();
+        paths
+    }
+}
+
+impl Drop for LedgerCluster {
+    fn drop(&mut self) {
+        self.run("destroy");
+    }
+}
+
+/// Returns 100,000 lines of binary data that compress poorly.
+fn binary_lines() -> Vec<u8> {
+    let lines = (0..100_000_u64).flat_map(|number| {
+        let bytes = number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
+        bytes.into_iter().filter(|b| *b != b'\n').chain([b'\n'])
+    });
+    lines.collect()
+}
+
+#[test]
+fn restore_validates_first_needs_replace_to_overwrite_and_compares_counts() {
+    let (cluster, lines) = (LedgerCluster::deploy(), binary_lines());
+    cluster.write_file("a", "lines", &lines);
+    let on_host = format!("b:{}", path_str(&cluster.0.path("saved")));
+
+    let backup = cluster
+        .run(&format!("backup --to {on_host}"))
+        .assert_success();
+    backup.assert_contains(&["all lines: 100,000", "leaves out the data of clerk"]);
+    let folder = cluster.list_saved().remove(0);
+    let dump = folder.join("ledger.dump.gz");
+    for (path, mode) in [(&folder, 0o700), (&dump, 0o600)] {
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, mode);
+    }
+
+    cluster.write_file("a", "lines", "");
+    cluster.write_file("b", "lines", "new\n");
+    let clerk = cluster.clerk_process();
+    let refused = cluster.run("restore --from saved").assert_code(6);
+    refused.assert_contains(&["SDTD-BACKUP-05", "ledger.server@b has all lines: 1"]);
+    let missing = cluster.run("restore --from elsewhere").assert_code(2);
+    missing.assert_contains(&["SDTD-BACKUP-03"]);
+
+    let intact = fs::read(&dump).unwrap();
+    let mut flipped = intact.clone();
+    flipped[1000] ^= 1;
+    for damaged in [&flipped[..], &intact[..1000]] {
+        fs::write(&dump, damaged).unwrap();
+        let failed = cluster.run("restore --from saved --replace").assert_code(1);
+        failed.assert_contains(&["SDTD-BACKUP-04", "nothing was changed"]);
+    }
+    fs::write(&dump, intact).unwrap();
+    assert_eq!(cluster.read_lines("b"), b"new\n");
+    assert!(clerk.is_some() && cluster.clerk_process() == clerk);
+
+    cluster.write_file("b", "lossy", "");
+    let differing = cluster.run("restore --from saved --replace").assert_code(4);
+    differing.assert_contains(&["ledger.server@b", "all lines: 99999 instead of 100000"]);
+    assert_eq!(cluster.clerk_process(), None);
+
+    fs::remove_file(cluster.data_file("b", "lossy")).unwrap();
+    let command = format!("restore --from b:{} --replace", path_str(&folder));
+    cluster
+        .run(&command)
+        .assert_success()
+        .assert_contains(&["all counts agree"]);
+    assert!(cluster.read_lines("a") == lines && cluster.read_lines("b") == lines);
+    assert!(cluster.clerk_process().is_some());
+}
+
+#[test]
+fn a_restore_keeps_data_written_while_it_waits_for_the_lock() {
+    let cluster = LedgerCluster::deploy();
+    cluster.write_file("a", "lines", "old\n");
+    cluster.run("backup --to saved").assert_success();
+    cluster.write_file("a", "lines", "");
+
+    let home = cluster.0.path("");
+    let owner = lock_host(&home, "a", "other");
+    let mut restore = cluster.start("restore --from saved --lock-wait 600");
+    restore.wait_until("the plan is shown", || has_logged(&home, "deleted first"));
+    cluster.write_file("b", "lines", "new\n");
+
+    fs::remove_file(&owner).unwrap();
+    let refused = restore.wait(600).assert_code(6);
+    refused.assert_contains(&["SDTD-BACKUP-05", "nothing was changed"]);
+    assert_eq!(cluster.read_lines("b"), b"new\n");
+    assert!(!owner.exists(), "the restore releases its lock");
+}
+
+#[test]
+fn only_complete_backups_are_kept_and_rotate_older_ones_of_their_kind() {
+    let cluster = LedgerCluster::deploy();
+    cluster.write_file("a", "lines", "one\n");
+    cluster.write_file("b", "lines", "one\ntwo\n");
+    cluster.run("backup --to saved --only clerk").assert_code(2);
+    let fullest_server = cluster.run("backup --to saved").assert_success();
+    fullest_server.assert_contains(&["all lines: 2"]);
+    cluster.run("backup --to saved").assert_success();
+    let limited = "backup --to saved --only ledger --keep 1";
+    cluster.run(limited).assert_success();
+    let earlier = cluster.list_saved();
+    assert_eq!(earlier.len(), 3);
+
+    cluster.write_file("a", "lines", "one\ntwo\nthree\n");
+    cluster.write_file("a", "broken", "");
+    let second_server = cluster.run("backup --to saved --keep 2").assert_success();
+    second_server.assert_contains(&["trying ledger.server@b instead", "all lines: 2"]);
+    let kept = cluster.list_saved();
+    assert_eq!((kept.len(), &kept[..2]), (3, &earlier[1..]));
+
+    cluster.write_file("b", "broken", "");
+    let failed = cluster.run("backup --to saved --keep 1").assert_code(1);
+    failed.assert_contains(&["SDTD-BACKUP-01", "the disk is on fire"]);
+    assert_eq!(cluster.list_saved(), kept);
+
+    fs::write(kept[0].join("manifest.json"), "{").unwrap();
+    let listed = cluster.run("backup --list saved --json").assert_success();
+    let listed: serde_json::Value = serde_json::from_str(&listed.stdout).unwrap();
+    assert_eq!(listed["problems"][0]["code"], "SDTD-BACKUP-04");
+    assert_eq!(listed["backups"][1]["stores"][0]["counts"]["all lines"], 2);
+}
+
+#[test]
+fn watch_backs_up_when_it_is_due_and_alerts_until_a_backup_succeeds() {
+    let cluster = LedgerCluster::deploy();
+    let watch = "watch --once --backup-to saved";
+    for host in ["a", "b"] {
+        cluster.write_file(host, "broken", "");
+    }
+    let failed = cluster.run(watch).assert_code(4);
+    failed.assert_contains(&["The last backup has failed", "the disk is on fire"]);
+
+    // After a failure, `watch` backs off, unless the backup interval is shorter.
+    fs::remove_file(cluster.data_file("a", "broken")).unwrap();
+    cluster.run(watch).assert_code(4);
+    assert!(cluster.list_saved().is_empty());
+    let soon = cluster.run(&format!("{watch} --backup-every 1s"));
+    soon.assert_success()
+        .assert_contains(&["backed up", "no alerts"]);
+    cluster.run(watch).assert_success();
+    assert_eq!(cluster.list_saved().len(), 1);
+}

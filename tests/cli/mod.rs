@@ -1,0 +1,19 @@
+//! The program as a user runs it: a file for each command or feature. No real service is started.
+
+mod backup;
+pub mod bundle;
+mod check;
+mod confirmation;
+mod dashboard;
+mod dashboard_service;
+mod docs;
+mod inherited_files;
+mod init;
+mod scale;
+mod secrets;
+mod service;
+mod service_guide;
+mod support;
+mod timings;
+mod typed_confirmation;
+mod upstream_archives;

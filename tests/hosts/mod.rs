@@ -1,0 +1,9 @@
+//! How sdtd connects to hosts and uploads packages to them.
+//!
+//! Tests with real SSH servers give each server a mount namespace, which only root can do. They are
+//! marked `#[ignore]`, and `./test --lab` runs them.
+
+mod apt;
+mod connections;
+mod package_relay;
+mod tunnels;

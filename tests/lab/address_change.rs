@@ -1,0 +1,82 @@
+//! A host gets a new address, and then a new name. It keeps its data and its ids.
+
+use std::path::Path;
+use std::time::Duration;
+
+use crate::support::cli::{Cli, path_str};
+use crate::support::lab::Lab;
+use crate::support::lab::inventory::Inventory;
+use crate::support::load::Load;
+
+/// A user notices a new address much later, when all connections to the old one have timed out.
+const TIME_UNTIL_NOTICED: Duration = Duration::from_secs(90);
+
+/// Controllers remember each other's addresses, and those of 3.9 do not notice a change by
+/// themselves.
+pub fn kraft_3_follows_a_new_address(lab: &mut Lab) {
+    change_address_and_name(
+        lab,
+        "kafka: { version: 3.9.1, mode: kraft, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3] }",
+    );
+}
+
+pub fn kraft_4_follows_a_new_address(lab: &mut Lab) {
+    change_address_and_name(
+        lab,
+        "kafka: { version: 4.1.1, controllers: [pi1, pi2, pi3], brokers: [pi1, pi2, pi3] }",
+    );
+}
+
+pub fn zookeeper_follows_a_new_address(lab: &mut Lab) {
+    change_address_and_name(
+        lab,
+        "zookeeper: { servers: [pi1, pi2, pi3] }\n  kafka: { brokers: [pi1, pi2, pi3] }",
+    );
+}
+
+fn change_address_and_name(lab: &mut Lab, services: &str) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let first = Inventory::new().with_services(&format!("services:\n  {services}\n"));
+    let inventory = cli.write_inventory(&first);
+    cli.deploy(&inventory).assert_success();
+
+    let mut load = Load::start(&cli, &inventory, "moved");
+    load.mark_begin();
+    lab.run(&["address", "pi2", "10.77.0.22"]);
+    let moved = first.replace("address: 10.77.0.2,", "address: 10.77.0.22,");
+    cli.write_inventory(&moved);
+    std::thread::sleep(TIME_UNTIL_NOTICED);
+    cli.deploy(&inventory).assert_success();
+    load.mark_end();
+    assert!(load.finish().good, "messages were lost");
+    assert_all_in_sync(&cli, &inventory);
+
+    let renamed = moved
+        .replace("  pi2:", "  attic:")
+        .replace("pi1, pi2, pi3", "pi1, attic, pi3");
+    cli.write_inventory(&renamed);
+    let plan = cli.run(&["plan", path_str(&inventory)]).assert_success();
+    plan.assert_contains(&["pi2 is now called attic"]);
+    cli.deploy(&inventory).assert_success();
+    assert_all_in_sync(&cli, &inventory);
+
+    let destroy = cli.run(&["destroy", path_str(&inventory), "--yes"]);
+    destroy.assert_success();
+    lab.run(&["address", "pi2", "10.77.0.2"]);
+}
+
+/// Fails unless the plan is empty and all three brokers are in sync.
+fn assert_all_in_sync(cli: &Cli, inventory: &Path) {
+    cli.assert_up_to_date(inventory);
+    let status = cli
+        .run(&["status", path_str(inventory)])
+        .assert_success()
+        .stdout;
+    let brokers = status.lines().filter(|line| line.contains("kafka.broker@"));
+    assert_eq!(
+        brokers.filter(|line| line.contains("in sync")).count(),
+        3,
+        "{status}"
+    );
+}

@@ -1,0 +1,94 @@
+//! Connects to the same cluster through a jump host, from another machine, and from two machines at
+//! once.
+
+use crate::support::cli::{Cli, path_str};
+use crate::support::lab::inventory::Inventory;
+use crate::support::lab::{DEFAULT_CLUSTER, Lab, ssh_config};
+
+use super::interruptions::start_deploy;
+
+/// All hosts but the first are reached through the first.
+pub fn hosts_are_reached_through_a_jump_host(lab: &mut Lab) {
+    let cli = Cli::new();
+    lab.use_default_cluster(&cli);
+    let lab_config = ssh_config();
+    // `Include` comes first, since everything after a `Host` line applies only to those hosts.
+    let config = format!(
+        "Include {}\n\nHost 10.77.0.2 10.77.0.3 10.77.0.4 10.77.0.5\n  ProxyJump 10.77.0.1\n",
+        lab_config.display()
+    );
+    let config = cli.write("jump_config", &config);
+    let ssh = format!("{{ config: {} }}", config.display());
+    let inventory = cli.write_inventory(
+        &Inventory {
+            ssh,
+            ..Inventory::new()
+        }
+        .text(),
+    );
+
+    let count = "journalctl -q --no-pager -o cat | grep -c 'Accepted publickey for pi from 10.77.0.1 ' || true";
+    let before: u32 = lab.on("pi4", count).trim().parse().unwrap();
+    cli.assert_up_to_date(&inventory);
+    cli.run(&["verify", path_str(&inventory)]).assert_success();
+    cli.run(&["status", path_str(&inventory)]).assert_success();
+    let after: u32 = lab.on("pi4", count).trim().parse().unwrap();
+    assert!(
+        after >= before + 3,
+        "each run must log in through the jump host; logins before: {before}, after: {after}"
+    );
+}
+
+/// Runs the conformance scenarios on a lab host, and compares it with a fake and a local host.
+pub fn steps_over_ssh_behave_as_on_fake_hosts(lab: &mut Lab) {
+    lab.reset_hosts();
+    crate::conformance::run_over_ssh("pi1");
+}
+
+/// All state is on the hosts, not on the operator's machine.
+pub fn another_machine_finds_nothing_to_do(lab: &mut Lab) {
+    lab.use_default_cluster(&Cli::new());
+    let another = Cli::new();
+    let inventory = another.write_inventory(&Inventory::new().text());
+    another.assert_up_to_date(&inventory);
+    let output = another.deploy(&inventory).assert_success();
+    assert_eq!(output.events().count("step-finished"), 0);
+}
+
+/// The second deploy learns who holds the lock and since when, and changes nothing.
+pub fn a_second_deploy_is_told_who_holds_the_lock(lab: &mut Lab) {
+    lab.reset_hosts();
+    let (first, second) = (Cli::new(), Cli::new());
+    let default_inventory = first.write_inventory(&Inventory::new().text());
+    let other = Inventory {
+        requests: 401,
+        ..Inventory::new()
+    };
+    let other = second.write_inventory(&other.text());
+
+    lab.run(&["limit", "pi1", "40"]);
+    let mut running = start_deploy(&first, &default_inventory);
+    running.wait_until("a package upload has begun", || {
+        lab.bytes_uploaded("pi1") > 0
+    });
+
+    let refused = second
+        .run(&["deploy", path_str(&other), "--yes"])
+        .assert_code(5);
+    assert!(
+        !running.has_exited(),
+        "the first deploy must still be running"
+    );
+    refused.assert_contains(&[
+        "the cluster is locked on pi",
+        &format!("(process {}, run ", running.pid()),
+        " s, last renewed ",
+        "--lock-wait",
+        "nothing was changed",
+    ]);
+
+    running.wait(180).assert_success();
+    lab.run(&["limit", "pi1", "0"]);
+    first.assert_up_to_date(&default_inventory);
+    lab.mark_intact(DEFAULT_CLUSTER);
+}

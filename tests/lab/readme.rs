@@ -1,0 +1,32 @@
+//! The README's inventory and its three commands, on real hosts.
+
+use crate::support::cli::{Cli, run_with_timeout};
+use crate::support::golden::project_path;
+use crate::support::lab::{HOSTS, Lab, address, ssh_config};
+use crate::support::pages::blocks;
+
+pub fn deploy_status_and_scale_work_as_shown(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let readme = std::fs::read_to_string(project_path("README.md")).unwrap();
+
+    // Only the way to the hosts is the lab's own.
+    let (_, inventory) = readme.split_once("```yaml\n").unwrap();
+    let (inventory, after_inventory) = inventory.split_once("```").unwrap();
+    let ssh = format!("ssh: {{ config: {}, ", ssh_config().display());
+    let mut inventory = inventory.replace("ssh: { ", &ssh);
+    for host in HOSTS {
+        inventory = inventory.replace(&format!("{host}.local"), &address(host));
+    }
+    let inventory = cli.write_inventory(&inventory);
+
+    // A person answers the question that `--yes` answers here.
+    let commands = &blocks(after_inventory)[0].commands;
+    let script = format!("sdtd() {{ command sdtd \"$@\" --yes; }}\n{commands}");
+    run_with_timeout(&mut cli.shell(&script), 900).assert_success();
+
+    for host in HOSTS {
+        lab.on(host, "systemctl is-active kafka-broker");
+    }
+    cli.assert_up_to_date(&inventory);
+}

@@ -1,0 +1,112 @@
+//! A live cluster grows and shrinks while clients write and read.
+
+use std::path::PathBuf;
+
+use crate::support::cli::{Cli, path_str};
+use crate::support::harness::is_exhaustive;
+use crate::support::harness::report_progress;
+use crate::support::lab::inventory::Inventory;
+use crate::support::lab::quorum::{
+    QuorumExpectation, QuorumWatch, find_unsafe_stops, format_timeline,
+};
+use crate::support::lab::{HOSTS, Lab};
+use crate::support::load::{Load, SESSION_TIMEOUT_MS, assert_pause_within};
+
+const INITIAL_SERVICES: &str =
+    "services:\n  zookeeper: { servers: 1 } # one is enough\n  kafka: { brokers: 1 }\n";
+
+/// One server and one broker become three and five; then there are three brokers again.
+pub fn a_cluster_grows_and_shrinks_under_load(lab: &mut Lab) {
+    grow_and_shrink(lab);
+}
+
+/// Goes back to one server afterwards; with `./test --full`, through five and three.
+pub fn zookeeper_shrinks_to_one_server_under_load(lab: &mut Lab) {
+    let (cli, inventory) = grow_and_shrink(lab);
+    let full = is_exhaustive();
+    let numbers: &[&str] = if full { &["5", "3", "1"] } else { &["1"] };
+    for &servers in numbers {
+        let load = Load::start(&cli, &inventory, &format!("servers-{servers}"));
+        // Each broker restarts for this, and the first load's topic still has a single replica.
+        let args = ["--zookeepers", servers, "--accept-unavailable"];
+        scale_under_load(lab, &cli, &inventory, load, &args);
+        cli.assert_up_to_date(&inventory);
+    }
+}
+
+/// Returns the operator's machine and its inventory, with three servers and three brokers.
+fn grow_and_shrink(lab: &mut Lab) -> (Cli, PathBuf) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let inventory = cli.write_inventory(&Inventory::new().with_services(INITIAL_SERVICES));
+    cli.deploy(&inventory).assert_success();
+
+    let load = Load::start(&cli, &inventory, "out");
+    let args = ["--zookeepers", "3", "--brokers", "5"];
+    scale_under_load(lab, &cli, &inventory, load, &args);
+    let written = std::fs::read_to_string(&inventory).unwrap();
+    assert!(
+        written.contains("servers: 3 } # one is enough"),
+        "{written}"
+    );
+    assert!(written.contains("brokers: 5 }"), "{written}");
+    for host in HOSTS {
+        lab.on(
+            host,
+            "systemctl is-active kafka-broker && test -d /var/lib/kafka/broker",
+        );
+    }
+    cli.assert_up_to_date(&inventory);
+
+    // Now there are enough brokers for replicas, so no message may be lost and no partition may
+    // stall.
+    let load = Load::start(&cli, &inventory, "in");
+    scale_under_load(lab, &cli, &inventory, load, &["--brokers", "3"]);
+    let gone =
+        "! test -e /var/lib/kafka && ! test -e /etc/kafka && ! test -e /opt/kafka && ! pgrep java";
+    for host in HOSTS {
+        let brokers = lab.on(host, "systemctl is-active kafka-broker || true");
+        if brokers.trim() != "active" && lab.try_on(host, "test -e /etc/zookeeper").code != Some(0)
+        {
+            lab.on(host, gone);
+        }
+    }
+    cli.assert_up_to_date(&inventory);
+    (cli, inventory)
+}
+
+/// Scales under load. No acknowledged message may be lost, and no voter may be stopped while
+/// another is down.
+fn scale_under_load(
+    lab: &Lab,
+    cli: &Cli,
+    inventory: &std::path::Path,
+    mut load: Load<'_>,
+    args: &[&str],
+) {
+    let watch = QuorumWatch::start();
+    load.mark_begin();
+    let all = [&["scale", path_str(inventory), "--yes"], args].concat();
+    let output = cli.run(&all).assert_success();
+    load.mark_end();
+
+    // Between one and three servers there are two, and both must restart before either can serve.
+    let timeline = watch.stop(lab, cli);
+    let violations = find_unsafe_stops(&timeline, QuorumExpectation::Waits);
+    assert!(
+        violations.is_empty(),
+        "{args:?}: {violations:?}\n{}",
+        format_timeline(&timeline)
+    );
+
+    let pause = load.longest_pause();
+    let verdict = load.finish();
+    report_progress(&format!(
+        "scale {}: {:.1} s, {pause:?}, {} messages acknowledged",
+        args.join(" "),
+        output.took.as_secs_f64(),
+        verdict.acked
+    ));
+    // With one or two servers, a restart pauses writes. The plan warns of that.
+    assert_pause_within(pause.ms, SESSION_TIMEOUT_MS);
+}

@@ -1,0 +1,120 @@
+//! `examples/weather` on five hosts: data flows through all layers, each host dies in turn under
+//! load, and a backup is restored onto empty hosts. The example's `check.py` checks the results.
+//! This takes 40 minutes on two cores, and 10 GB of memory.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use crate::support::cli::{Cli, CommandOutput, RunningCommand, path_str, run_with_timeout};
+use crate::support::golden::project_path;
+use crate::support::harness::report_progress;
+use crate::support::lab::{HOSTS, Lab, address, ssh_config};
+
+/// The longest that one command may take, in seconds.
+const TIME_LIMIT: u64 = 3600;
+/// How long a killed host stays off: long enough for every failover to end.
+const OUTAGE: Duration = Duration::from_secs(75);
+
+/// Deploys the example, kills each host, and restores a backup.
+pub fn the_weather_example_survives_dead_hosts_and_a_restore(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    copy_example(&cli);
+    run_sdtd(&cli, "deploy");
+    cli.assert_up_to_date(&cli.path("inventory.yaml"));
+    run_check(&cli, &[]);
+
+    for host in HOSTS {
+        kill_under_load(lab, &cli, host);
+    }
+    run_check(&cli, &["stores", "--record", "acknowledged"]);
+    restore_onto_empty_hosts(lab, &cli);
+}
+
+/// Copies the example to the operator's home, with the lab's hosts in its inventory.
+fn copy_example(cli: &Cli) {
+    let example = project_path("examples/weather");
+    let copy = format!("cp -R '{}'/. .", path_str(&example));
+    run_with_timeout(&mut cli.shell(&copy), 60).assert_success();
+    let inventory = std::fs::read_to_string(example.join("inventory.yaml")).unwrap();
+    let ssh = format!("ssh: {{ config: {} }}", path_str(&ssh_config()));
+    let mut inventory = inventory.replace("ssh: { user: pi }", &ssh);
+    for host in HOSTS {
+        inventory = inventory.replace(&format!("{host}.local"), &address(host));
+    }
+    cli.write_inventory(&inventory);
+}
+
+/// Runs an sdtd command, which must succeed, and reports how long it took.
+fn run_sdtd(cli: &Cli, arguments: &str) {
+    let command = format!("sdtd {arguments} --yes --patience 4");
+    let output = run_with_timeout(&mut cli.shell(&command), TIME_LIMIT).assert_success();
+    report_progress(&format!(
+        "weather: {arguments}: {} s",
+        output.took.as_secs()
+    ));
+}
+
+/// Returns `check.py` with these arguments, not started yet.
+fn check_command(cli: &Cli, arguments: &[&str]) -> Command {
+    let mut command = Command::new("python3");
+    command
+        .args(["check.py", "--hosts", &HOSTS.map(address).join(",")])
+        .args(arguments)
+        .current_dir(cli.path(""));
+    command
+}
+
+/// Runs `check.py`, which must succeed, and shows its figures.
+fn run_check(cli: &Cli, arguments: &[&str]) -> CommandOutput {
+    let output = run_with_timeout(&mut check_command(cli, arguments), TIME_LIMIT).assert_success();
+    report_progress(&format!("weather:\n{}", output.stdout));
+    output
+}
+
+/// Kills a host and boots it again while `check.py` watches the pages. The cluster must heal
+/// without a deploy.
+fn kill_under_load(lab: &mut Lab, cli: &Cli, host: &str) {
+    let watch = ["watch", "--record", "acknowledged"];
+    let watcher = RunningCommand::start(&mut check_command(cli, &watch));
+    std::thread::sleep(Duration::from_secs(10));
+
+    lab.run(&["kill", host]);
+    std::thread::sleep(OUTAGE);
+    lab.run(&["boot", host]);
+
+    let deadline = Instant::now() + Duration::from_secs(900);
+    loop {
+        std::thread::sleep(Duration::from_secs(30));
+        let status = cli.run(&["status"]);
+        if status.code == Some(0) {
+            break;
+        }
+        let is_late = Instant::now() > deadline;
+        assert!(!is_late, "{host} does not heal: {}", status.combined());
+    }
+
+    watcher.interrupt();
+    let watched = watcher.wait(TIME_LIMIT).assert_success();
+    report_progress(&format!("weather: {host} was killed:\n{}", watched.stdout));
+}
+
+/// Takes a backup, destroys the cluster, and restores it. Each store must count the same
+/// observations as before.
+fn restore_onto_empty_hosts(lab: &mut Lab, cli: &Cli) {
+    let now = run_with_timeout(&mut cli.shell("date -u +%FT%TZ"), 60).assert_success();
+    let until = now.stdout.trim();
+    run_check(cli, &["stores", "--until", until]);
+    let before = run_check(cli, &["counts", "--until", until]);
+
+    run_sdtd(cli, "backup --to backups");
+    run_sdtd(cli, "destroy");
+    lab.reset_hosts();
+    run_sdtd(cli, "deploy");
+    run_sdtd(cli, "restore --from backups --replace");
+
+    let after = run_check(cli, &["counts", "--until", until]);
+    assert_eq!(before.stdout, after.stdout);
+    // This reads HDFS, and shows that the stream goes on from its restored checkpoints.
+    run_check(cli, &["stores", "--record", "acknowledged"]);
+}

@@ -1,0 +1,72 @@
+//! Every built-in store is filled, backed up, and restored onto a host with another name and other
+//! passwords.
+
+use std::fs::Permissions;
+use std::os::unix::fs::PermissionsExt as _;
+
+use super::{DestroyOnDrop, address, cluster_index};
+use crate::support::cli::{Cli, path_str, run_with_timeout};
+use crate::support::golden::project_path;
+use crate::support::harness::{skip, skip_unless_root};
+
+/// The address of the first host, and of the one that replaces it.
+fn host_address(cli: &Cli, number: u32) -> String {
+    address(20 + 3 * cluster_index(cli) + number, 0)
+}
+
+/// Deploys one small server of each store on a single host.
+fn deploy_stores<'a>(cli: &'a Cli, host: &str, address: &str) -> DestroyOnDrop<'a> {
+    let inventory =
+        std::fs::read_to_string(project_path("tests/fixtures/backup-stores/inventory.yaml"))
+            .unwrap();
+    let path = cli.write_inventory(&inventory.replace("HOST", host).replace("ADDRESS", address));
+    let cleanup = DestroyOnDrop(cli, path);
+    run_with_timeout(&mut cli.sdtd(&["deploy", "--yes"]), 900).assert_success();
+    cleanup
+}
+
+/// Runs an action of the script that uses the stores through their own clients, and returns its
+/// output.
+fn run_clients(cli: &Cli, action: &str, host: &str, address: &str) -> String {
+    let (script, root) = (
+        project_path("tests/fixtures/backup-stores/clients.sh"),
+        cli.path(&format!("local/tried/{host}")),
+    );
+    let line = format!(
+        "sh '{}' {action} '{}' {address}",
+        path_str(&script),
+        path_str(&root)
+    );
+    run_with_timeout(&mut cli.shell(&line), 300)
+        .assert_success()
+        .stdout
+}
+
+pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
+    skip_unless_root("to install packages");
+    let cli = Cli::new();
+    // PostgreSQL refuses to run as root, so its own user must be able to enter.
+    std::fs::set_permissions(cli.path(""), Permissions::from_mode(0o755)).unwrap();
+    let home = cli.path("");
+    let mut modes = home
+        .ancestors()
+        .map(|folder| folder.metadata().unwrap().permissions().mode());
+    if modes.any(|mode| mode & 0o001 == 0) {
+        skip("other users can't enter TMPDIR, and PostgreSQL must");
+    }
+
+    let (old, new) = (host_address(&cli, 1), host_address(&cli, 2));
+    let first_cluster = deploy_stores(&cli, "old", &old);
+    run_clients(&cli, "fill", "old", &old);
+    let before = run_clients(&cli, "show", "old", &old);
+    cli.run(&["backup", "--to", "saved"]).assert_success();
+    drop(first_cluster);
+
+    let _second_cluster = deploy_stores(&cli, "new", &new);
+    let mut restore = cli.sdtd(&["restore", "--from", "saved", "--yes"]);
+    let restored = run_with_timeout(&mut restore, 600).assert_success();
+
+    restored.assert_contains(&["all counts agree"]);
+    assert_eq!(run_clients(&cli, "show", "new", &new), before);
+    cli.run(&["plan", "--check"]).assert_success();
+}

@@ -1,0 +1,185 @@
+//! `./quickstart` and the commands that it prints, which are those of the README.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use crate::support::cli::{Cli, CommandOutput, RunningCommand, run_with_timeout};
+use crate::support::dashboard::{send_request, wait_for};
+use crate::support::golden::project_path;
+use crate::support::pages::blocks;
+
+use super::{DestroyOnDrop, address};
+
+/// Stands in for the build, which has been done: it provides the binary under test.
+const CARGO: &str = concat!(
+    "#!/bin/sh\nmkdir -p target/quickstart\nln -sf '",
+    env!("CARGO_BIN_EXE_sdtd"),
+    "' target/quickstart/sdtd\n"
+);
+
+pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
+    let checkout = Checkout::new();
+    let _cleanup = DestroyOnDrop(&checkout.cli, checkout.cli.path("quickstart.yaml"));
+
+    let started = checkout.run("./quickstart");
+    let started = started.assert_contains(&["deployed and verified"]);
+    assert_eq!(count_brokers(), 3);
+    let printed = printed_commands(&started.stdout);
+    assert_readme_shows_only(&printed);
+    let [set_path, commands @ .., dashboard, down] = &printed[..] else {
+        panic!("too few commands: {printed:?}");
+    };
+
+    // A person answers the question that `--yes` answers here.
+    let prelude = format!("{set_path}\nsdtd() {{ command sdtd \"$@\" --yes; }}");
+    let mut output = String::new();
+    for command in commands {
+        output += &checkout.run(&format!("{prelude}\n{command}")).stdout;
+    }
+    assert!(output.contains("1 passed, 0 failed"), "no drill:\n{output}");
+    assert_eq!(count_brokers(), 5);
+
+    // The messages were written before the scaling and the drill. The newest broker leads to them.
+    let messages = kcat(5, &["-C", "-t", "clicks", "-o", "beginning", "-e", "-q"]);
+    assert_eq!(messages.lines().count(), 1000);
+
+    // Its usual port may be taken by the dashboard of a person who has tried the quick start.
+    let listen = "--listen 127.0.0.1:0";
+    assert_dashboard_shows_host(&checkout, &format!("{set_path}\nexec {dashboard} {listen}"));
+
+    // Running it again must not take the two new brokers away.
+    checkout.run("./quickstart").assert_contains(&["no change"]);
+    checkout.run(down);
+    assert!(!checkout.cli.path("local/local/n5/var").exists());
+    assert!(!checkout.cli.path("quickstart.yaml").exists());
+    assert_eq!(checkout.run("git status --porcelain").stdout, "");
+}
+
+/// The files of the repository that the quick start uses, in a repository of their own.
+struct Checkout {
+    cli: Cli,
+}
+
+impl Checkout {
+    fn new() -> Self {
+        let cli = Cli::new();
+        for folder in ["bin", "inventories", "scripts"] {
+            std::fs::create_dir(cli.path(folder)).unwrap();
+        }
+        for file in [".gitignore", "quickstart", "scripts/need.sh"] {
+            std::fs::copy(project_path(file), cli.path(file)).unwrap();
+        }
+        let cargo = cli.write("bin/cargo", CARGO);
+        std::fs::set_permissions(cargo, std::fs::Permissions::from_mode(0o755)).unwrap();
+
+        // Other addresses than usual, since a person's own quick start may be running.
+        let mut inventory = read(&project_path("inventories/local.yaml"));
+        for host in 1..=5 {
+            let with_address = format!("{{ address: {}, connection", host_address(host));
+            inventory = inventory.replacen("{ connection", &with_address, 1);
+        }
+        cli.write("inventories/local.yaml", &inventory);
+
+        // For a person, the folders of SDTD_HOME are not in the clone.
+        let checkout = Self { cli };
+        checkout.run(
+            "git init --quiet --template= && mkdir .git/info
+            printf '%s\\n' /cache /local /state >.git/info/exclude
+            git add --all
+            git -c user.name=test -c user.email=test@localhost -c commit.gpgsign=false \
+              commit --quiet --message=clone",
+        );
+        checkout
+    }
+
+    /// Returns a script that runs in the clone, and does not find sdtd by itself.
+    fn shell(&self, script: &str) -> Command {
+        let path = std::env::var("PATH").unwrap();
+        let mut shell = self.cli.shell(script);
+        shell.env("PATH", format!("{}:{path}", self.cli.path("bin").display()));
+        shell.env_remove("CARGO_TARGET_DIR");
+        shell
+    }
+
+    #[track_caller]
+    fn run(&self, script: &str) -> CommandOutput {
+        // The first deploy on a machine downloads Kafka and ZooKeeper.
+        run_with_timeout(&mut self.shell(script), 1200).assert_success()
+    }
+}
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).unwrap()
+}
+
+fn host_address(host: u32) -> String {
+    address(10 + host, 0)
+}
+
+fn without_comment(line: &str) -> &str {
+    line.split(" #").next().unwrap().trim()
+}
+
+/// Returns the commands that the quick start suggests at its end.
+fn printed_commands(output: &str) -> Vec<&str> {
+    let (_, advice) = output.rsplit_once("Try this next").unwrap();
+    let commands = advice.lines().filter(|line| line.starts_with("  "));
+    commands.map(without_comment).collect()
+}
+
+/// Fails if the README's commands for the quick start's cluster are not among those that are run here.
+fn assert_readme_shows_only(printed: &[&str]) {
+    let readme = read(&project_path("README.md"));
+    let block = &blocks(&readme)[1];
+    for command in block.commands.lines().map(without_comment) {
+        let is_printed = printed.contains(&command) || command.starts_with("export PATH=");
+        assert!(is_printed, "the quick start does not print `{command}`");
+    }
+}
+
+/// Runs kcat, which shares no code with sdtd's own client, with one host as its bootstrap server.
+fn kcat(host: u32, arguments: &[&str]) -> String {
+    let mut kcat = Command::new("kcat");
+    kcat.args(["-b", &format!("{}:9092", host_address(host))]);
+    run_with_timeout(kcat.args(arguments), 60)
+        .assert_success()
+        .stdout
+}
+
+fn count_brokers() -> usize {
+    let metadata: serde_json::Value = serde_json::from_str(&kcat(1, &["-L", "-J"])).unwrap();
+    metadata["brokers"].as_array().unwrap().len()
+}
+
+/// Starts the dashboard, follows the link that it prints, and ends it with Ctrl-C.
+fn assert_dashboard_shows_host(checkout: &Checkout, script: &str) {
+    let dashboard = RunningCommand::start(&mut checkout.shell(script));
+    let link = wait_for("the dashboard's link", 60, || {
+        let output = dashboard.stdout_so_far();
+        let link = output
+            .split_whitespace()
+            .find_map(|word| word.strip_prefix("http://"));
+        link.map(str::to_owned).ok_or(output.clone())
+    });
+    let (server, token) = link.split_once("/#").unwrap();
+
+    // In a browser, the page's script sends this request.
+    let origin = format!("Origin: http://{server}");
+    let response = send_request(
+        server,
+        "POST /login",
+        &[&origin, "X-Sdtd-Request: 1"],
+        token,
+    );
+    let mut headers = response.head.lines();
+    let cookie = headers.find_map(|line| line.strip_prefix("set-cookie: "));
+    let cookie = format!("Cookie: {}", cookie.unwrap().split(';').next().unwrap());
+    wait_for("the fifth host on the first page", 60, || {
+        let page = send_request(server, "GET /", &[&cookie], "").text();
+        page.contains("kafka.broker@n5").then_some(()).ok_or(page)
+    });
+
+    dashboard.interrupt();
+    dashboard.wait(180);
+}

@@ -1,0 +1,18 @@
+//! The black-box tests that need no real service, in one binary so that it links once.
+//!
+//! `cases.rs` is the other binary: tests that are files, and tests on real clusters.
+//! `CONTRIBUTING.md` says where a new test belongs.
+
+#![allow(
+    clippy::panic,
+    clippy::unwrap_used,
+    clippy::print_stderr,
+    reason = "all of it is tests"
+)]
+
+mod catalog;
+mod cli;
+mod hosts;
+mod module_cycles;
+mod scenarios;
+mod support;

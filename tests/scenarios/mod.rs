@@ -1,0 +1,12 @@
+//! Runs on simulated hosts that a scenario file (`cases/*.txt`) can't express, such as an
+//! interruption at every step.
+
+mod drills;
+mod earlier_version;
+mod foreign_files;
+mod interruptions;
+mod invariants;
+mod malformed_input;
+mod outdated_plans;
+mod replace_with;
+mod security;

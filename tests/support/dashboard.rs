@@ -1,0 +1,254 @@
+//! Starts `sdtd dashboard`, and sends it plain HTTP requests.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpListener;
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+/// The password of the dashboards in tests.
+pub const PASSWORD: &str = "a-password-for-tests";
+/// The header that logs in with that password.
+pub const PASSWORD_HEADER: &str = "Authorization: Basic eDphLXBhc3N3b3JkLWZvci10ZXN0cw==";
+
+/// A running dashboard. It is stopped when this is dropped.
+pub struct DashboardProcess {
+    pub child: Child,
+    /// The link that it printed.
+    pub link: String,
+    /// Its `address:port` on loopback.
+    pub address: String,
+}
+
+/// The status, headers and body of a response.
+pub struct HttpAnswer {
+    pub status: u16,
+    pub head: String,
+    pub body: Vec<u8>,
+}
+
+impl HttpAnswer {
+    pub fn text(&self) -> String {
+        String::from_utf8_lossy(&self.body).into_owned()
+    }
+}
+
+impl DashboardProcess {
+    /// Starts an `sdtd dashboard` command with the test password, on a free port of `ip`.
+    pub fn start(command: &mut Command, ip: &str) -> Self {
+        command
+            .args(["--json", "--listen", &format!("{ip}:0")])
+            .env("DASHBOARD_PASSWORD", PASSWORD);
+        let mut child = command
+            .stdout(Stdio::piped())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+
+        let mut line = String::new();
+        BufReader::new(child.stdout.take().unwrap())
+            .read_line(&mut line)
+            .unwrap();
+        let event: serde_json::Value = serde_json::from_str(&line).expect(&line);
+        let link = event["url"].as_str().expect(&line).to_owned();
+        let address = link
+            .split('/')
+            .nth(2)
+            .unwrap()
+            .replace("0.0.0.0", "127.0.0.1");
+        Self {
+            child,
+            link,
+            address,
+        }
+    }
+
+    /// Sends a request such as `GET /` with these headers, and this server as `Host` unless they
+    /// have one.
+    pub fn request(&self, line: &str, headers: &[&str], body: &str) -> HttpAnswer {
+        send_request(&self.address, line, headers, body)
+    }
+
+    /// Fetches a path with the password.
+    pub fn fetch(&self, path: &str) -> HttpAnswer {
+        self.request(&format!("GET {path}"), &[PASSWORD_HEADER], "")
+    }
+
+    /// Sends a form as the page's script does.
+    pub fn post_form(&self, path: &str, form: &str) -> HttpAnswer {
+        let origin = format!("Origin: http://{}", self.address);
+        self.request(
+            &format!("POST {path}"),
+            &[PASSWORD_HEADER, &origin, "X-Sdtd-Request: 1"],
+            form,
+        )
+    }
+
+    /// Fetches a path until it contains a text, and returns it.
+    pub fn wait_for_text(&self, path: &str, text: &str) -> String {
+        wait_for(&format!("`{text}` in {path}"), 60, || {
+            let page = self.fetch(path).text();
+            if page.contains(text) {
+                Ok(page)
+            } else {
+                Err(page)
+            }
+        })
+    }
+
+    /// Returns its peak resident memory, in kB.
+    pub fn peak_memory_kb(&self) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
+        status
+            .split("VmHWM:")
+            .nth(1)
+            .unwrap()
+            .split_whitespace()
+            .next()
+            .unwrap()
+            .parse()
+            .unwrap()
+    }
+}
+
+impl Drop for DashboardProcess {
+    fn drop(&mut self) {
+        // SIGINT, as from Ctrl-C, lets it close its connections.
+        let _ = Command::new("kill")
+            .args(["-INT", &self.child.id().to_string()])
+            .status();
+        let _ = self.child.wait();
+    }
+}
+
+/// Sends a request, and reads the response. Of an event stream, only the headers are read.
+pub fn send_request(address: &str, line: &str, headers: &[&str], body: &str) -> HttpAnswer {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream
+        .set_read_timeout(Some(Duration::from_secs(120)))
+        .unwrap();
+
+    let mut request =
+        format!("{line} HTTP/1.0\r\nContent-Type: application/x-www-form-urlencoded\r\n");
+    if !headers.iter().any(|header| header.starts_with("Host:")) {
+        request += &format!("Host: {address}\r\n");
+    }
+    headers
+        .iter()
+        .for_each(|header| request += &format!("{header}\r\n"));
+    request += &format!("Content-Length: {}\r\n\r\n{body}", body.len());
+    stream.write_all(request.as_bytes()).unwrap();
+
+    let (mut reader, mut head, mut body) = (BufReader::new(stream), String::new(), Vec::new());
+    while !head.ends_with("\r\n\r\n") {
+        assert!(reader.read_line(&mut head).unwrap() > 0, "{line}: {head}");
+    }
+    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
+    if !line.ends_with(".events") || status != 200 {
+        reader.read_to_end(&mut body).unwrap();
+    }
+    HttpAnswer { status, head, body }
+}
+
+/// Retries until an attempt succeeds; panics with the last error after this many seconds.
+pub fn wait_for<T>(what: &str, seconds: u64, mut attempt: impl FnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + Duration::from_secs(seconds);
+    loop {
+        match attempt() {
+            Ok(value) => return value,
+            Err(seen) => assert!(
+                Instant::now() < deadline,
+                "not within {seconds} s: {what}; last seen: {seen:.3000}"
+            ),
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// The `address:port` of a deployed dashboard, or of its load balancer.
+pub struct HostedDashboard(pub String);
+
+impl HostedDashboard {
+    /// Fetches a path with the password.
+    pub fn fetch(&self, path: &str) -> HttpAnswer {
+        send_request(&self.0, &format!("GET {path}"), &[PASSWORD_HEADER], "")
+    }
+
+    /// Fetches a path until it contains a text, and returns it.
+    pub fn wait_for_text(&self, path: &str, text: &str) -> String {
+        wait_for(&format!("`{text}` in {}{path}", self.0), 90, || {
+            let page = self.fetch(path).text();
+            if page.contains(text) {
+                Ok(page)
+            } else {
+                Err(page)
+            }
+        })
+    }
+}
+
+/// A web server that accepts alerts, and keeps each as `STATE KIND SUBJECT`.
+pub struct WebhookReceiver {
+    pub url: String,
+    /// Whether it answers with an error, and keeps nothing.
+    pub is_broken: Arc<AtomicBool>,
+    received: Arc<Mutex<Vec<String>>>,
+}
+
+impl WebhookReceiver {
+    /// Starts to listen on a free port of an address, until the tests end.
+    pub fn start(ip: &str) -> Self {
+        let listener = TcpListener::bind((ip, 0)).unwrap();
+        let url = format!("http://{}/alerts", listener.local_addr().unwrap());
+        let received = Arc::new(Mutex::new(Vec::new()));
+        let is_broken = Arc::new(AtomicBool::new(false));
+        let (lines, must_fail) = (Arc::clone(&received), Arc::clone(&is_broken));
+
+        std::thread::spawn(move || {
+            for stream in listener.incoming().flatten() {
+                let (mut reader, mut head, mut byte) = (BufReader::new(&stream), Vec::new(), [0]);
+                while !head.ends_with(b"\r\n\r\n") && reader.read_exact(&mut byte).is_ok() {
+                    head.extend(byte);
+                }
+                let mut values =
+                    serde_json::Deserializer::from_reader(reader).into_iter::<serde_json::Value>();
+                let Some(Ok(alert)) = values.next() else {
+                    continue;
+                };
+
+                if must_fail.load(Ordering::Relaxed) {
+                    let _ = (&stream)
+                        .write_all(b"HTTP/1.1 502 Bad Gateway\r\ncontent-length: 0\r\n\r\n");
+                    continue;
+                }
+                let fields = ["state", "kind", "subject"].map(|name| alert[name].as_str().unwrap());
+                lines.lock().unwrap().push(fields.join(" "));
+                let _ = (&stream).write_all(b"HTTP/1.1 204 No Content\r\n\r\n");
+            }
+        });
+        Self {
+            url,
+            is_broken,
+            received,
+        }
+    }
+
+    /// Waits until the messages about a subject are exactly these, each `STATE KIND`.
+    pub fn assert_messages(&self, subject: &str, expected: &[&str]) {
+        wait_for(&format!("{expected:?} about {subject}"), 120, || {
+            let received = self.received.lock().unwrap();
+            let about = received
+                .iter()
+                .filter_map(|line| line.strip_suffix(&format!(" {subject}")));
+            // The test machine itself may be overloaded or short of disk space.
+            let about = about
+                .filter(|line| !line.ends_with("HostOverloaded") && !line.ends_with("DiskFilling"));
+            about
+                .eq(expected.iter().copied())
+                .then_some(())
+                .ok_or(received.join("\n"))
+        });
+    }
+}

@@ -1,0 +1,156 @@
+//! Dynamic configuration of the simulated brokers.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use sdtd_catalog::DynamicKey;
+use sdtd_host::fake::FakeCluster;
+use sdtd_kafka::config::ConfigSource;
+use sdtd_kafka::dynamic_config::{
+    BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_changes,
+};
+use sdtd_model::id::HostName;
+use sdtd_plan_model::InstanceView;
+use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+
+use super::Simulator;
+use super::services::SimulatedServices;
+
+/// Kafka's defaults.
+const DEFAULTS: [(&str, &str); 3] = [
+    ("num.io.threads", "8"),
+    ("log.retention.hours", "168"),
+    ("message.max.bytes", "1048588"),
+];
+
+/// Returns the configuration file of a broker's unit, or an empty string for other units.
+pub fn file(world: &FakeCluster, host: &HostName, unit: &str) -> String {
+    let suffix = ["kafka-broker", "kafka-node"].map(|name| unit.strip_prefix(name));
+    let Some(suffix) = suffix.into_iter().flatten().next() else {
+        return String::new();
+    };
+    let end = format!("/etc/kafka/server{suffix}.properties");
+    let files = &world.hosts[host].files;
+    let file = files.iter().find(|(path, _)| path.ends_with(&end));
+    file.map(|(_, file)| file.text.clone()).unwrap_or_default()
+}
+
+/// Compares a member's settings with the wanted ones. As in Kafka, one change can at most halve or
+/// double a thread count.
+pub fn compare(
+    services: &SimulatedServices,
+    member: &InstanceView,
+    wanted: &DynamicConfig,
+) -> DynamicConfigDrift {
+    let DynamicConfigDecision { alter, not, left } =
+        decide_changes(&current_settings(services, member, wanted), wanted);
+    let too_large = |alteration: &&SettingAlteration| {
+        let number = |text: &str| text.parse::<u32>().unwrap_or(0);
+        let (from, end) = (number(&alteration.from), number(&alteration.end));
+        alteration.key.ends_with(".threads")
+            && !alteration.is_restart_useless
+            && (end > 2 * from || 2 * end < from)
+    };
+    let too_large = alter
+        .iter()
+        .filter(too_large)
+        .map(SettingAlteration::to_string);
+    DynamicConfigDrift {
+        not: not.into_iter().chain(too_large).collect(),
+        change: alter.iter().map(SettingAlteration::to_string).collect(),
+        left,
+    }
+}
+
+/// Applies the wanted dynamic settings to a member.
+pub fn apply(services: &mut SimulatedServices, member: &InstanceView, wanted: &DynamicConfig) {
+    let decision = decide_changes(&current_settings(services, member, wanted), wanted);
+    let given = services.given.entry(member.id.clone()).or_default();
+    for alteration in decision.alter {
+        match alteration.to {
+            Some(to) => given.insert(alteration.key, to),
+            None => given.remove(&alteration.key),
+        };
+    }
+}
+
+fn current_settings(
+    services: &SimulatedServices,
+    member: &InstanceView,
+    wanted: &DynamicConfig,
+) -> BTreeMap<String, BrokerSetting> {
+    let key = (member.id.host.clone(), member.unit.clone());
+    let file = services.started_with.get(&key).cloned().unwrap_or_default();
+    let lines: BTreeMap<&str, &str> = file.lines().filter_map(|l| l.split_once('=')).collect();
+    let given = services.given.get(&member.id);
+
+    let setting_of = |key: &DynamicKey| {
+        let name = key.key.as_str();
+        let default = DEFAULTS.iter().find(|(key, _)| *key == name);
+        let values = [
+            (
+                ConfigSource::Broker,
+                given.and_then(|given| given.get(name)).cloned(),
+            ),
+            (
+                ConfigSource::File,
+                lines.get(name).map(|value| (*value).to_owned()),
+            ),
+            (
+                ConfigSource::Default,
+                default.map(|(_, value)| (*value).to_owned()),
+            ),
+        ];
+        let is_dynamic = key.into.is_none();
+        let values = values
+            .into_iter()
+            .filter_map(|(source, v)| Some((source, v?)));
+        let values = values.collect();
+        (key.key.clone(), BrokerSetting { is_dynamic, values })
+    };
+    wanted.keys.iter().map(setting_of).collect()
+}
+
+/// Lists the dynamic settings of all members.
+pub fn given(simulator: &Simulator) -> String {
+    let services = simulator.services.lock().unwrap();
+    let mut out = String::new();
+    for (id, given) in services.given.iter().filter(|(_, given)| !given.is_empty()) {
+        let pairs: Vec<String> = given.iter().map(|(k, v)| format!("{k}={v}")).collect();
+        let _ = writeln!(out, "{id}: {}", pairs.join(", "));
+    }
+    if out.is_empty() {
+        out.push_str("nothing\n");
+    }
+    out
+}
+
+/// Sets a dynamic setting on a broker, as a user would by hand.
+pub fn give(simulator: &Simulator, host: &str, key: &str, value: &str) {
+    let id = format!("kafka.broker@{host}").parse().unwrap();
+    let mut services = simulator.services.lock().unwrap();
+    let given = services.given.entry(id).or_default();
+    given.insert(key.to_owned(), value.to_owned());
+}
+
+/// Rewrites the hosts' fingerprints as a version without dynamic configuration left them.
+pub fn older(simulator: &Simulator) {
+    let strip_dynamic = |text: &str| {
+        let words = text
+            .split_whitespace()
+            .filter(|word| !word.starts_with('~'));
+        words.collect::<Vec<_>>().join(" ")
+    };
+
+    let mut world = simulator.world.lock().unwrap();
+    for state in world.hosts.values_mut() {
+        for (path, file) in &mut state.files {
+            if path.ends_with("/wanted") {
+                file.text = strip_dynamic(&file.text) + "\n";
+            }
+        }
+        for unit in state.units.values_mut() {
+            unit.running = unit.running.as_deref().map(strip_dynamic);
+        }
+    }
+}

@@ -1,0 +1,485 @@
+//! A cluster on simulated hosts, on which the real planner and executor run.
+//!
+//! Tokio's clock is paused, so a wait of ten minutes takes no time. Every run is checked against
+//! the same invariants:
+//!
+//! 1. Planning twice gives the same plan, and no step is done that was not planned.
+//! 2. A roll never has two members of a role down, and a quorum never loses its majority.
+//! 3. After a deploy, verification passes and the next plan is empty.
+
+pub mod commands;
+mod data_folders;
+mod driver;
+mod dynamic_config;
+mod ensemble;
+pub mod invariants;
+mod output;
+pub mod packages;
+pub mod records;
+pub mod scenario_file;
+pub mod services;
+pub mod step_observer;
+
+use std::collections::BTreeSet;
+use std::fmt::Write as _;
+use std::sync::{Arc, Mutex};
+
+use sdtd::cli::verify::verify_cluster;
+use sdtd_catalog::Catalog;
+use sdtd_driver::DriverRegistry;
+use sdtd_host::fake::{FakeCluster, FakeHostState};
+use sdtd_host::{FakeHost, RemoteHost};
+use sdtd_inventory::{Cluster, Host, HostReplacement};
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event::EventKind;
+use sdtd_model::event_sink::CollectedEvents;
+use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_packages::PackageCache;
+use sdtd_plan::plan_options::SecurityAction;
+use sdtd_plan::roll_options::RollOptions;
+use sdtd_plan_model::Plan;
+use sdtd_run::exec::{ExecutionReport, RelayPolicy};
+use sdtd_run::session::{
+    DeployOptions, HostConnector, MaintenanceTask, OutagePolicy, PackagePolicy, PreparedPlan,
+    Request, RequestedAction, Session,
+};
+use sdtd_security::ClusterSecrets;
+
+use crate::support::plans;
+
+use driver::FakeDriver;
+use invariants::assert_steps_match_plan;
+use services::SimulatedServices;
+use step_observer::StepObserver;
+
+/// Runs a future with Tokio's clock paused, so that sleeps return at once.
+pub fn with_paused_time<T>(work: impl Future<Output = T>) -> T {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let runtime = runtime.enable_all().start_paused(true).build();
+    runtime.unwrap().block_on(work)
+}
+
+/// A cluster on fake hosts.
+pub struct Simulator {
+    /// The hosts.
+    pub world: Arc<Mutex<FakeCluster>>,
+    /// The services that run on them.
+    pub services: Arc<Mutex<SimulatedServices>>,
+    /// Injects faults, and records violations of the invariants.
+    pub observer: Arc<Mutex<StepObserver>>,
+    /// The inventory's text.
+    pub inventory: String,
+    /// All events so far, one JSON document per line.
+    pub event_log: String,
+    /// The same events, unserialized.
+    pub events: Vec<EventKind>,
+    /// The steps of the last run.
+    pub done: Vec<String>,
+    /// The instances given to `--reinitialize`.
+    pub reinitialize: BTreeSet<InstanceId>,
+    /// The host given to `--replace`, whose instances may start empty.
+    pub replace: Option<HostName>,
+    /// A dead host and its replacement (`--replace … --with …`).
+    pub replacement: Option<(HostName, HostName)>,
+    /// The service whose upgrade is finalized.
+    pub finalize: Option<ServiceName>,
+    /// The service whose migration is finalized.
+    pub finalize_migration: Option<ServiceName>,
+    /// The seed of the values that a first deploy generates.
+    pub seed: String,
+    /// Whether every file of a package is verified.
+    pub verifies_packages: bool,
+    /// The options for rolling restarts.
+    pub roll: RollOptions,
+    /// Whether `--accept-unavailable` is given.
+    pub accepts_outage: bool,
+    /// The security change that a deploy makes.
+    pub security: Option<SecurityAction>,
+    /// The operator's secrets.
+    pub secrets: ClusterSecrets,
+    pub(super) catalog: Catalog,
+    cache_folder: tempfile::TempDir,
+    packages: tempfile::TempDir,
+}
+
+/// The plan of a run, and its outcome.
+pub struct RunResult {
+    pub plan: Plan,
+    pub report: ExecutionReport,
+    /// The steps that were done, in order.
+    pub done: Vec<String>,
+}
+
+impl Simulator {
+    /// Creates a simulator without hosts.
+    pub fn new() -> Self {
+        let catalog = plans::catalog();
+        let packages = tempfile::tempdir().unwrap();
+        packages::write(packages.path(), &catalog);
+        let simulator = Self {
+            world: Arc::default(),
+            services: Arc::default(),
+            observer: Arc::default(),
+            inventory: String::new(),
+            event_log: String::new(),
+            events: Vec::new(),
+            done: Vec::new(),
+            reinitialize: BTreeSet::new(),
+            replace: None,
+            replacement: None,
+            finalize: None,
+            finalize_migration: None,
+            seed: "bench".to_owned(),
+            verifies_packages: false,
+            roll: RollOptions::default(),
+            accepts_outage: false,
+            security: None,
+            secrets: ClusterSecrets::default(),
+            catalog,
+            cache_folder: tempfile::tempdir().unwrap(),
+            packages,
+        };
+        simulator.connect_parts();
+        simulator
+    }
+
+    /// Forgets all hosts and events.
+    pub fn start_over(&mut self) {
+        *self.world.lock().unwrap() = FakeCluster::default();
+        *self.services.lock().unwrap() = SimulatedServices::default();
+        *self.observer.lock().unwrap() = StepObserver::default();
+        self.event_log.clear();
+        self.events.clear();
+        self.connect_parts();
+    }
+
+    /// Connects the fake hosts to the simulated services and to the step observer.
+    fn connect_parts(&self) {
+        let mut world = self.world.lock().unwrap();
+        let services = Arc::clone(&self.services);
+        world.responder = Some(Arc::new(move |world, host, port, word| {
+            services.lock().unwrap().answer(world, host, port, word)
+        }));
+        let (services, observer) = (Arc::clone(&self.services), Arc::clone(&self.observer));
+        world.fault = Some(Arc::new(move |world, host, step| {
+            let mut services = services.lock().unwrap();
+            observer
+                .lock()
+                .unwrap()
+                .step(world, &mut services, host, step)
+        }));
+    }
+
+    /// Parses the inventory.
+    pub fn cluster(&self) -> Cluster {
+        let mut cluster = plans::cluster(&self.inventory, &self.catalog);
+        sdtd_run::session::assign_local_roots(&mut cluster, "/local".as_ref());
+        cluster
+    }
+
+    /// Creates the session of a new run, with all hosts connected.
+    pub fn create_session(&self) -> (Session, CollectedEvents) {
+        let mut cluster = self.cluster();
+        if let Some((old, by)) = self.replacement.clone() {
+            let replacement = HostReplacement { by, gone: false };
+            cluster.replaced.insert(old, replacement);
+        }
+
+        let fake = |host: &HostName| {
+            (
+                host.clone(),
+                RemoteHost::Fake(FakeHost::new(&self.world, host)),
+            )
+        };
+        let connected_hosts = Arc::new(cluster.hosts.keys().map(fake).collect());
+        let mut services = self.services.lock().unwrap();
+        services.load_roles(&cluster, &self.catalog);
+        drop(services);
+
+        let starter = data_folders::starter(&cluster, &self.catalog);
+        let mut world = self.world.lock().unwrap();
+        world.starter = Some(starter);
+        let hosts = cluster.hosts.iter();
+        let addresses = hosts.map(|(name, host)| (host.address.clone(), name.clone()));
+        world.addresses.extend(addresses);
+        drop(world);
+
+        let (world, services) = (Arc::clone(&self.world), Arc::clone(&self.services));
+        let (events, collected) = CollectedEvents::new();
+        let package_cache = PackageCache::new(self.cache_folder.path())
+            .with_user_packages(self.packages.path())
+            .offline();
+        let session = Session {
+            secrets: self.secrets.clone(),
+            cluster,
+            catalog: self.catalog.clone(),
+            connected_hosts,
+            missing: Vec::new(),
+            host_connector: self.host_connector(),
+            lost: Vec::new(),
+            drivers: DriverRegistry::default()
+                .with("kafka", Arc::new(FakeDriver { world, services })),
+            events,
+            package_cache: Arc::new(package_cache),
+            forks: 10,
+            patience: 1,
+            relay_policy: RelayPolicy::Always,
+            stop: self.observer.lock().unwrap().stop.clone(),
+            hide_secrets: drop,
+            seed: self.seed.clone(),
+        };
+        (session, collected)
+    }
+
+    /// Returns the request that the option fields describe.
+    pub fn request(&self) -> Request {
+        let throttle = Some(1 << 20);
+        let action = if let Some((host, by)) = self.replacement.clone() {
+            RequestedAction::ReplaceHost { host, by, throttle }
+        } else if let Some(host) = self.replace.clone() {
+            RequestedAction::RestoreHost { host, throttle }
+        } else if let Some(service) = self.finalize.clone() {
+            RequestedAction::FinalizeUpgrade(service)
+        } else if let Some(service) = self.finalize_migration.clone() {
+            RequestedAction::FinalizeMigration(service)
+        } else if let Some(action) = self.security {
+            RequestedAction::ChangeSecurity(action)
+        } else {
+            RequestedAction::Deploy(DeployOptions {
+                instances_to_reinitialize: self.reinitialize.clone(),
+                verifies_packages: self.verifies_packages,
+            })
+        };
+        self.request_for(action)
+    }
+
+    /// Returns the request for an action, with the current roll options.
+    pub fn request_for(&self, action: RequestedAction) -> Request {
+        Request {
+            action,
+            roll_options: self.roll.clone(),
+            accepts_outage: self.accepts_outage,
+        }
+    }
+
+    fn outage_policy(&self) -> OutagePolicy {
+        match self.accepts_outage {
+            true => OutagePolicy::Warn,
+            false => OutagePolicy::Refuse,
+        }
+    }
+
+    /// Returns the connector for hosts that only the records name.
+    fn host_connector(&self) -> HostConnector {
+        let world = Arc::clone(&self.world);
+        HostConnector::new(move |hosts| {
+            let fake = |host: Host| {
+                let fake = FakeHost::new(&world, &host.name);
+                (host.name, RemoteHost::Fake(fake))
+            };
+            std::future::ready((hosts.into_iter().map(fake).collect(), Vec::new()))
+        })
+    }
+
+    /// Plans twice, and asserts that both results are the same.
+    pub async fn plan(&mut self) -> Result<PreparedPlan, CommandFailure> {
+        let (mut session, mut collected) = self.create_session();
+        let request = self.request();
+        let planned = session.prepare_plan(&request, PackagePolicy::Fetch).await;
+        let again = session.prepare_plan(&request, PackagePolicy::Fetch).await;
+        match (&planned, &again) {
+            (Ok(first), Ok(second)) => {
+                assert_eq!(first.plan, second.plan, "planning twice differs")
+            }
+            (Err(first), Err(second)) => assert_eq!(first.to_string(), second.to_string()),
+            _ => panic!("planning twice differs"),
+        }
+        self.record_events(&collected.take_kinds());
+        planned
+    }
+
+    /// Appends events to the event log.
+    fn record_events(&mut self, kinds: &[EventKind]) {
+        self.events.extend_from_slice(kinds);
+        for kind in kinds {
+            let _ = writeln!(self.event_log, "{}", serde_json::to_string(kind).unwrap());
+        }
+    }
+
+    /// Plans and applies, as `sdtd deploy` does, and asserts all invariants.
+    pub async fn deploy(&mut self) -> Result<RunResult, CommandFailure> {
+        let planned = self.plan().await?;
+        let (session, _collected) = self.create_session();
+        let warnings = session
+            .check_outage(&planned.plan, &planned.facts, self.outage_policy())
+            .await?;
+        let warnings = warnings.into_iter().map(|problem| EventKind::Warning {
+            code: problem.code,
+            text: [vec![problem.cause], problem.log].concat().join("; "),
+            help: problem.help,
+        });
+        self.record_events(&warnings.collect::<Vec<_>>());
+        Ok(self.apply_and_verify(planned).await)
+    }
+
+    /// Like `deploy`, but plans only once and skips the outage check, for tests with hundreds of
+    /// runs.
+    pub async fn deploy_fast(&mut self) -> Result<RunResult, CommandFailure> {
+        let (mut session, _collected) = self.create_session();
+        let planned = session
+            .prepare_plan(&self.request(), PackagePolicy::Fetch)
+            .await?;
+        self.secrets = session.secrets;
+        Ok(self.apply_and_verify(planned).await)
+    }
+
+    /// Deploys without asserting convergence. This is for hosts that several clusters share, which
+    /// the simulated services can't tell apart.
+    pub async fn deploy_unverified(&mut self) -> Result<RunResult, CommandFailure> {
+        let (mut session, _collected) = self.create_session();
+        let planned = session
+            .prepare_plan(&self.request(), PackagePolicy::Fetch)
+            .await?;
+        Ok(self.apply(planned).await)
+    }
+
+    async fn apply_and_verify(&mut self, planned: PreparedPlan) -> RunResult {
+        let result = self.apply(planned).await;
+        if result.report.is_complete() {
+            self.assert_converged().await;
+        }
+        result
+    }
+
+    /// Applies a plan, and asserts that only planned steps ran and that no invariant was violated.
+    pub async fn apply(&mut self, planned: PreparedPlan) -> RunResult {
+        let (mut session, mut collected) = self.create_session();
+        let batches = || planned.plan.waves.iter().flat_map(|wave| &wave.batches);
+        if batches().any(|batch| !session.cluster.hosts.contains_key(&batch.host)) {
+            session.fetch_reachable_facts().await;
+        }
+
+        let before = {
+            let world = self.world.lock().unwrap();
+            let mut services = self.services.lock().unwrap();
+            self.observer.lock().unwrap().begin(&world, &mut services);
+            let is_retired =
+                |m: &&sdtd_plan_model::InstanceView| planned.plan.view.role_view(&m.id).is_none();
+            let gone = planned.plan.view.leaving.iter().filter(is_retired);
+            services.retired = gone.map(|m| m.unit.clone()).collect();
+            if services.voters.is_empty() {
+                let members = planned.plan.view.members.iter();
+                let voters = members.filter(|m| m.ports.contains_key("controller"));
+                services.first_voters = voters.map(|m| m.id.clone()).collect();
+            }
+            world.done.len()
+        };
+
+        let PreparedPlan { plan, files, .. } = planned;
+        let report = session.execute_plan(plan.clone(), files).await;
+        self.record_events(&collected.take_kinds());
+
+        let done = self.world.lock().unwrap().done[before..].to_vec();
+        assert_steps_match_plan(&plan, &done, report.is_complete());
+        self.done.clone_from(&done);
+        let observer = self.observer.lock().unwrap();
+        assert!(
+            observer.violations.is_empty(),
+            "{}\n{}",
+            observer.violations.join("\n"),
+            done.join("\n")
+        );
+        RunResult { plan, report, done }
+    }
+
+    /// Maintains hosts, as `sdtd maintain` does, and asserts all invariants.
+    pub async fn maintain(&mut self, hosts: &[&str], command: &str) -> Result<(), CommandFailure> {
+        let (mut session, mut collected) = self.create_session();
+        let before = {
+            let world = self.world.lock().unwrap();
+            let mut services = self.services.lock().unwrap();
+            self.observer.lock().unwrap().begin(&world, &mut services);
+            world.done.len()
+        };
+
+        let hosts: Vec<HostName> = hosts.iter().map(|h| h.parse().unwrap()).collect();
+        let task = MaintenanceTask {
+            command: command.to_owned(),
+            within: std::time::Duration::from_secs(60),
+            back_within: std::time::Duration::from_secs(60),
+        };
+        let result = session
+            .maintain_hosts(&hosts, &task, self.outage_policy())
+            .await;
+        self.record_events(&collected.take_kinds());
+
+        self.done = self.world.lock().unwrap().done[before..].to_vec();
+        let violations = self.observer.lock().unwrap().violations.join("\n");
+        assert!(violations.is_empty(), "{violations}");
+        if result.is_ok() {
+            self.assert_converged().await;
+        }
+        result
+    }
+
+    /// Asserts that the next plan is empty, and that verification passes.
+    pub async fn assert_converged(&mut self) {
+        self.reinitialize.clear();
+        let (mut session, mut collected) = self.create_session();
+        let next = session
+            .prepare_plan(&Request::default(), PackagePolicy::OnlyName)
+            .await
+            .unwrap_or_else(|e| panic!("planning fails after the run: {e}"));
+        assert!(
+            next.plan.is_empty(),
+            "the next plan is not empty:\n{}",
+            sdtd_plan::plan_text::plan_text(&next.plan, sdtd_plan::plan_text::PlanDetail::Full)
+        );
+
+        let holders = self.services.lock().unwrap().holders.clone();
+        let members = next.plan.view.members.iter();
+        let brokers: BTreeSet<_> = members
+            .filter(|m| m.id.service.as_str() == "kafka")
+            .map(|m| m.id.clone())
+            .collect();
+        assert!(
+            holders.is_empty() || holders == brokers,
+            "{holders:?} hold the data of {brokers:?}"
+        );
+
+        let is_throttled = self.services.lock().unwrap().is_throttled;
+        assert!(!is_throttled, "a replication throttle was left behind");
+
+        let is_verified =
+            verify_cluster(&session.create_prober(next.plan.view), &session.events).await;
+        let kinds = collected.take_kinds();
+        self.record_events(&kinds);
+        assert!(is_verified, "verification fails: {kinds:?}");
+    }
+
+    /// Replaces a dead host from the next run on. The new host inherits its ids, and with them its
+    /// votes and replicas.
+    pub fn replace_host(&mut self, host: &str, by: &str) {
+        let name = |text: &str| text.parse::<HostName>().unwrap();
+        let (old, by) = (name(host), name(by));
+        let mut services = self.services.lock().unwrap();
+        services.rename(&old, &by);
+        drop(services);
+        self.replacement = Some((old, by));
+    }
+
+    /// Switches to another operator's machine, which has an empty package cache.
+    pub fn switch_operator_machine(&mut self) {
+        self.cache_folder = tempfile::tempdir().unwrap();
+    }
+
+    /// Changes the state of a host, which is created if it is new.
+    pub fn edit_host(&self, host: &str, change: impl FnOnce(&mut FakeHostState)) {
+        let name: HostName = host.parse().unwrap();
+        let fake = FakeHost::new(&self.world, &name);
+        let mut world = self.world.lock().unwrap();
+        change(world.hosts.get_mut(&name).unwrap());
+        drop(world);
+        drop(fake);
+    }
+}

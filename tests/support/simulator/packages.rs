@@ -1,0 +1,42 @@
+//! A folder of tiny packages, one for each version of each service that has one.
+
+use std::path::Path;
+
+use sdtd_catalog::Catalog;
+use sdtd_catalog::descriptor::PackageSourceSpec;
+
+/// Writes the packages. The same catalog always gives the same bytes.
+pub fn write(folder: &Path, catalog: &Catalog) {
+    std::fs::create_dir_all(folder).unwrap();
+    for (name, service) in catalog.iter() {
+        let Some(package) = &service.descriptor.package else {
+            continue;
+        };
+        if package
+            .sources
+            .iter()
+            .any(|source| matches!(source, PackageSourceSpec::Folder { .. }))
+        {
+            continue;
+        }
+        for version in service.descriptor.versions.keys() {
+            let stem = format!("{name}-{version}");
+            let text = format!("this is {stem}\n");
+            let path = folder.join(format!("{stem}.tar"));
+            std::fs::write(path, tar(&format!("{stem}/share/about"), &text)).unwrap();
+        }
+    }
+}
+
+/// Builds a tar archive that contains one file.
+pub fn tar(path: &str, text: &str) -> Vec<u8> {
+    let mut header = tar::Header::new_gnu();
+    header.set_size(text.len() as u64);
+    header.set_mode(0o644);
+    header.set_mtime(0);
+    let mut builder = tar::Builder::new(Vec::new());
+    builder
+        .append_data(&mut header, path, text.as_bytes())
+        .unwrap();
+    builder.into_inner().unwrap()
+}
