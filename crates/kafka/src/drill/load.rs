@@ -162,6 +162,7 @@ impl KafkaLoad {
             header,
             clock,
             counters: counters.clone(),
+            acknowledged: Arc::default(),
         };
         let (entries, received) = mpsc::channel();
         let counts = counters.clone();
@@ -169,7 +170,8 @@ impl KafkaLoad {
         let reader = ConcurrentReader::start(&shared, &entries);
         let produced = produce_messages(&shared, &self.load, &entries, stop);
         if produced.is_ok() {
-            wait_for_reader(&counters);
+            // The record's own count would not do: its last entries may still wait for the disk.
+            wait_for_reader(&counters, shared.acknowledged.load(Ordering::SeqCst));
         }
         reader.stop();
         // Nobody waits for an entry that can't be written any more.
@@ -221,13 +223,10 @@ impl ConcurrentReader {
 }
 
 /// Blocks until the reader has as many messages as were acknowledged, gets none for 15 s, or the record is broken.
-fn wait_for_reader(counters: &LoadRecordCounters) {
+fn wait_for_reader(counters: &LoadRecordCounters, acked: u64) {
     let mut seen = (counters.read.load(Ordering::SeqCst), Instant::now());
     loop {
-        let (read, acked) = (
-            counters.read.load(Ordering::SeqCst),
-            counters.acked.load(Ordering::SeqCst),
-        );
+        let read = counters.read.load(Ordering::SeqCst);
         if read > seen.0 {
             seen = (read, Instant::now());
         }

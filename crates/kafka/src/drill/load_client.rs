@@ -5,6 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
@@ -104,11 +106,14 @@ pub struct DeliveryReporter {
     pub entries: Sender<LoadRecordEntry>,
     /// The clock for all recorded times.
     pub clock: LoadClock,
+    /// The number of acknowledgements so far.
+    pub acknowledged: Arc<AtomicU64>,
 }
 
 impl DeliveryReporter {
     /// Records an acknowledgement. `offset` is negative if the broker did not name one.
     pub fn report_acknowledged(&self, message: PendingMessage, offset: i64) {
+        self.acknowledged.fetch_add(1, Ordering::SeqCst);
         self.record(LoadRecordEntry::Ack {
             p: message.partition,
             o: offset,

@@ -34,6 +34,7 @@ pub fn produce_messages(
     let reporter = DeliveryReporter {
         entries: entries.clone(),
         clock,
+        acknowledged: shared.acknowledged.clone(),
     };
     let mut producer = shared.client.create_producer(load, reporter.clone())?;
 

@@ -1,6 +1,7 @@
 //! What the producer, the reader and the writer of a load's record share.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use sdtd_driver::drill::record::{LoadRecordCounters, LoadRecordHeader};
 
@@ -18,4 +19,6 @@ pub struct SharedLoadState {
     pub clock: LoadClock,
     /// How many entries of the record are on disk.
     pub counters: LoadRecordCounters,
+    /// How many messages were acknowledged, also those that are not in the record yet.
+    pub acknowledged: Arc<AtomicU64>,
 }
