@@ -22,8 +22,11 @@ pub fn format_table(headers: &[&str], rows: &[Vec<String>]) -> String {
     }
     let text = table.to_string();
     let mut lines = text.lines().map(str::trim_end);
-    let header = lines.next().map(style::strong).unwrap_or_default();
-    std::iter::once(header)
+    let height = headers.iter().map(|header| header.lines().count()).max();
+    let header_lines = lines.by_ref().take(height.unwrap_or(0).max(1));
+    let header: Vec<String> = header_lines.map(style::strong).collect();
+    header
+        .into_iter()
         .chain(lines.map(str::to_owned))
         .collect::<Vec<_>>()
         .join("\n")
@@ -37,14 +40,11 @@ pub(super) fn format_table_within(headers: &[&str], rows: &[Vec<String>], width:
         .iter()
         .map(|header| measure_text_width(header))
         .collect();
-    let mut least_widths = widths.clone();
+    let mut least_widths: Vec<usize> = headers.iter().map(|text| longest_word(text)).collect();
     for row in rows {
         for ((cell, most), least) in row.iter().zip(&mut widths).zip(&mut least_widths) {
             *most = measure_text_width(cell).max(*most);
-            *least = cell
-                .split(' ')
-                .map(measure_text_width)
-                .fold(*least, usize::max);
+            *least = longest_word(cell).max(*least);
         }
     }
 
@@ -72,7 +72,16 @@ pub(super) fn format_table_within(headers: &[&str], rows: &[Vec<String>], width:
             lines.push(line.collect());
         }
     }
-    format_table(headers, &lines)
+
+    let headers: Vec<String> = std::iter::zip(headers, &widths)
+        .map(|(header, width)| wrap_cell(header, *width).join("\n"))
+        .collect();
+    format_table(&Vec::from_iter(headers.iter().map(String::as_str)), &lines)
+}
+
+/// Returns the width of the longest word of a text, in columns.
+fn longest_word(text: &str) -> usize {
+    text.split(' ').map(measure_text_width).max().unwrap_or(0)
 }
 
 fn wrap_cell(text: &str, width: usize) -> Vec<String> {
@@ -103,6 +112,16 @@ mod tests {
         assert_eq!(
             anstream::adapter::strip_str(&text).to_string(),
             "Instance     State\ndb.node@pi1  waits for a\n             majority"
+        );
+    }
+
+    #[test]
+    fn headers_wrap_too() {
+        let rows = [vec!["kill-leader".to_owned(), "8.7s".to_owned()]];
+        let text = format_table_within(&["Drill", "Healthy after"], &rows, 22);
+        assert_eq!(
+            anstream::adapter::strip_str(&text).to_string(),
+            "Drill        Healthy\n             after\nkill-leader  8.7s"
         );
     }
 

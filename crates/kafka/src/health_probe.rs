@@ -103,7 +103,7 @@ async fn probe_is_registered(
 }
 
 /// Probes the member's role: `broker ID` or `voter ID`, and for the active controller
-/// `controller and broker ID` or `controller ID`. A broker that is not registered is `NotYet`.
+/// `controller, broker ID` or `controller ID`. A broker that is not registered is `NotYet`.
 async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(request) else {
         return Ok(missing_number());
@@ -116,7 +116,7 @@ async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<
         active_controller(client, request).await? == Some(id),
         serves,
     ) {
-        (true, true) => "controller and broker",
+        (true, true) => "controller, broker",
         (true, false) => "controller",
         (false, true) => "broker",
         (false, false) => "voter",
