@@ -46,7 +46,10 @@ pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
 
     // Its usual port may be taken by the dashboard of a person who has tried the quick start.
     let listen = "--listen 127.0.0.1:0";
-    assert_dashboard_shows_host(&checkout, &format!("{set_path}\nexec {dashboard} {listen}"));
+    assert_dashboard_shows_all_instances(
+        &checkout,
+        &format!("{set_path}\nexec {dashboard} {listen}"),
+    );
 
     // Running it again must not take the two new brokers away.
     checkout.run("./quickstart").assert_contains(&["no change"]);
@@ -153,7 +156,7 @@ fn count_brokers() -> usize {
 }
 
 /// Starts the dashboard, follows the link that it prints, and ends it with Ctrl-C.
-fn assert_dashboard_shows_host(checkout: &Checkout, script: &str) {
+fn assert_dashboard_shows_all_instances(checkout: &Checkout, script: &str) {
     let dashboard = RunningCommand::start(&mut checkout.shell(script));
     let link = wait_for("the dashboard's link", 60, || {
         let output = dashboard.stdout_so_far();
@@ -175,9 +178,11 @@ fn assert_dashboard_shows_host(checkout: &Checkout, script: &str) {
     let mut headers = response.head.lines();
     let cookie = headers.find_map(|line| line.strip_prefix("set-cookie: "));
     let cookie = format!("Cookie: {}", cookie.unwrap().split(';').next().unwrap());
-    wait_for("the fifth host on the first page", 60, || {
+    wait_for("three ZooKeeper servers and five brokers", 60, || {
         let page = send_request(server, "GET /", &[&cookie], "").text();
-        page.contains("kafka.broker@n5").then_some(()).ok_or(page)
+        page.contains("Healthy instances: 8.")
+            .then_some(())
+            .ok_or(page)
     });
 
     dashboard.interrupt();

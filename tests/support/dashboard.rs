@@ -153,6 +153,7 @@ pub fn send_request(address: &str, line: &str, headers: &[&str], body: &str) -> 
 }
 
 /// Retries until an attempt succeeds; panics with the last error after this many seconds.
+#[track_caller]
 pub fn wait_for<T>(what: &str, seconds: u64, mut attempt: impl FnMut() -> Result<T, String>) -> T {
     let deadline = Instant::now() + Duration::from_secs(seconds);
     loop {

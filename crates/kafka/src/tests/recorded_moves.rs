@@ -45,6 +45,8 @@ fn all_changes_of_an_earlier_version_are_understood() {
             .replace("limit what is sent", "throttle replication")
             .replace("take off the limits of speed", "remove the throttles")
             .replace("call off what is under way", "cancel the reassignment")
+            .replace("put the leaders", "elect the preferred leaders")
+            .replace(" back", "")
             .replace(" 1 topics", " 1 topic")
             .replace("copies of", "replicas of");
         assert!(waits || text == reworded, "{text}: {}", change.text);
