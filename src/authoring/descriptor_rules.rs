@@ -4,7 +4,8 @@ use regex_lite::Regex;
 use serde_json::Value as Json;
 
 use sdtd_catalog::descriptor::{CountRule, PackageSourceSpec, SettingKind, SettingSpec};
-use sdtd_catalog::{CatalogError, DESCRIPTOR_FILE, RoleSpec};
+use sdtd_catalog::release_line::release_line;
+use sdtd_catalog::{CatalogError, DESCRIPTOR_FILE, RoleSpec, ServiceDescriptor};
 use sdtd_inventory::yaml_tree::SourceSpan;
 use sdtd_inventory::{COMMON_SERVICE_KEYS, Finding, TOPIC_KEYS_FILE};
 use sdtd_model::error_code::ErrorCode;
@@ -138,10 +139,9 @@ fn allowed_names<'a>(
                 .filter_map(|role| role.count.inventory_key())
                 .collect(),
         ),
-        "VersionSpec.upgrade_from" | "SettingMigration.versions" => (
-            "version",
-            descriptor.versions.keys().map(String::as_str).collect(),
-        ),
+        "VersionSpec.upgrade_from" | "SettingMigration.versions" => {
+            ("version", versions_and_lines(descriptor))
+        }
         "ServiceDescriptor.needs" | "ConditionalDependency.service" => {
             let services = check.catalog.iter().filter(|(name, _)| *name != check.name);
             (
@@ -167,6 +167,15 @@ fn allowed_names<'a>(
         }
         _ => return None,
     })
+}
+
+/// Returns the versions of a service and their lines, such as `3.9`.
+fn versions_and_lines(descriptor: &ServiceDescriptor) -> Vec<&str> {
+    let versions = descriptor.versions.keys().map(String::as_str);
+    versions
+        .clone()
+        .chain(versions.filter_map(release_line))
+        .collect()
 }
 
 /// Returns the role that a value is about: that of an `any_of_role` around it, or the one it is in; else all roles.
@@ -321,10 +330,7 @@ fn find_mistakes_in_map(check: &FolderCheck<'_>, entry: &DescriptorEntry<'_>) ->
             "setting",
             descriptor.settings.keys().map(String::as_str).collect(),
         )),
-        "VersionSpec.no_upgrade_from" => Some((
-            "version",
-            descriptor.versions.keys().map(String::as_str).collect(),
-        )),
+        "VersionSpec.no_upgrade_from" => Some(("version", versions_and_lines(descriptor))),
         "VersionSpec.requires" => Some((
             "service",
             check

@@ -10,6 +10,7 @@ use sdtd_facts::UnitFact;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{InstanceSummary, Problem};
 use sdtd_model::text_for_people::describe_version;
+use sdtd_plan::version_advice::{NewerVersion, newer_versions, support_warnings};
 use sdtd_plan::{migrations, versions};
 use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::session::Facts;
@@ -70,6 +71,12 @@ struct StatusDocument<'a> {
     /// Notes on security: waiting steps, certificates, logins, and plaintext or refused clients.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     security: Vec<Problem>,
+    /// Warnings of versions that are untested or at their end of life.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    versions: Vec<Problem>,
+    /// Newer versions that this sdtd has, with the commands that lead there.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    newer: Vec<NewerVersion>,
 }
 
 /// Runs `sdtd status`: prints all instances and jobs, repeatedly with `--watch`; fails if any is unhealthy.
@@ -127,6 +134,8 @@ async fn print_status(
             instances: &rows,
             jobs,
             security,
+            versions: support_warnings(input),
+            newer: newer_versions(input),
             unreachable: failed.iter().map(|(host, _)| host.to_string()).collect(),
             leaving: leaving.into_iter().map(|note| note.cause).collect(),
             unfinished: unfinished.into_iter().map(|note| note.cause).collect(),
@@ -145,9 +154,15 @@ async fn print_status(
             out.write_line("").map_err(output_error)?;
             write_job_table(&mut out, &jobs).map_err(output_error)?;
         }
-        for note in leaving.into_iter().chain(unfinished).chain(security) {
-            out.write_note(&note).map_err(output_error)?;
+        let notes = [leaving, unfinished, security, support_warnings(input)];
+        for note in notes.iter().flatten() {
+            out.write_note(note).map_err(output_error)?;
         }
+        let newer: Vec<String> = newer_versions(input)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        out.write_lines(&newer).map_err(output_error)?;
     }
     setup::fail_if_unreachable(global, &failed)?;
     let unwell = CommandFailure {

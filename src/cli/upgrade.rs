@@ -27,7 +27,7 @@ use super::{GlobalArgs, InventoryArg};
 pub struct UpgradeArgs {
     /// The service.
     service: String,
-    /// The new version; or the earlier one, to go back before the new one is finalized.
+    /// The new version, or a line such as 3.9 for its newest patch; or the earlier version, to go back before the new one is finalized.
     #[arg(required_unless_present = "finalize")]
     version: Option<String>,
     /// The inventory; by default $SDTD_INVENTORY, ./inventory.yaml, or the one deployed last.
@@ -68,8 +68,13 @@ pub(crate) async fn run_upgrade_command(
 ) -> Result<(), CommandFailure> {
     let (UpgradeRequest { service, upgrade }, inventory) = parse_request(args)?;
     let (opened, edit) =
-        inventory_edit::open_with_edit(global, &inventory, |_, text| match &upgrade {
-            UpgradeAction::Version(version) => set_version(text, service.as_str(), version),
+        inventory_edit::open_with_edit(global, &inventory, |catalog, text| match &upgrade {
+            UpgradeAction::Version(version) => {
+                // A line in the inventory would keep the patch that runs.
+                let folder = catalog.service_folder(&service);
+                let newest = folder.and_then(|f| f.descriptor.newest_version_named(version));
+                set_version(text, service.as_str(), newest.unwrap_or(version))
+            }
             UpgradeAction::Finalized => Ok(text.to_owned()),
         })?;
     if !opened.loaded.cluster.services.contains_key(&service) {

@@ -5,7 +5,9 @@ needs: [postgresql, haproxy]
 # Upstream's Debian package has folders and a user `grafana`.
 user: sdtd-grafana
 folder_name: sdtd-grafana
-versions: { "12": {} }
+versions:
+  "13": { upgrade_from: ["12"] }
+  "12": { no_upgrade_from: { "13": Grafana can't undo the changes that a later version made to its database } }
 package:
   link: /opt/grafana
   # Grafana itself is upstream's archive, which the inventory names as `package:`.

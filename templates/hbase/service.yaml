@@ -2,7 +2,10 @@ title: Apache HBase
 description: a database for very large tables, on top of HDFS
 needs: [java, zookeeper, { service: hdfs, when: { storage: hdfs } }]
 versions:
-  "2.5.10": {}
+  # An ordinary roll: masters and region servers of both lines work together.
+  "2.6.4": { upgrade_from: ["2.5"] }
+  "2.5.13": &line-2-5 { no_upgrade_from: { "2.6": upstream does not support going back to an older release line } }
+  "2.5.10": *line-2-5
 package:
   link: /opt/hbase
   file_names: ["hbase-{{ version }}-hadoop3-bin.tar.gz"]

@@ -7,9 +7,13 @@ needs: [java, { service: zookeeper, when: { mode: &zookeeper [zookeeper, control
 versions:
   # The tools' main classes moved from the Scala core to a jar of their own, one after the other.
   # Which version may follow which: https://kafka.apache.org/39/getting-started/upgrade
-  "3.9.1":
-    upgrade_from: ["2.7.0"]
-    no_upgrade_from: { "4.1.1": &older "upstream does not support going back once brokers use the protocol of a newer version" }
+  "3.9.2": &line-3-9
+    upgrade_from: ["2.7"]
+    no_upgrade_from:
+      "4.1": &older "upstream does not support going back once brokers use the protocol of a newer version"
+      "4.2": *older
+      "4.3": *older
+      "4.4": *older
     values: &tools
       protocol: "3.9"
       features: "metadata.version=21"
@@ -19,14 +23,16 @@ versions:
       producer: kafka.tools.ConsoleProducer
       consumer: org.apache.kafka.tools.consumer.ConsoleConsumer
       groups: org.apache.kafka.tools.consumer.group.ConsumerGroupCommand
+      configs: kafka.admin.ConfigCommand
       reassign: org.apache.kafka.tools.reassign.ReassignPartitionsCommand
       quorum: org.apache.kafka.tools.MetadataQuorumCommand
+  "3.9.1": *line-3-9
   # https://kafka.apache.org/41/getting-started/upgrade; the levels are those of `kafka-features.sh version-mapping`.
-  "4.1.1":
-    upgrade_from: ["3.9.1"]
+  "4.1.2": &line-4-1
+    upgrade_from: ["3.9"]
     no_upgrade_from:
-      "2.7.0": "4.x does not support ZooKeeper: upgrade to 3.9.1 first, then run `sdtd migrate kraft`"
-    values:
+      "2.7": "4.x does not support ZooKeeper: upgrade to 3.9 first, then run `sdtd migrate kraft`"
+    values: &tools-4
       <<: *tools
       moves: ""
       protocol: "4.1"
@@ -35,8 +41,32 @@ versions:
       producer: org.apache.kafka.tools.ConsoleProducer
     settings: { mode: kraft }
     requires: { java: "17" }
+  "4.1.1": *line-4-1
+  "4.2.2":
+    <<: *line-4-1
+    upgrade_from: ["3.9", "4.1"]
+    values:
+      <<: *tools-4
+      protocol: "4.2"
+      features: "metadata.version=29,transaction.version=2,group.version=1,eligible.leader.replicas.version=1,share.version=1,streams.version=1,kraft.version=1"
+  "4.3.2":
+    <<: *line-4-1
+    upgrade_from: ["3.9", "4.1", "4.2"]
+    values:
+      <<: *tools-4
+      protocol: "4.3"
+      features: "metadata.version=30,transaction.version=2,group.version=1,eligible.leader.replicas.version=1,share.version=1,streams.version=1,kraft.version=1"
+  "4.4.0":
+    <<: *line-4-1
+    upgrade_from: ["3.9", "4.1", "4.2", "4.3"]
+    values:
+      <<: *tools-4
+      protocol: "4.4"
+      features: "metadata.version=33,transaction.version=2,group.version=1,eligible.leader.replicas.version=1,share.version=2,streams.version=1,kraft.version=1"
+      configs: org.apache.kafka.tools.ConfigCommand
   "2.7.0":
-    no_upgrade_from: { "3.9.1": *older, "4.1.1": *older }
+    end_of_life: it gets no security fixes, and uses log4j 1.2
+    no_upgrade_from: { "3.9": *older, "4.1": *older, "4.2": *older, "4.3": *older, "4.4": *older }
     values:
       moves: ""
       protocol: "2.7"
@@ -45,6 +75,7 @@ versions:
       producer: kafka.tools.ConsoleProducer
       consumer: kafka.tools.ConsoleConsumer
       groups: kafka.admin.ConsumerGroupCommand
+      configs: kafka.admin.ConfigCommand
       reassign: kafka.admin.ReassignPartitionsCommand
       quorum: ""
     settings: { mode: zookeeper }
@@ -201,7 +232,7 @@ settings:
       - name: kraft
         from: zookeeper
         to: kraft
-        versions: ["3.9.1"]
+        versions: ["3.9"]
         when: { combined: false }
         through:
           # Controllers run and wait for the brokers.
@@ -238,7 +269,7 @@ tools:
   - { name: kafka-console-producer.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.producer }}" }
   - { name: kafka-console-consumer.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.consumer }}" }
   - { name: kafka-consumer-groups.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.groups }}" }
-  - { name: kafka-configs.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' kafka.admin.ConfigCommand" }
+  - { name: kafka-configs.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.configs }}" }
   - { name: kafka-reassign-partitions.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.reassign }}" }
   - { name: kafka-metadata-quorum.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word ~ ' -Xmx256m -cp \"' ~ paths.home ~ '/libs/*:' ~ paths.config ~ '/tools\" ' ~ release.quorum if release.quorum else '' }}" }
 profile:
@@ -258,7 +289,7 @@ references:
   # Empty without security.
   secure: "{{ (services.kafka.broker | default([]) or services.kafka.node) | map(attribute='at.secure') | join(',') if security.accepts_tls else '' }}"
 security:
-  unsupported_versions: ["2.7.0"]
+  unsupported_versions: ["2.7"]
   reserved_keys:
     [authorizer.class.name, super.users, allow.everyone.if.no.acl.found, principal.builder.class, ssl.principal.mapping.rules,
      ssl.client.auth, ssl.key*, ssl.truststore.*, sasl.*, listener.name.*, zookeeper.ssl.*, zookeeper.set.acl]

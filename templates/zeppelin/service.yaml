@@ -1,7 +1,8 @@
 title: Apache Zeppelin
 description: notebooks for exploring data in a browser
 needs: [java]
-versions: { "0.9.0": {} }
+versions:
+  "0.9.0": { end_of_life: "it gets no security fixes, and its users can run any command on its hosts (CVE-2024-31866)" }
 package:
   link: /opt/zeppelin
   file_names: ["zeppelin-{{ version }}-bin-*.tgz"]

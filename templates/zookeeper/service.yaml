@@ -3,8 +3,16 @@ description: elects leaders and keeps metadata for other services
 needs: [java]
 versions:
   # An ordinary roll: servers of both understand each other, and the newer one reads the older one's files.
-  "3.8.4": { upgrade_from: ["3.6.2"], values: { log: logback.xml } }
-  "3.6.2": { no_upgrade_from: { "3.8.4": upstream does not support going back to an older release line }, values: { log: log4j.properties } }
+  "3.8.7": &line-3-8
+    upgrade_from: ["3.6"]
+    no_upgrade_from: { "3.9": &older upstream does not support going back to an older release line }
+    values: { log: logback.xml }
+  "3.8.4": *line-3-8
+  "3.9.6": { upgrade_from: ["3.8"], values: { log: logback.xml } }
+  "3.6.2":
+    end_of_life: it gets no security fixes, and uses log4j 1.2
+    no_upgrade_from: { "3.8": *older, "3.9": *older }
+    values: { log: log4j.properties }
 package:
   link: /opt/zookeeper
   file_names: ["apache-zookeeper-{{ version }}-bin.tar.gz"]
@@ -68,7 +76,7 @@ references:
   quorum: "{{ services.zookeeper.server | map(attribute='client') | join(',') }}"
 security:
   # `enforce.auth` exists from 3.7 on.
-  unsupported_versions: ["3.6.2"]
+  unsupported_versions: ["3.6"]
   reserved_keys: [ssl*, portUnification, client.portUnification, secureClientPort, serverCnxnFactory, authProvider.*, enforce.auth.*, skipACL, admin.*]
 backup: { hook: hooks/backup.sh, dump_first: true }
 roles:

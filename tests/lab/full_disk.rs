@@ -38,7 +38,7 @@ pub fn a_full_disk_stops_only_its_own_host(lab: &mut Lab) {
         deploy_while_disk_fills(lab, &cli, mib)
             .assert_code(1)
             .assert_contains(&[
-                &format!("pi5: package kafka 3.9.1{cause}"),
+                &format!("pi5: package kafka 3.9.2{cause}"),
                 "No space left on device",
                 "free disk space there",
                 "run the same command again",

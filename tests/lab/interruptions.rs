@@ -142,7 +142,7 @@ pub fn an_upload_resumes_after_a_cut_link(lab: &mut Lab) {
     let lasted = output.took.saturating_sub(cut);
     assert!(lasted < Duration::from_secs(90), "it took {lasted:?}");
     let output = output.assert_contains(&[
-        "pi5: package kafka 3.9.1: the connection was lost",
+        "pi5: package kafka 3.9.2: the connection was lost",
         "unreachable",
     ]);
     for host in ["pi1", "pi2", "pi3", "pi4"] {
@@ -152,7 +152,7 @@ pub fn an_upload_resumes_after_a_cut_link(lab: &mut Lab) {
     lab.run(&["join", "pi5"]);
     lab.run(&["limit", "pi5", "0"]);
     let events = output.events();
-    let kafka = |e: &&serde_json::Value| e["what"] == "kafka 3.9.1" && e["host"] == "pi5";
+    let kafka = |e: &&serde_json::Value| e["what"] == "kafka 3.9.2" && e["host"] == "pi5";
     let total = events
         .named("transfer")
         .find(kafka)

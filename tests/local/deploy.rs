@@ -170,7 +170,7 @@ fn check_logs_exec_and_history(cli: &Cli) {
 }
 
 /// Runs the commands that the README and the quick start suggest.
-fn use_kafka_tools(cli: &Cli, address: &str) {
+pub(super) fn use_kafka_tools(cli: &Cli, address: &str) {
     let create = ["topics", "create", "hello", "--partitions", "3", "--yes"];
     cli.run(&create).assert_success();
     let server = format!("--bootstrap-server {address}:9092");

@@ -14,6 +14,7 @@ mod quickstart;
 mod reassignment;
 mod roll;
 mod rollback;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -48,6 +49,11 @@ pub const TESTS: &[(&str, fn())] = named_tests![
     roll::unhealthy_brokers_and_single_replicas_are_rolled_safely,
     rollback::rollback_restores_packages_and_settings,
     rollback::a_failed_verification_is_repeated_by_the_next_run,
+    upgrade::earlier_defaults_are_kept_and_then_upgraded_under_load,
+    upgrade::kraft_reaches_the_newest_line_under_load,
+    upgrade::kraft_goes_through_each_line,
+    upgrade::a_single_namenode_is_upgraded_and_goes_back,
+    upgrade::hdfs_and_hbase_keep_their_data_through_an_upgrade,
 ];
 
 /// Returns a loopback address that no other run, test, clone or user's cluster has.
@@ -93,7 +99,7 @@ struct Versions {
 }
 
 const CURRENT_VERSIONS: Versions = Versions {
-    services: "  zookeeper: { version: 3.8.4, servers: 3 }\n  kafka: { version: 3.9.1, brokers: 3, config: { CONFIG } }\n",
+    services: "  zookeeper: { servers: 3 }\n  kafka: { brokers: 3, config: { CONFIG } }\n",
     network: 0,
     status_texts: &["leader", "controller"],
 };
@@ -106,14 +112,14 @@ const OTHER_VERSIONS: [Versions; 3] = [
         status_texts: &["leader", "controller", "3.6.2", "2.7.0"],
     },
     Versions {
-        services: "  kafka: { version: 3.9.1, mode: kraft, controllers: 3, brokers: 3, config: { CONFIG } }\n",
+        services: "  kafka: { version: 3.9.2, mode: kraft, controllers: 3, brokers: 3, config: { CONFIG } }\n",
         network: 1,
-        status_texts: &["voter 300", "controller 300", "broker 1", "3.9.1"],
+        status_texts: &["voter 300", "controller 300", "broker 1", "3.9.2"],
     },
     Versions {
-        services: "  kafka: { version: 4.1.1, combined: true, brokers: 3, config: { CONFIG } }\n",
+        services: "  kafka: { version: 4.4.0, combined: true, brokers: 3, config: { CONFIG } }\n",
         network: 1,
-        status_texts: &["kafka.node@n1", "controller", "broker", "4.1.1"],
+        status_texts: &["kafka.node@n1", "controller", "broker", "4.4.0"],
     },
 ];
 

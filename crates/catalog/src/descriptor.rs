@@ -62,7 +62,8 @@ pub struct ServiceDescriptor {
     /// roles is started, and ready, before this service.
     #[serde(default)]
     pub needs: Vec<ServiceDependency>,
-    /// Upstream versions that this folder supports; the first is the default.
+    /// Upstream versions that this folder supports; the first is the default for new clusters.
+    /// Any other patch of a listed line, such as 3.9.0 beside 3.9.2, is accepted with a warning.
     pub versions: IndexMap<String, VersionSpec>,
     /// What a new version leaves as before until the upgrade is finalized, for services whose members of two versions
     /// only work together that way. Without this key, upgrades need no finalization. The first entry whose settings
@@ -179,7 +180,7 @@ impl ServiceDescriptor {
             (name.clone(), setting.default.clone().unwrap_or_default())
         };
         let mut settings: BTreeMap<_, _> = self.settings.iter().map(default).collect();
-        let version = self.versions.get(version);
+        let version = self.version_spec(version);
         settings.extend(version.into_iter().flat_map(|v| v.settings.clone()));
         settings
     }

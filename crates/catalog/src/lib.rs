@@ -17,6 +17,7 @@ mod outside_listener;
 pub mod package_values;
 mod probe;
 mod reference;
+pub mod release_line;
 pub mod render;
 mod role_spec;
 mod scaling_spec;

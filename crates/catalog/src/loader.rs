@@ -335,8 +335,8 @@ impl Catalog {
     /// Returns the template values that a service's descriptor sets for a version; empty for an unknown version.
     #[must_use]
     pub fn release_values(&self, service: &ServiceName, version: &str) -> BTreeMap<String, String> {
-        let versions = self.service_folder(service).map(|f| &f.descriptor.versions);
-        let release = versions.and_then(|v| v.get(version));
+        let folder = self.service_folder(service);
+        let release = folder.and_then(|folder| folder.descriptor.version_spec(version));
         release.map(|v| v.values.clone()).unwrap_or_default()
     }
 

@@ -7,13 +7,14 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::security::SecurityPhase;
 
 use super::probe::{DriverAction, Probe};
+use super::release_line::names_version;
 
 /// A service's rules for `security: on`: refused versions and keys, how users are created, and a hook after each phase.
 /// The rules of its roles are in their `tls`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceSecuritySpec {
-    /// Versions with which security is refused.
+    /// Versions or lines with which security is refused.
     #[serde(default)]
     pub unsupported_versions: Vec<String>,
     /// Upstream keys that `config:` can't have with security; `prefix.*` matches all with this prefix.
@@ -65,5 +66,14 @@ impl RoleTlsSpec {
             SecurityPhase::Open | SecurityPhase::Moved => true,
             SecurityPhase::Closed => !self.replaced_ports.contains_key(port),
         }
+    }
+}
+
+impl ServiceSecuritySpec {
+    /// Whether security is refused with this version of the service.
+    #[must_use]
+    pub fn refuses_version(&self, version: &str) -> bool {
+        let mut unsupported = self.unsupported_versions.iter();
+        unsupported.any(|name| names_version(name, version))
     }
 }

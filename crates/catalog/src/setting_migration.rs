@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::probe::Probe;
+use super::release_line::names_version;
 use super::setting_condition::SettingCondition;
 
 /// A migration that changes a fixed setting while the cluster runs, through intermediate values.
@@ -20,7 +21,7 @@ pub struct SettingMigration {
     pub to: String,
     /// The intermediate values, in order. Users never write them; conditions (`when`) and templates read them.
     pub through: Vec<IntermediateValue>,
-    /// The versions of the service that support the migration.
+    /// The versions or lines of the service that support the migration.
     pub versions: Vec<String>,
     /// Other settings that the migration needs.
     #[serde(default)]
@@ -117,5 +118,15 @@ impl SettingMigration {
         let at = |between: &&IntermediateValue| self.next_value(&between.value) == Some(value);
         let left = self.through.iter().find(at);
         left.map_or(&[], |between| &between.before_next)
+    }
+}
+
+impl SettingMigration {
+    /// Whether this version of the service supports the migration.
+    #[must_use]
+    pub fn supports_version(&self, version: &str) -> bool {
+        self.versions
+            .iter()
+            .any(|name| names_version(name, version))
     }
 }

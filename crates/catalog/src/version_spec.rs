@@ -24,12 +24,17 @@ pub struct VersionSpec {
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub settings: BTreeMap<String, serde_json::Value>,
-    /// The versions from which a running cluster can change to this one, one member at a time.
+    /// The versions or lines (`3.9`) from which a running cluster can change to this one, one member at a time.
+    /// The other patches of its own line need not be listed.
     #[serde(default)]
     pub upgrade_from: Vec<String>,
-    /// Versions from which this is not possible, each with the reason.
+    /// Versions or lines from which this is not possible, each with the reason.
     #[serde(default)]
     pub no_upgrade_from: BTreeMap<String, String>,
+    /// If upstream no longer maintains this version: what that means for its users, such as a known vulnerability.
+    /// Plans and `sdtd status` show it as a warning.
+    #[serde(default)]
+    pub end_of_life: Option<String>,
 }
 
 /// The upstream keys and feature levels that stay pinned until an upgrade is finalized, so that it can be rolled back.

@@ -62,6 +62,7 @@ pub use load_balancing::PlacedEndpoint;
 pub use loader::{InventoryError, LoadedInventory, check_inventory, load_inventory};
 pub use model::{
     Cluster, Host, HostConnection, HostOverride, HostReplacement, RolePlacement, Service,
+    VersionChoice,
 };
 pub use process_options::{ExtraFile, FileSource, ProcessOptions};
 pub use reader::ReadContext;

@@ -161,6 +161,9 @@ pub struct Service {
     pub name: ServiceName,
     /// The upstream version.
     pub version: String,
+    /// How far the inventory decides the version. The rest is decided by what the hosts have.
+    #[serde(skip)]
+    pub version_choice: VersionChoice,
     /// A package file of the user's own.
     pub package: Option<PathBuf>,
     /// The services that it needs directly. Those that run processes are started first.
@@ -187,6 +190,18 @@ pub struct Service {
     /// Additional process options for single roles.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub process_by_role: BTreeMap<RoleName, ProcessOptions>,
+}
+
+/// What the inventory says about the version of a service.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum VersionChoice {
+    /// It names the version.
+    #[default]
+    Exact,
+    /// It names a line, such as `3.9`. A cluster that runs a patch of this line keeps it.
+    Line,
+    /// It has no `version:`. A cluster keeps the version that it runs.
+    Unstated,
 }
 
 impl Service {

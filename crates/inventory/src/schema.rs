@@ -1,8 +1,11 @@
 //! The JSON Schema of an inventory, for editors, generated from the tables that the reader uses.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Map, Value as Json, json};
 
 use sdtd_catalog::descriptor::{CountRule, SettingKind, SettingSpec};
+use sdtd_catalog::release_line::release_line;
 use sdtd_catalog::{Catalog, ServiceDescriptor};
 
 use super::inventory_keys::{self, FILE, HOST, InventoryKey, InventoryKeyType, TOP, TOPIC};
@@ -198,7 +201,9 @@ fn service_option_schema(
 ) -> Json {
     match option.takes {
         ServiceOptionType::Version => {
-            let known: Vec<&str> = descriptor.versions.keys().map(String::as_str).collect();
+            let mut known: Vec<&str> = descriptor.versions.keys().map(String::as_str).collect();
+            let lines: BTreeSet<&str> = known.iter().copied().filter_map(release_line).collect();
+            known.extend(&lines);
             let mut values: Vec<Json> = known.iter().map(|version| json!(version)).collect();
             // A version such as 17 or 3.9 is a number to YAML.
             values.extend(
@@ -213,7 +218,13 @@ fn service_option_schema(
                     .filter(|version| version.matches('.').count() == 1)
                     .filter_map(|version| version.parse::<f64>().ok().map(Json::from)),
             );
-            or_variable(json!({ "enum": values }))
+            if lines.is_empty() {
+                return or_variable(json!({ "enum": values }));
+            }
+
+            let lines = Vec::from_iter(lines).join("|").replace('.', r"\.");
+            let patch = json!({ "type": "string", "pattern": format!(r"^({lines})\.[0-9]+$") });
+            or_variable(json!({ "anyOf": [{ "enum": values }, patch] }))
         }
         ServiceOptionType::Package => key_type_schema(InventoryKeyType::Path, catalog),
         ServiceOptionType::On => {

@@ -96,7 +96,7 @@ fn report_conflicts(
     spec: &ServiceSecuritySpec,
 ) {
     let name = service.name.as_str();
-    if spec.unsupported_versions.contains(&service.version) {
+    if spec.refuses_version(&service.version) {
         let cause = format!("{name} {} is too old for `security: on`", service.version);
         let finding = Finding::error(
             ErrorCode::InvalidValue,

@@ -14,7 +14,7 @@ use super::config::{self, UpstreamKeys};
 use super::finding::Finding;
 use super::folder_setting::read_folder_setting;
 use super::folders::read_folders;
-use super::model::{HostMap, HostOverride, RolePlacement, Service};
+use super::model::{HostMap, HostOverride, RolePlacement, Service, VersionChoice};
 use super::nearest::{quote_for_message, quote_list};
 use super::process_options::{ProcessOptionReader, ProcessOptions, extra_file_names};
 use super::reader::{InventoryReader, describe_value};
@@ -35,6 +35,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
     Service {
         name: name.clone(),
         version: version.to_owned(),
+        version_choice: VersionChoice::Unstated,
         package: None,
         roles: IndexMap::new(),
         per_host: 1,
@@ -267,7 +268,7 @@ fn read_settings(
         let Some(value) = read_setting(reader, entry, &specs[entry.key.as_str()]) else {
             continue;
         };
-        let version = context.descriptor().versions.get(&service.version);
+        let version = context.descriptor().version_spec(&service.version);
         match version.and_then(|version| version.settings.get(&entry.key)) {
             Some(only) if *only != value => {
                 let cause = format!(
@@ -465,7 +466,8 @@ fn report_meaningless_key<'a>(
     );
 }
 
-/// Sets the service's version to the node's value. An unknown version is only reported, with a suggestion.
+/// Sets the service's version to the node's value, or for a line such as `3.9` to its newest patch.
+/// A version of an unknown line is only reported, with a suggestion.
 fn read_version(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -475,11 +477,19 @@ fn read_version(
     let Some(text) = reader.read_text(node, "`version`") else {
         return;
     };
-    let versions = || context.descriptor().versions.keys().map(String::as_str);
-    if context.descriptor().versions.contains_key(text) {
+
+    if context.descriptor().version_spec(text).is_some() {
         text.clone_into(&mut service.version);
+        service.version_choice = VersionChoice::Exact;
         return;
     }
+    if let Some(newest) = context.descriptor().newest_version_named(text) {
+        newest.clone_into(&mut service.version);
+        service.version_choice = VersionChoice::Line;
+        return;
+    }
+
+    let versions = || context.descriptor().versions.keys().map(String::as_str);
     let cause = format!("`{}` has no version {}", context.name, describe_value(node));
     let near = suggest_version(text, versions());
     let known = quote_list(versions());

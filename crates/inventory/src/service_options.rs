@@ -177,7 +177,9 @@ fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceO
     add(
         "version",
         ServiceOptionType::Version,
-        &format!("The upstream version; {version} if not given."),
+        &format!(
+            "The upstream version, or its line. If not given, a new cluster gets {version}, and a running one keeps its own."
+        ),
     );
     if descriptor.package.is_some() {
         add(

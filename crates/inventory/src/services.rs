@@ -3,6 +3,7 @@
 use indexmap::IndexMap;
 
 use sdtd_catalog::descriptor::CountRule;
+use sdtd_catalog::release_line::is_older_version;
 use sdtd_catalog::{Catalog, ServiceFolder};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ServiceName;
@@ -12,7 +13,6 @@ use super::model::{HostMap, Service};
 use super::nearest::{did_you_mean, find_nearest, quote_for_message, quote_list};
 use super::reader::InventoryReader;
 use super::service;
-use super::version_hint::is_older_version;
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 
 /// The services of a cluster by name, in the order written or, once sorted, in the order of their dependencies.
@@ -81,6 +81,7 @@ pub(super) fn read_services(
     add_dependencies(reader, entries, &mut services);
     align_dependency_versions(reader, root, &mut services);
     check_dependency_versions(reader, root, &services);
+    check_untested_patches(reader, root, &services);
     let mut services = sort_by_dependency(services);
     place_roles_beside_other_services(catalog, &mut services);
     services
@@ -191,8 +192,7 @@ fn setting_without_dependency(
     let when = needs.find(|other| other.service() == need)?.condition()?;
     let setting = when.setting_names().next()?;
     if descriptor
-        .versions
-        .get(&of.version)?
+        .version_spec(&of.version)?
         .settings
         .contains_key(setting)
     {
@@ -252,8 +252,8 @@ fn check_dependency_versions(
 ) {
     let catalog = reader.context.catalog;
     for (name, service) in services {
-        let versions = catalog.service_folder(name).map(|f| &f.descriptor.versions);
-        let version = versions.and_then(|all| all.get(&service.version));
+        let folder = catalog.service_folder(name);
+        let version = folder.and_then(|folder| folder.descriptor.version_spec(&service.version));
         for (need, least) in version.into_iter().flat_map(|version| &version.requires) {
             let Some(given) = services
                 .get(need)
@@ -271,6 +271,36 @@ fn check_dependency_versions(
                 Finding::error(ErrorCode::InvalidVersion, span, cause).with_help(help),
             );
         }
+    }
+}
+
+/// Reports patches that the catalog does not list, if no source has them and the inventory names no package.
+fn check_untested_patches(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    services: &ServiceMap,
+) {
+    for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
+        let service = &services[name];
+        let descriptor = &folder.descriptor;
+        let Some(package) = &descriptor.package else {
+            continue;
+        };
+        let mut sources = package.sources.iter();
+        if descriptor.versions.contains_key(&service.version)
+            || service.package.is_some()
+            || sources.any(|source| descriptor.can_fetch_version(source, &service.version))
+        {
+            continue;
+        }
+
+        let span = root.span_to_show(&["services", name.as_str(), "version"]);
+        let cause = format!("sdtd knows no download of `{name}` {}", service.version);
+        let help = format!(
+            "name a file of your own as `package:` of `{name}`, or use a tested version: {}",
+            quote_list(descriptor.versions.keys().map(String::as_str))
+        );
+        reader.add_finding(Finding::error(ErrorCode::InvalidVersion, span, cause).with_help(help));
     }
 }
 

@@ -1,16 +1,8 @@
-//! Versions compared number by number, and the supported one nearest to one that is not.
+//! The supported version that is nearest to one that is not.
+
+use sdtd_catalog::release_line::{is_older_version, version_numbers};
 
 use super::nearest::did_you_mean;
-
-/// Whether version `a` is older than version `b`, compared number by number.
-pub(super) fn is_older_version(a: &str, b: &str) -> bool {
-    version_numbers(a) < version_numbers(b)
-}
-
-/// Returns the numbers of a version, such as 3 and 9 for `3.9`.
-fn version_numbers(text: &str) -> Vec<u64> {
-    text.split('.').filter_map(|n| n.parse().ok()).collect()
-}
 
 /// Returns a hint at a supported version: with the same digits, else the next higher, else the newest; `None` if none.
 /// For a text without numbers, it suggests a similar spelling.

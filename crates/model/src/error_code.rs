@@ -552,8 +552,18 @@ error_codes! {
     }
     VersionChanged "SDTD-VERSION-05" {
         title: "The plan changes a version",
-        cause: "The inventory names another version than the one that runs, or names none, and this sdtd knows a newer one.",
-        remedy: "Write `version:` in the inventory to keep the old one.",
+        cause: "The inventory names another version than the one that runs.",
+        remedy: "Write the old `version:` in the inventory to keep it.",
+    }
+    VersionEndOfLife "SDTD-VERSION-06" {
+        title: "A version is at its end of life",
+        cause: "Upstream no longer fixes this version, not even its vulnerabilities. sdtd still deploys it.",
+        remedy: "Keep the cluster in a network that you trust, or upgrade: `sdtd status` names the newer versions, if sdtd has any.",
+    }
+    VersionUntested "SDTD-VERSION-07" {
+        title: "A version is not tested",
+        cause: "The catalog has other patches of this line, and sdtd treats this one like them. It has no lock file and no checksum for it, so the package is upstream's download or your own file.",
+        remedy: "Nothing, if you need this patch. Otherwise run `sdtd upgrade SERVICE VERSION` with the tested one.",
     }
 
     MigrationRefused "SDTD-MIGRATION-01" {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::FinalizationSpec;
+use sdtd_catalog::release_line::is_same_line;
 use sdtd_facts::HostRecord;
 use sdtd_inventory::Service;
 use sdtd_model::id::ServiceName;
@@ -48,6 +49,7 @@ pub(super) fn finalization_spec<'a>(
 
 /// Returns the services whose version is still not finalized after the plan, each with the last finalized version.
 /// A version that any host has recorded as finalized counts as such: this is only written once all members run it.
+/// So do the other patches of its line, which have the same protocols and formats.
 #[must_use]
 pub fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, String> {
     let mut held_versions = BTreeMap::new();
@@ -58,7 +60,10 @@ pub fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, Str
             continue;
         }
         let known = recorded_versions(input, name);
-        if known.iter().any(|one| one.finalized == service.version) {
+        if known
+            .iter()
+            .any(|one| is_same_line(one.finalized, &service.version))
+        {
             continue;
         }
         let first = known.first().map(|one| one.finalized.to_owned());
@@ -76,7 +81,7 @@ pub fn pinned_settings(
     at: Option<&String>,
 ) -> BTreeMap<String, String> {
     let folder = catalog.service_folder(&service.name);
-    let old = folder.and_then(|f| f.descriptor.versions.get(at?));
+    let old = folder.and_then(|f| f.descriptor.version_spec(at?));
     let finalization = finalization_spec(catalog, service);
     let (Some(old), Some(finalization)) = (old, finalization) else {
         return BTreeMap::new();

@@ -28,6 +28,7 @@ pub mod host_replacement;
 mod initialized_data;
 mod instance_renderer;
 pub mod job_planner;
+pub mod kept_versions;
 pub mod maintenance;
 pub mod memory_budget;
 pub mod migrations;
@@ -73,6 +74,7 @@ mod stage_planner;
 pub mod start_stop;
 mod template_values;
 mod unlisted_topics;
+pub mod version_advice;
 pub mod versions;
 
 pub use plan_input::{PlanError, PlanInput};

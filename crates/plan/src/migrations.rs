@@ -383,7 +383,7 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
     };
     let back = format!("or write `{}: {}` again", migrating.setting, migration.from);
     let version = &migrating.service.version;
-    if !migration.versions.contains(version) {
+    if !migration.supports_version(version) {
         let known = migration.versions.join(" or ");
         add_refusal(
             format!("{name} {version} does not support this migration, {known} does"),
@@ -405,7 +405,7 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
                 .get(name.as_str())
                 .is_some_and(|v| v != version)
     };
-    if migration.versions.contains(version) && host_records().any(has_unfinished_upgrade) {
+    if migration.supports_version(version) && host_records().any(has_unfinished_upgrade) {
         add_refusal(
             format!("another version of {name} is not finalized"),
             format!("run `sdtd upgrade {name} --finalize` first; {back}"),

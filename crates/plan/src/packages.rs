@@ -523,8 +523,16 @@ pub fn package_request(
         let found = folder.text_file(&path).map(str::to_owned);
         found.ok_or_else(|| wrong(format!("there is no file `{path}`")))
     };
+    // The checksums in the descriptor are those of the listed patches.
+    let is_listed = folder.descriptor.versions.contains_key(&service.version);
     let mut sources = Vec::new();
     for source in allowed_sources(package, service) {
+        if !folder
+            .descriptor
+            .can_fetch_version(source, &service.version)
+        {
+            continue;
+        }
         sources.push(match source {
             descriptor::PackageSourceSpec::Archive {
                 url,
@@ -533,9 +541,9 @@ pub fn package_request(
                 sums,
             } => artifact::PackageSource::Archive {
                 url: text(url)?,
-                sha512: maybe(sha512)?,
+                sha512: maybe(sha512)?.filter(|_| is_listed),
                 sums: maybe(sums)?,
-                sha256: maybe(sha256)?,
+                sha256: maybe(sha256)?.filter(|_| is_listed),
                 strip: 1,
             },
             descriptor::PackageSourceSpec::Maven { lock, into } => artifact::PackageSource::Maven {

@@ -47,6 +47,7 @@ use crate::stage_planner::{
     StageSources, append_waves, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
 use crate::unlisted_topics::unlisted_topic_warnings;
+use crate::version_advice::support_warnings;
 use crate::versions;
 
 /// Creates the plan that changes the hosts to what the inventory wants; refuses unsafe changes and failed checks.
@@ -162,6 +163,7 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
     };
     let placement = planned_placement(last, input.catalog, input.facts);
     let mut warnings = versions::version_warnings(then);
+    warnings.extend(support_warnings(then));
     warnings.extend(placement_conflicts(then, &placement, |spec| &spec.warns));
     warnings.extend(migrations::migration_warnings(input));
     warnings.extend(renamed_hosts::describe_renamed_hosts(

@@ -1,9 +1,11 @@
 //! Upgrades of a running cluster: which version may follow which, and what stays pinned until finalization.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{FeatureRaiseSpec, ServiceDescriptor, VersionSpec};
+use sdtd_catalog::release_line::{is_same_line, names_version, version_numbers};
 use sdtd_inventory::Service;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -12,6 +14,7 @@ use sdtd_model::id::ServiceName;
 use crate::finalization::{
     RecordedVersions, finalization_spec, pinned_settings, recorded_versions, versions_not_finalized,
 };
+use crate::kept_versions::kept_version_refusals;
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 
@@ -26,7 +29,7 @@ pub fn feature_raise_after_finalization<'a>(
     let wanted = input.cluster.services.get(service)?;
     let raises = finalization_spec(input.catalog, wanted)?.raises.as_ref()?;
     let folder = input.catalog.service_folder(service)?;
-    let version = folder.descriptor.versions.get(&wanted.version)?;
+    let version = folder.descriptor.version_spec(&wanted.version)?;
     let to = version.values.get(&raises.features)?;
     (!not_finalized.contains_key(service)).then_some((raises, to.as_str()))
 }
@@ -61,6 +64,7 @@ pub fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Prob
         refused.extend(problems);
     }
     refused.extend(unreachable_during_finalization(input));
+    refused.extend(kept_version_refusals(input));
     refused
 }
 
@@ -83,32 +87,8 @@ fn version_change_refusal(
             ))
         });
     }
-    let wanted = descriptor.versions.get(new)?;
-    let unnamed = |at: &str| {
-        let finalization = descriptor.finalization_with(&service.settings)?;
-        let values = descriptor.versions.get(at).map(|version| &version.values);
-        let mut names = finalization.pins.values();
-        names.find(|name| values.is_none_or(|values| !values.contains_key(*name)))
-    };
-    let listed = wanted.upgrade_from.iter().any(|from| from == runs);
-    let reason = match (listed, unnamed(runs)) {
-        (true, None) => return None,
-        (true, Some(value)) => format!("{runs} has no value `{value}` that could be pinned"),
-        (false, _) => {
-            let reason = wanted.no_upgrade_from.get(*runs).cloned();
-            reason.unwrap_or_else(|| "no safe way between these versions is known".to_owned())
-        }
-    };
-    let known_versions = descriptor.versions.iter();
-    let has_matching_settings = |version: &VersionSpec| {
-        let mut settings = version.settings.iter();
-        settings.all(|(key, value)| service.settings.get(key) == Some(value))
-    };
-    let can_upgrade_from_present =
-        |version: &VersionSpec| version.upgrade_from.iter().any(|from| from == runs);
-    let possible = known_versions
-        .filter(|(_, version)| has_matching_settings(version) && can_upgrade_from_present(version));
-    let possible_versions: Vec<&str> = possible.map(|(version, _)| version.as_str()).collect();
+    let reason = obstacle_to_change(descriptor, service, runs, new)?;
+    let possible_versions = possible_upgrades(descriptor, service, runs);
     let ways = match possible_versions[..] {
         [] => String::new(),
         _ => format!(
@@ -123,6 +103,64 @@ fn version_change_refusal(
         )
         .with_help(format!("write `version: {runs}` again{ways}")),
     )
+}
+
+/// Returns why a service can't change from one version to another; `None` if it can.
+fn obstacle_to_change(
+    descriptor: &ServiceDescriptor,
+    service: &Service,
+    from: &str,
+    to: &str,
+) -> Option<String> {
+    let wanted = descriptor.version_spec(to)?;
+    let mut refusals = wanted.no_upgrade_from.iter();
+    if let Some((_, reason)) = refusals.find(|(name, _)| names_version(name, from)) {
+        return Some(reason.clone());
+    }
+    if is_same_line(from, to) {
+        return None;
+    }
+    if !wanted
+        .upgrade_from
+        .iter()
+        .any(|name| names_version(name, from))
+    {
+        return Some("no safe way between these versions is known".to_owned());
+    }
+
+    let finalization = descriptor.finalization_with(&service.settings)?;
+    let values = descriptor.version_spec(from).map(|version| &version.values);
+    let mut pinned = finalization.pins.values();
+    let lacking = pinned.find(|name| values.is_none_or(|values| !values.contains_key(*name)))?;
+    Some(format!(
+        "{from} has no value `{lacking}` that could be pinned"
+    ))
+}
+
+/// Returns the versions to which a service can change with its present settings, the oldest first.
+/// Of each line, it has only the newest patch.
+pub(super) fn possible_upgrades<'a>(
+    descriptor: &'a ServiceDescriptor,
+    service: &Service,
+    from: &str,
+) -> Vec<&'a str> {
+    let has_matching_settings = |version: &VersionSpec| {
+        let mut settings = version.settings.iter();
+        settings.all(|(key, value)| service.settings.get(key) == Some(value))
+    };
+    let mut possible: Vec<&str> = descriptor
+        .versions
+        .iter()
+        .filter(|(_, spec)| has_matching_settings(spec))
+        .map(|(version, _)| version.as_str())
+        .filter(|to| obstacle_to_change(descriptor, service, from, to).is_none())
+        .collect();
+
+    possible.sort_by_key(|version| Reverse(version_numbers(version)));
+    possible.dedup_by(|a, b| is_same_line(a, b));
+    possible.retain(|version| *version != from);
+    possible.reverse();
+    possible
 }
 
 /// Refuses to finalize an upgrade, or to go back to the version before, while a host is unreachable.
@@ -218,7 +256,6 @@ pub fn version_warnings(input: PlanInput<'_>) -> Vec<Problem> {
 }
 
 /// Returns a notice for each service whose recorded version differs from the wanted one, with how to keep the old one.
-/// A service without a version in the inventory follows the newest that this sdtd knows.
 fn version_change_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = Vec::new();
     for (name, service) in &input.cluster.services {

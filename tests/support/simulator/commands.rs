@@ -10,6 +10,7 @@ use sdtd_plan::check::CheckVerdict;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, plan_text};
 use sdtd_plan::planner;
 use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan::version_advice::newer_versions;
 use sdtd_plan_model::{Plan, Step, UnitChange};
 use sdtd_run::session::{DataRemoval, PackagePolicy, RequestedAction};
 
@@ -96,6 +97,7 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         ["steps", host] => return steps(simulator, host),
         ["received"] => return received(simulator),
         ["leaving"] => return describe_leaving(simulator).await,
+        ["newer"] => return describe_newer_versions(simulator).await,
         ["numbers"] => return numbers(simulator),
         ["topics"] => return topics(simulator),
         ["given"] => return dynamic_config::given(simulator),
@@ -538,4 +540,15 @@ async fn describe_leaving(simulator: &mut Simulator) -> String {
 fn problem_text(problem: &Problem) -> String {
     let help = problem.help.iter().map(|help| format!("  help: {help}\n"));
     format!("{}\n{}", problem.cause, help.collect::<String>())
+}
+
+/// Lists the newer versions, as `sdtd status` does.
+async fn describe_newer_versions(simulator: &mut Simulator) -> String {
+    let (mut session, _collected) = simulator.create_session();
+    let (facts, _) = session.fetch_reachable_facts().await;
+    let mut out = String::new();
+    for newer in newer_versions(session.plan_input(&facts)) {
+        let _ = writeln!(out, "{newer}");
+    }
+    out
 }

@@ -62,6 +62,7 @@ use sdtd_packages::PackageCache;
 use sdtd_plan::cluster_view::cluster_view;
 use sdtd_plan::facts_requests;
 use sdtd_plan::host_paths::HostPaths;
+use sdtd_plan::kept_versions::keep_recorded_versions;
 use sdtd_plan::ownership::derive_missing_ledgers;
 use sdtd_plan::placement::Placement;
 use sdtd_plan::secret_settings::secrets_to_mask;
@@ -123,10 +124,11 @@ impl Session {
 
     /// Returns reachable hosts' facts and the others' errors; updates the cluster from records (hosts, apps, security).
     ///
-    /// It also adds removed apps, host replacements and the security state. The errors are only those of listed hosts.
+    /// It also adds kept versions, removed apps, host replacements and the security state. The errors are only those of listed hosts.
     pub async fn fetch_reachable_facts(&mut self) -> (Facts, Vec<(HostName, HostError)>) {
         let (mut facts, mut failed) = self.fetch_facts_of(|_| true).await;
-        if self.add_removed_apps(&facts) {
+        let has_other_versions = keep_recorded_versions(&mut self.cluster, &self.catalog, &facts);
+        if self.add_removed_apps(&facts) || has_other_versions {
             (facts, failed) = self.without_events().fetch_facts_of(|_| true).await;
         }
         failed.retain(|(host, error)| {
