@@ -6,6 +6,6 @@ hosts:
   pi2: { address: pi2.local, memory: 1G }
   pi3: { address: pi3.local, memory: 1G }
 services:
-  kafka: { version: 4.1.1, combined: true, brokers: 3 }
+  kafka: { version: 4.4.0, combined: true, brokers: 3 }
 topics:
   velib-stations: { partitions: 6, replication: 3 }

@@ -8,6 +8,6 @@ hosts:
   pi4: { address: pi4.local, memory: 2G }
   pi5: { address: pi5.local, memory: 2G }
 services:
-  kafka: { version: 4.1.1, controllers: 3, brokers: 5 }
+  kafka: { version: 4.4.0, controllers: 3, brokers: 5 }
 topics:
   velib-stations: { partitions: 10, replication: 3 }

@@ -9,9 +9,9 @@ hosts:
   pi5: pi5.local
 services:
   java: { version: 17 }
-  zookeeper: { version: 3.8.4, servers: 3 }
+  zookeeper: { version: 3.8.7, servers: 3 }
   kafka:
-    version: 3.9.1
+    version: 3.9.2
     brokers: 5
     config: { num.partitions: 3 }
     hosts: { pi5: { config: { num.io.threads: 8 } } }

@@ -189,7 +189,7 @@ roles:
       - { template: format.sh.j2, path: "{{ paths.config }}/namenode/format.sh", on_change: nothing }
       - { template: no-wadl.properties, path: "{{ paths.config }}/com/sun/research/ws/wadl/jaxb.properties", on_change: nothing }
       - { template: reload.sh.j2, path: "{{ paths.config }}/namenode/reload.sh", on_change: nothing }
-      - { template: upgraded.sh.j2, path: "{{ paths.config ~ '/namenode/upgraded.sh' if pinned else '' }}" }
+      - { template: upgraded.sh.j2, path: "{{ paths.config }}/namenode/upgraded.sh", on_change: nothing }
       - { template: excluded.j2, path: "{{ paths.config }}/namenode/excluded", on_change: reload }
       - *site
       - *core

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::descriptor::PackageSourceSpec;
 use sdtd_catalog::hook_environment::{HOOK_VARIABLES, HookVariable};
+use sdtd_catalog::release_line::names_version;
 use sdtd_catalog::{Catalog, Probe, RoleSpec, ServiceDescriptor, ServiceFolder, TemplateRenderer};
 use sdtd_inventory::Cluster;
+use sdtd_packages::PackageSource;
 use sdtd_plan::packages;
 use sdtd_plan_model::{Plan, Step};
 
@@ -108,8 +110,12 @@ fn upgrade_paths_name_known_versions_and_pinned_values_exist() {
         for (version, spec) in versions {
             let possible = spec.upgrade_from.iter();
             for from in possible.chain(spec.no_upgrade_from.keys()) {
-                assert!(versions.contains_key(from), "{name} {version} names {from}");
-                assert!(from != version, "{name} {version} follows itself");
+                let is_known = folder.descriptor.newest_version_named(from).is_some();
+                assert!(is_known, "{name} {version} names {from}");
+                assert!(
+                    !names_version(from, version),
+                    "{name} {version} follows itself"
+                );
             }
 
             let both = |from: &&String| spec.no_upgrade_from.contains_key(*from);
@@ -261,4 +267,25 @@ fn the_keys_that_the_templates_write_are_known_upstream() {
             assert!(known.lines().any(|line| line == key), "{file}: `{key}`");
         }
     }
+}
+
+#[test]
+fn an_unlisted_patch_comes_from_upstream_and_gets_a_warning() {
+    let catalog = catalog();
+    let inventory = "cluster: c\nhosts: { a: 10.0.0.1 }\nservices: { zookeeper: { version: 3.8.5, servers: 1 } }";
+    let cluster = cluster(inventory, &catalog);
+
+    let arch = sdtd_model::id::CpuArchitecture::Aarch64;
+    let request =
+        packages::package_request(&catalog, &cluster.services["zookeeper"], arch).unwrap();
+
+    let [PackageSource::Archive { url, sums, .. }] = &request.sources[..] else {
+        panic!("{:?}", request.sources);
+    };
+    assert!(url.ends_with("/apache-zookeeper-3.8.5-bin.tar.gz"), "{url}");
+    assert_eq!(sums.as_ref(), Some(&format!("{url}.sha512")));
+
+    let plan = bare_plan(&cluster, &catalog, &[].into()).unwrap();
+    let warning = "zookeeper 3.8.5 is not tested with sdtd; 3.8.7 is";
+    assert!(plan.warnings.iter().any(|found| found.cause == warning));
 }

@@ -61,10 +61,8 @@ fn a_new_version_gets_its_lock_file_and_the_entry_of_its_line() {
         );
     }
 
-    let mut yaml: serde_yaml::Value =
-        serde_yaml::from_str(&read(&cli, "mill/service.yaml")).unwrap();
-    yaml.apply_merge().unwrap();
-    let descriptor: ServiceDescriptor = serde_yaml::from_value(yaml).unwrap();
+    let text = read(&cli, "mill/service.yaml");
+    let descriptor: ServiceDescriptor = serde_yaml::from_str(&text).unwrap();
     let wheel = |version: &str| descriptor.versions[version].values["wheel"].as_str();
     assert_eq!(descriptor.versions.len(), 6);
     assert_eq!(descriptor.default_version(), Some("1.2.10"));

@@ -143,7 +143,7 @@ pub fn kraft_goes_through_each_line() {
 /// Returns the format of the files of a host's NameNode, and whether it has an image to roll back to.
 fn read_namenode_format(cli: &Cli, host: &str) -> (String, bool) {
     let folder = format!("local/tried/{host}/var/lib/hdfs");
-    let script = format!("cd {folder}/*-names/current && grep layoutVersion VERSION && ls");
+    let script = format!("cd {folder}/namenode/current && grep layoutVersion VERSION && ls");
     let output = run_with_timeout(&mut cli.shell(&script), 10).assert_success();
     let layout = output.stdout.lines().next().unwrap().to_owned();
     (layout, output.stdout.contains("fsimage_rollback"))

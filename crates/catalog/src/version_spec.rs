@@ -32,7 +32,7 @@ pub struct VersionSpec {
     #[serde(default)]
     pub no_upgrade_from: BTreeMap<String, String>,
     /// If upstream no longer maintains this version: what that means for its users, such as a known vulnerability.
-    /// Plans and `sdtd status` show it as a warning.
+    /// `sdtd status` and plans with changes show it as a warning.
     #[serde(default)]
     pub end_of_life: Option<String>,
 }
@@ -41,7 +41,7 @@ pub struct VersionSpec {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FinalizationSpec {
-    /// The settings with which this applies.
+    /// The settings with which this applies. For services with several modes.
     #[serde(default)]
     pub when: SettingCondition,
     /// Upstream keys that are pinned to the earlier version. By key, this is the name of a value of the version
@@ -49,6 +49,7 @@ pub struct FinalizationSpec {
     #[serde(default)]
     pub pins: BTreeMap<String, String>,
     /// Feature levels of the running service that stay as they are until a driver raises them.
+    /// For services that keep such levels in their own data.
     #[serde(default)]
     pub raises: Option<FeatureRaiseSpec>,
 }

@@ -1,6 +1,6 @@
 //! The supported version that is nearest to one that is not.
 
-use sdtd_catalog::release_line::{is_older_version, version_numbers};
+use sdtd_catalog::release_line::{is_older_version, is_same_line, version_numbers};
 
 use super::nearest::did_you_mean;
 
@@ -27,7 +27,10 @@ pub(super) fn suggest_version<'a>(
     let newer = numbered
         .clone()
         .filter(|version| is_older_version(text, version));
-    if let Some(next) = newer.min_by_key(|version| version_numbers(version)) {
+    if let Some(lowest) = newer.clone().min_by_key(|version| version_numbers(version)) {
+        // Earlier patches are only listed for the clusters that run them.
+        let of_line = newer.filter(|version| is_same_line(version, lowest));
+        let next = of_line.max_by_key(|version| version_numbers(version))?;
         return Some(format!("the next supported version is `{next}`."));
     }
     let newest = numbered.max_by_key(|version| version_numbers(version))?;
@@ -40,7 +43,7 @@ mod tests {
 
     #[test]
     fn a_hint_never_leads_to_an_older_version() {
-        let supported = ["3.9.1", "4.1.1", "2.7.0"];
+        let supported = ["3.9.1", "3.9.0", "4.1.1", "2.7.0"];
         for (text, hint) in [
             ("3.7.0", "the next supported version is `3.9.1`."),
             ("3.9", "the next supported version is `3.9.1`."),

@@ -71,6 +71,10 @@ fn most_recorded_version<'a>(
 /// Refuses what a kept version can't do: security, or serving a service that needs a newer one.
 /// The inventory's own checks of this have seen only the default versions.
 pub(super) fn kept_version_refusals(input: PlanInput<'_>) -> Vec<Problem> {
+    if valid_records(input.cluster, input.facts).next().is_none() {
+        return Vec::new();
+    }
+
     let services = &input.cluster.services;
     let mut refused = Vec::new();
     for (name, folder) in input.catalog.folders_of(services.keys()) {

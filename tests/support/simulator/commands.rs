@@ -116,6 +116,9 @@ fn run_host_property_command(simulator: &mut Simulator, words: &[&str], given: &
         ["memory", host, mb] => {
             simulator.edit_host(host, |state| state.memory_mb = mb.parse().unwrap());
         }
+        ["clock", host, "now"] => simulator.edit_host(host, |state| {
+            state.time = sdtd_model::unix_time_seconds().try_into().unwrap();
+        }),
         ["clock", host, seconds] => simulator.edit_host(host, |state| {
             state.time += seconds.parse::<i64>().unwrap();
         }),
