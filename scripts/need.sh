@@ -41,7 +41,12 @@ install_packages() { # PACKAGE…
   rm -f "$log"
 }
 
-# A JDK of the version that the catalog gives Java by default. Without one, sdtd downloads a Java runtime.
+# Prints the version of Java that sdtd gives to hosts with this machine's release (templates/java/service.yaml).
+java_of_this_release() {
+  if grep -Eqsx 'VERSION_CODENAME=(bullseye|bookworm)' /etc/os-release; then echo 17; else echo 21; fi
+}
+
+# Without a JDK of that version, sdtd downloads a Java runtime.
 has_jdk() { # MAJOR
   local home tool
   tool=$(command -v javac || true)
@@ -58,9 +63,10 @@ need_build_tools() {
     PATH=$HOME/.cargo/bin:$PATH
   fi
   has cargo || die "no cargo in PATH or ~/.cargo/bin; Rust is installed as https://rustup.rs says"
-  local packages
+  local packages java
   mapfile -t packages < <(missing cc:gcc cc:libc6-dev mvn:maven ssh:openssh-client)
-  has_jdk 17 || packages+=(openjdk-17-jdk-headless)
+  java=$(java_of_this_release)
+  has_jdk "$java" || packages+=("openjdk-$java-jdk-headless")
   ((${#packages[@]})) || return 0
   install_packages "${packages[@]}" || die "apt-get could not install: ${packages[*]}"
 }

@@ -331,7 +331,7 @@ fn find_mistakes_in_map(check: &FolderCheck<'_>, entry: &DescriptorEntry<'_>) ->
             descriptor.settings.keys().map(String::as_str).collect(),
         )),
         "VersionSpec.no_upgrade_from" => Some(("version", versions_and_lines(descriptor))),
-        "VersionSpec.requires" => Some((
+        "VersionSpec.requires" | "VersionSpec.at_most" => Some((
             "service",
             check
                 .catalog

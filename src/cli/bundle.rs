@@ -15,6 +15,8 @@ use sdtd_model::id::CpuArchitecture;
 use sdtd_packages::bundle::{WrittenBundle, write_bundle};
 use sdtd_packages::wheels::{HostPlatform, USUAL_PYTHON};
 use sdtd_packages::{PackageCache, PackageError, PackageRequest};
+use sdtd_plan::host_platform::release_with_python;
+use sdtd_plan::host_releases::choose_versions;
 use sdtd_plan::{packages, planning_context};
 use sdtd_run::session::fetch_packages;
 
@@ -34,7 +36,7 @@ pub struct BundleArgs {
     /// The architectures of the hosts (x86_64, aarch64, armhf); by default that of this machine.
     #[arg(long, value_name = "ARCH,…", value_delimiter = ',', value_parser = CpuArchitecture::parse_any)]
     arch: Vec<CpuArchitecture>,
-    /// The version of Python on the hosts, for packages of wheels: Debian 12 has 3.11, Debian 13 has 3.13.
+    /// The version of Python on the hosts: Debian 12 has 3.11, Debian 13 has 3.13. It decides the wheels, and the Java of a new cluster.
     #[arg(long, value_name = "VERSION", default_value = USUAL_PYTHON)]
     python: String,
 }
@@ -125,17 +127,24 @@ fn package_requests(
     archs: &BTreeSet<CpuArchitecture>,
     python_version: &str,
 ) -> Result<Vec<PackageRequest>, CommandFailure> {
-    let (cluster, catalog) = (&opened.loaded.cluster, &opened.catalog);
+    let catalog = &opened.catalog;
+    let release = release_with_python(python_version).unwrap_or_default();
     let (mut requests, mut problems) = (Vec::new(), Vec::new());
     for arch in archs {
-        let bare = |name: &sdtd_model::id::HostName| HostFacts::bare(name.as_str(), *arch, 0);
+        let cluster = &mut opened.loaded.cluster.clone();
+        let bare = |name: &sdtd_model::id::HostName| HostFacts {
+            release: release.to_owned(),
+            ..HostFacts::bare(name.as_str(), *arch, 0)
+        };
         let names = cluster.hosts.keys();
         let facts: BTreeMap<_, _> = names.map(|name| (name.clone(), bare(name))).collect();
+        choose_versions(cluster, catalog, &facts);
+
         let placement = planning_context::planned_placement(cluster, catalog, &facts);
-        for (service, arch) in packages::missing_packages(cluster, catalog, &placement, &facts) {
+        for (service, _) in packages::missing_packages(cluster, catalog, &placement, &facts) {
             let wanted = &cluster.services[&service];
             let platform = HostPlatform {
-                arch,
+                arch: *arch,
                 python_version: python_version.to_owned(),
             };
             let request = packages::package_request(catalog, wanted, platform).map_err(|e| {

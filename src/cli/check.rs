@@ -9,6 +9,7 @@ use sdtd_model::error_code::code_suffix;
 use sdtd_model::event::SCHEMA;
 use sdtd_model::id::HostName;
 use sdtd_plan::check::{CheckVerdict, HostCheck, foreign_thing_problems, group_equal_checks};
+use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::planner;
 use sdtd_run::session::{PackagePolicy, RequestedAction, plan_failure};
 
@@ -73,11 +74,16 @@ async fn check_hosts(
     let input = run.session.plan_input(&facts);
     let checks = planner::host_checks(input).map_err(plan_failure);
     let connections = run.session.check_connections(input, |_| true).await;
+    let packages = run
+        .session
+        .check_apt_packages(input, &PackageOffers::new())
+        .await;
     let certificates = run.session.check_certificates(&facts);
     let cluster = run.session.cluster.name.to_string();
     run.close().await;
     let mut checks = checks?;
     checks.extend(connections?);
+    checks.extend(packages);
     checks.extend(certificates);
     let verdict = checks.iter().map(|check| check.verdict).max();
     let document = CheckDocument {

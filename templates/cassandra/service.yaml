@@ -2,7 +2,7 @@ title: Apache Cassandra
 description: a database for many writes, in which every server is equal
 needs: [java]
 versions:
-  "5.0.9": { requires: { java: "11" }, values: { jamm: "0.4.0" } }
+  "5.0.9": { requires: { java: "11" }, at_most: { java: "17" }, values: { jamm: "0.4.0" } }
 package:
   link: /opt/cassandra
   file_names: ["apache-cassandra-{{ version }}-bin.tar.gz"]

@@ -1,8 +1,8 @@
 title: Java runtime
 user: root
 versions:
-  "17": { upgrade_from: ["11", "21"], values: { release: "17.0.15_6", tag: "17.0.15%2B6" } }
-  "21": { upgrade_from: ["11", "17"], values: { release: "21.0.7_6", tag: "21.0.7%2B6" } }
+  "21": { releases: [trixie, jammy, noble, resolute], upgrade_from: ["11", "17"], values: { release: "21.0.7_6", tag: "21.0.7%2B6" } }
+  "17": { releases: [bookworm, bullseye], upgrade_from: ["11", "21"], values: { release: "17.0.15_6", tag: "17.0.15%2B6" } }
   "11": { upgrade_from: ["17", "21"], values: { release: "11.0.27_6", tag: "11.0.27%2B6" } }
 package:
   link: /opt/java

@@ -6,16 +6,30 @@ needs: [zookeeper]
 # before, so this service has others: the folders `sdtd-postgresql` and the user `postgresql`.
 folder_name: sdtd-postgresql
 versions:
-  "15":
+  "17": &version
+    releases: [trixie]
+    no_upgrade_from:
+      "14": &major "a major version can't read the data of another: make a backup, and restore it into a new cluster"
+      "15": *major
+      "16": *major
+      "17": *major
+      "18": *major
     values:
-      # The keys of `config:` that PostgreSQL reads only when it starts: `postmaster` in `postgres --describe-config`.
+      # The keys of `config:` that some version reads only when it starts: `postmaster` in `postgres --describe-config`.
       start_keys: >-
         archive_mode autovacuum_freeze_max_age autovacuum_max_workers autovacuum_multixact_freeze_max_age
-        dynamic_shared_memory_type huge_page_size huge_pages max_connections max_files_per_process
+        commit_timestamp_buffers dynamic_shared_memory_type huge_page_size huge_pages max_connections max_files_per_process
         max_locks_per_transaction max_logical_replication_workers max_pred_locks_per_transaction
         max_prepared_transactions max_replication_slots max_wal_senders max_worker_processes min_dynamic_shared_memory
-        old_snapshot_threshold pg_stat_statements.max shared_preload_libraries superuser_reserved_connections
-        track_activity_query_size track_commit_timestamp wal_buffers wal_level
+        multixact_member_buffers multixact_offset_buffers notify_buffers old_snapshot_threshold pg_stat_statements.max
+        reserved_connections serializable_buffers shared_preload_libraries subtransaction_buffers
+        superuser_reserved_connections track_activity_query_size track_commit_timestamp transaction_buffers wal_buffers
+        wal_level
+  "15": { <<: *version, releases: [bookworm] }
+  # Those of Ubuntu 22.04, 24.04 and 26.04. No test runs them.
+  "14": { <<: *version, releases: [jammy] }
+  "16": { <<: *version, releases: [noble] }
+  "18": { <<: *version, releases: [resolute] }
 package:
   link: /opt/postgresql
   sources:

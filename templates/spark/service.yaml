@@ -10,6 +10,7 @@ versions:
   # The jobs stop before an upgrade, since processes of two versions can't work together.
   "4.3.0": { requires: { java: "17" }, upgrade_from: ["3.5.10"], values: { scala: "2.13", py4j: 0.10.9.9 } }
   "3.5.10":
+    at_most: { java: "17" }
     no_upgrade_from: { "4.3.0": Spark does not promise to read the checkpoints of a later version }
     values: { scala: "2.12", py4j: 0.10.9.7 }
 package:

@@ -10,10 +10,8 @@ use tempfile::TempDir;
 
 use sdtd_catalog::Catalog;
 use sdtd_inventory::Cluster;
-use sdtd_model::error_code::ErrorCode;
-use sdtd_model::id::CpuArchitecture;
 use sdtd_plan::PlanInput;
-use sdtd_plan::packages::common_platform_of_hosts;
+use sdtd_plan::packages::missing_packages;
 use sdtd_plan::planning_context::planned_placement;
 use sdtd_plan_model::{ResourceChange, RoleRef};
 
@@ -174,20 +172,21 @@ fn an_app_starts_after_the_topics_exist() {
 }
 
 #[test]
-fn wheels_match_the_python_version_that_all_hosts_must_share() {
+fn each_host_gets_the_wheels_for_its_own_python() {
     let (cluster, catalog) = AppFolder::new().read_cluster("");
-    let platform_with = |releases: [&str; 2]| {
-        let mut facts = BTreeMap::new();
-        for (host, release) in cluster.hosts.keys().zip(releases) {
-            facts.entry(host.clone()).or_insert(bare(host, 1024)).os = release.to_owned();
-        }
-        let placement = planned_placement(&cluster, &catalog, &facts);
-        let key = ("api".parse().unwrap(), CpuArchitecture::Aarch64);
-        common_platform_of_hosts((&cluster, &catalog), &placement, &facts, &key)
-    };
+    let mut facts = BTreeMap::new();
+    for (host, release) in cluster.hosts.keys().zip(["bookworm", "trixie"]) {
+        facts
+            .entry(host.clone())
+            .or_insert(bare(host, 1024))
+            .release = release.to_owned();
+    }
 
-    let (old, new) = ("Debian 12 (bookworm)", "Debian 13 (trixie)");
-    assert_eq!(platform_with([new, new]).unwrap().python_version, "3.13");
-    let refusal = platform_with([old, new]).unwrap_err();
-    assert_eq!(refusal.code, Some(ErrorCode::WrongArchitecture));
+    let placement = planned_placement(&cluster, &catalog, &facts);
+    let pythons: Vec<String> = missing_packages(&cluster, &catalog, &placement, &facts)
+        .into_iter()
+        .filter(|(service, _)| service.as_str() == "api")
+        .map(|(_, platform)| platform.python_version)
+        .collect();
+    assert_eq!(pythons, ["3.11", "3.13"]);
 }

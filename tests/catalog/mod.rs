@@ -8,6 +8,7 @@ mod folder_packages;
 mod formats;
 mod heaps;
 mod hooks;
+mod releases;
 mod relock;
 mod safe_settings;
 mod scripts;

@@ -279,7 +279,7 @@ fn a_host_gets_exactly_the_distribution_packages_that_it_lacks() {
     for host in facts.values_mut() {
         // The package of the client has this folder too.
         host.links
-            .insert("/usr/lib/postgresql/15".to_owned(), "/srv/15".to_owned());
+            .insert("/usr/lib/postgresql/17".to_owned(), "/srv/17".to_owned());
         host.markers
             .insert("/var/lib/dpkg/info/python3-kazoo.md5sums".to_owned());
     }
@@ -296,7 +296,7 @@ fn a_host_gets_exactly_the_distribution_packages_that_it_lacks() {
         .collect();
     assert_eq!(
         installed,
-        ["postgresql-15", "patroni"].map(|name| format!(
+        ["postgresql-17", "patroni"].map(|name| format!(
             "distribution package {name}, without starting postgresql.service, patroni.service"
         ))
     );

@@ -215,5 +215,5 @@ fn packages_that_cannot_be_bundled_are_reported_for_each_architecture() {
     offline
         .sdtd(&["bundle"])
         .assert_code(2)
-        .assert_contains(&["java 17 for ", "it comes from the hosts' distribution"]);
+        .assert_contains(&["java 21 for ", "it comes from the hosts' distribution"]);
 }

@@ -21,7 +21,8 @@ use crate::support::cli::{path_str, run_with_timeout};
 const APT: &str = r#"#!/bin/sh
 echo "$*" >>BIN/../asked
 case "$*" in
-  *Dir::State=*--print-uris*) echo "'http://127.0.0.1/candle_1_all.deb' candle_1_all.deb 4 SHA256:0" ;;
+  *Dir::State=*--print-uris*) LISTS
+    echo "'http://127.0.0.1/candle_1_all.deb' candle_1_all.deb 4 SHA256:0" ;;
   *Dir::State=*--download-only*) MIRROR
     for word; do case $word in Dir::Cache::archives=*) echo deb >"${word#*=}/candle_1_all.deb" ;; esac; done ;;
   *Dir::State=*update*) ;;
@@ -35,13 +36,13 @@ esac
 const DPKG: &str = "#!/bin/sh\necho amd64\n";
 const ID: &str = "#!/bin/sh\n[ \"$*\" = -u ] && echo 0 && exit\nexec /usr/bin/id \"$@\"\n";
 
-/// Creates a machine whose service is a distribution package. The shell commands `mirror` and
-/// `install` run before the operator's download and before the host's installation.
-fn machine_with_fake_apt(mirror: &str, install: &str) -> Machine {
+/// Creates a machine whose service is a distribution package. The shell commands `lists`,
+/// `mirror` and `install` run before the operator's search, its download, and the host's installation.
+fn machine_with_fake_apt(lists: &str, mirror: &str, install: &str) -> Machine {
     let machine = Machine::new();
     let bin = machine.path("bin");
     let apt = APT.replace("MIRROR", mirror).replace("INSTALL", install);
-    let apt = apt.replace("BIN", path_str(&bin));
+    let apt = apt.replace("LISTS", lists).replace("BIN", path_str(&bin));
     for (name, body) in [("apt-get", apt.as_str()), ("dpkg", DPKG), ("id", ID)] {
         machine.write(&format!("bin/{name}"), body.as_bytes());
         let mode = fs::Permissions::from_mode(0o755);
@@ -61,17 +62,17 @@ fn machine_with_fake_apt(mirror: &str, install: &str) -> Machine {
 
 #[test]
 fn a_package_that_the_host_cannot_download_is_uploaded() {
-    let machine = machine_with_fake_apt("", "");
+    let machine = machine_with_fake_apt("", "", "");
     machine
         .sdtd(&["deploy", "--yes"])
         .assert_success()
         .assert_contains(&["apt-get (1 packages)", "deployed and verified"]);
 
     let calls = fs::read_to_string(machine.path("asked")).unwrap();
-    let is_operator_call = |line: &&str| line.contains("Dir::State=");
     let host_calls: Vec<&str> = calls
         .lines()
-        .filter(|line| !is_operator_call(line))
+        // Neither the operator nor the host's check uses the host's own lists.
+        .filter(|line| !line.contains("Dir::State"))
         .collect();
     // The host tries on its own, updates its lists and tries again. Then it installs the uploaded
     // file.
@@ -91,24 +92,39 @@ fn a_package_that_the_host_cannot_download_is_uploaded() {
 }
 
 #[test]
-fn both_errors_are_reported_if_neither_side_can_download() {
-    machine_with_fake_apt(
-        "echo 'E: Unable to locate package candle' >&2; exit 100",
-        "",
-    )
-    .sdtd(&["deploy", "--yes"])
-    .assert_code(1)
-    .assert_contains(&[
-        "distribution package candle failed: E: Unable to fetch some archives",
-        "this machine can't get it either: Unable to locate package candle",
-        "`source:`",
-    ]);
+fn a_package_that_no_mirror_has_is_refused_before_any_change() {
+    let unknown = "echo 'E: Unable to locate package candle' >&2; exit 100";
+    let machine = machine_with_fake_apt(unknown, "", "");
+    for command in ["check", "plan", "deploy"] {
+        machine
+            .sdtd(&[command, "--yes"])
+            .assert_code(1)
+            .assert_contains(&["Unable to locate package candle", "SDTD-PACKAGE-01"]);
+    }
+
+    let calls = fs::read_to_string(machine.path("asked")).unwrap();
+    assert!(
+        calls.lines().all(|call| call.contains("Dir::State")),
+        "{calls}"
+    );
+}
+
+#[test]
+fn both_errors_are_reported_if_the_mirror_fails_after_the_check() {
+    machine_with_fake_apt("", "echo 'E: Failed to fetch candle' >&2; exit 100", "")
+        .sdtd(&["deploy", "--yes"])
+        .assert_code(1)
+        .assert_contains(&[
+            "distribution package candle failed: E: Unable to fetch some archives",
+            "this machine can't get it either: Failed to fetch candle",
+            "`sdtd check`",
+        ]);
 }
 
 #[test]
 fn a_failed_installation_fails_the_deploy() {
     // apt-get fails with 100, which in a step script means that there was nothing to do.
-    machine_with_fake_apt("", "echo 'E: dpkg was interrupted' >&2; exit 100")
+    machine_with_fake_apt("", "", "echo 'E: dpkg was interrupted' >&2; exit 100")
         .sdtd(&["deploy", "--yes"])
         .assert_code(1)
         .assert_contains(&["distribution package candle failed: E: dpkg was interrupted"]);

@@ -35,6 +35,7 @@ mod persistent_connections;
 mod postgresql;
 mod readme;
 mod reassignment;
+mod releases;
 mod removed_host;
 mod replace;
 mod replace_with;
@@ -144,4 +145,5 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     killed_runs::a_replacement_continues_after_a_kill,
     weather::the_weather_example_survives_dead_hosts_and_a_restore,
     architectures::arm64_and_armhf_hosts_are_deployed_rolled_and_scaled,
+    releases::services_run_on_mixed_hosts_or_are_refused_before_any_change,
 ];

@@ -40,7 +40,7 @@ pub fn no_commit_is_lost_through_failover_roll_and_scale(lab: &mut Lab) {
 
     // The distribution's package has a database of its own, which must not run.
     let (primary, _) = cluster.servers();
-    lab.on(&primary, "! systemctl is-active -q postgresql@15-main");
+    lab.on(&primary, "! systemctl is-active -q 'postgresql@*-main'");
 
     cluster.write_during(lab, "the primary crashes", |lab, primary| {
         let postmaster = "/var/lib/sdtd-postgresql/server/main/postmaster.pid";

@@ -154,6 +154,15 @@ impl ServiceDescriptor {
         self.versions.keys().next().map(String::as_str)
     }
 
+    /// Returns the first version that a release of Linux has, by its code name; `None` if none says so.
+    #[must_use]
+    pub fn version_in_release(&self, release: &str) -> Option<&str> {
+        self.versions
+            .iter()
+            .find(|(_, spec)| spec.releases.iter().any(|name| name == release))
+            .map(|(version, _)| version.as_str())
+    }
+
     /// Returns the default value of each setting (null without one), overridden by what the default version enforces.
     #[must_use]
     pub fn default_settings(&self) -> BTreeMap<String, serde_json::Value> {

@@ -20,6 +20,14 @@ pub struct VersionSpec {
     /// The minimum versions of other services that this version needs, such as `java: "17"`.
     #[serde(default)]
     pub requires: BTreeMap<ServiceName, String>,
+    /// The newest versions of packages that this version runs with, such as `java: "17"`. If the cluster has a newer
+    /// one, the service `java17` is installed beside it, and is `services.java` in this service's templates.
+    #[serde(default)]
+    pub at_most: BTreeMap<ServiceName, String>,
+    /// The releases of Linux that have this version, by code name, such as `trixie`. A new service without a `version:`
+    /// gets the one of its hosts, or the oldest if they differ.
+    #[serde(default)]
+    pub releases: Vec<String>,
     /// Settings for which this version supports only the given value, for services whose versions dropped a way to run.
     #[serde(default)]
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]

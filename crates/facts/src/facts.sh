@@ -27,10 +27,13 @@ esac
 arch=''
 [ ! -r /proc/sys/kernel/arch ] || read -r arch </proc/sys/kernel/arch
 say kernel "${arch:-$(uname -m)}" "$bits" "$loads"
-os=''
+os='' release='' ubuntu=''
 [ ! -r /etc/os-release ] || while IFS='=' read -r k v; do
-  [ "$k" != PRETTY_NAME ] || { v=${v#[\"\']}; os=${v%[\"\']}; break; }
+  v=${v#[\"\']}; v=${v%[\"\']}
+  case $k in PRETTY_NAME) os=$v ;; VERSION_CODENAME) release=$v ;; UBUNTU_CODENAME) ubuntu=$v ;; esac
 done </etc/os-release
+# A system that is made from Ubuntu has a name of its own, and Ubuntu's packages.
+say release "${ubuntu:-$release}"
 say os "${os:-$(uname -sr)}"
 while IFS=' ' read -r k v _; do [ "$k" = MemTotal: ] && say memory "$v" && break; done </proc/meminfo
 cpus=0

@@ -24,8 +24,11 @@ pub struct HostFacts {
     pub machine_id: String,
     /// The architecture of its programs (not of its kernel).
     pub arch: CpuArchitecture,
-    /// Its system, for people, such as `Debian GNU/Linux 12 (bookworm)`.
+    /// Its system, for people, such as `Debian GNU/Linux 13 (trixie)`.
     pub os: String,
+    /// The code name of the release that its packages are from, such as `trixie`; empty if it has none.
+    #[serde(default)]
+    pub release: String,
     /// Its memory in MiB.
     pub memory_mb: u64,
     /// Its number of processors.
@@ -92,6 +95,7 @@ impl HostFacts {
             machine_id: String::new(),
             arch,
             os: "bare".to_owned(),
+            release: String::new(),
             memory_mb,
             cpus: 4,
             time: 0,
@@ -244,6 +248,9 @@ pub struct HostRecord {
     pub numbers: BTreeMap<String, u32>,
     /// The version of each service.
     pub versions: BTreeMap<String, String>,
+    /// The host's release of Linux, which decides the versions of its distribution's packages.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub release: String,
     /// The last finalized version of each service whose present version is not finalized yet.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub finalized: BTreeMap<String, String>,

@@ -280,6 +280,7 @@ impl FactsReader {
             machine_id: text_value("machine"),
             arch,
             os: text_value("os"),
+            release: text_value("release"),
             memory_mb: number_value("memory")
                 .ok_or_else(|| missing_value_error("memory"))?
                 .unsigned_abs()

@@ -175,6 +175,11 @@ fill_tree() { # archive gzip strip tree owner tools-function
 apt_install() {
   command -v apt-get >/dev/null || { echo "this host has no apt-get" >&2; return 1; }
   [ "$(id -u)" = 0 ] || { echo "apt-get needs root, and sdtd has no root here" >&2; return 1; }
+  # Two services of one run may be installed at once, and apt-get waits for dpkg's lock but not for that of its lists.
+  { flock 7 && apt_install_alone "$@" 7<&-; } 7</var/lib/apt/
+}
+
+apt_install_alone() {
   package=$1 archive=$2 sent=$3; shift 3
   [ -n "$archive" ] || apt install --download-only "$package" ||
     { apt update; apt install --download-only "$package"; } || return 103

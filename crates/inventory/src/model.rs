@@ -168,6 +168,9 @@ pub struct Service {
     pub package: Option<PathBuf>,
     /// The services that it needs directly. Those that run processes are started first.
     pub needs: Vec<ServiceName>,
+    /// For each needed package that is too new for it, the service that is used instead. Both are in `needs`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub stand_ins: BTreeMap<ServiceName, ServiceName>,
     /// The number of instances of each role, or their hosts.
     pub roles: IndexMap<RoleName, RolePlacement>,
     /// How many instances of a role a host may have, for roles that allow several.

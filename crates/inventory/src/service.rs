@@ -48,6 +48,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
         process: ProcessOptions::default(),
         process_by_role: BTreeMap::new(),
         needs,
+        stand_ins: BTreeMap::new(),
     }
 }
 

@@ -13,6 +13,7 @@ use super::model::{HostMap, Service};
 use super::nearest::{did_you_mean, find_nearest, quote_for_message, quote_list};
 use super::reader::InventoryReader;
 use super::service;
+use super::stand_ins::assign_stand_ins;
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 
 /// The services of a cluster by name, in the order written or, once sorted, in the order of their dependencies.
@@ -82,6 +83,7 @@ pub(super) fn read_services(
     align_dependency_versions(reader, root, &mut services);
     check_dependency_versions(reader, root, &services);
     check_untested_patches(reader, root, &services);
+    add_stand_ins(reader, root, &mut services);
     let mut services = sort_by_dependency(services);
     place_roles_beside_other_services(catalog, &mut services);
     services
@@ -300,6 +302,19 @@ fn check_untested_patches(
             "name a file of your own as `package:` of `{name}`, or use a tested version: {}",
             quote_list(descriptor.versions.keys().map(String::as_str))
         );
+        reader.add_finding(Finding::error(ErrorCode::InvalidVersion, span, cause).with_help(help));
+    }
+}
+
+/// Adds older versions of packages for services that need them. Reports those that the catalog lacks.
+fn add_stand_ins(reader: &mut InventoryReader<'_>, root: &YamlNode, services: &mut ServiceMap) {
+    for (name, need, newest) in assign_stand_ins(services, reader.context.catalog) {
+        let span = root.span_to_show(&["services", name.as_str()]);
+        let cause = format!(
+            "`{name}` {} runs with `{need}` {newest} at most, not with {}",
+            services[&name].version, services[&need].version
+        );
+        let help = format!("write `{need}: {{ version: {newest} }}` under `services`");
         reader.add_finding(Finding::error(ErrorCode::InvalidVersion, span, cause).with_help(help));
     }
 }

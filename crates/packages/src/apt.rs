@@ -14,8 +14,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::read::GzDecoder;
 use tokio::process::Command;
+use tokio::sync::Mutex;
 
 use sdtd_model::digest::sha256_hex;
+use sdtd_model::format::shell::quote;
 
 use super::cache_files::{lock_cache_file, run_blocking};
 use super::cached_checksum::CachedChecksum;
@@ -29,6 +31,9 @@ pub const FETCH_SCRIPT: &str = include_str!("apt.sh");
 ///
 /// Its logins at mirrors stay there.
 pub const DESCRIBE_HOST_SCRIPT: &str = include_str!("apt-ask.sh");
+/// Lets one task of this process at a time use apt-get's folders. Their lock files are for other
+/// processes: whoever waits for one says so.
+static APT_TURN: Mutex<()> = Mutex::const_new(());
 /// The most bytes of such files that are read.
 const LIMIT: u64 = 256 << 20;
 /// The folders in which sources name their keys.
@@ -37,6 +42,39 @@ const KEYS: [&str; 3] = [
     "/etc/apt/keyrings/",
     "/etc/apt/trusted.gpg.d/",
 ];
+
+/// Returns the script that asks a host whether it can download these packages itself.
+/// `apt-check.sh` has its exit codes.
+#[must_use]
+pub fn host_check_script(packages: &[String]) -> String {
+    let packages = quote(&packages.join(" "));
+    let check = include_str!("apt-check.sh");
+    // In a shell of its own, since it ends with `exit`.
+    format!("packages={packages}\n(\n{check}) </dev/null")
+}
+
+/// Returns the errors in what apt-get printed, as one line.
+#[must_use]
+pub fn apt_errors(output: &str) -> String {
+    let errors: Vec<&str> = output
+        .lines()
+        .filter_map(|line| line.strip_prefix("E: "))
+        // These repeat an error for a name with a dot or a plus sign.
+        .filter(|error| !error.starts_with("Couldn't find any package by"))
+        .collect();
+    match errors[..] {
+        [] => "apt-get failed without a reason".to_owned(),
+        _ => errors.join("; "),
+    }
+}
+
+/// What this machine's apt-get does with packages for a host.
+#[derive(Clone, Copy)]
+enum AptAction {
+    /// It only finds out whether a mirror has them.
+    Find,
+    Download,
+}
 
 /// A host's Linux release and architecture, with its installed packages, package sources and keys, as apt needs them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,9 +169,41 @@ impl PackageCache {
         system: &AptSystem,
         progress: ProgressListener<'_>,
     ) -> Result<PackageArchive, PackageError> {
+        let _turn = APT_TURN.lock().await;
+        let (root, _lock, names) = self
+            .ask_mirrors(AptAction::Download, package, system, progress)
+            .await?;
+        pack_debs(root, package.to_owned(), names).await
+    }
+
+    /// Checks that [`Self::fetch_apt_package`] would find these packages, without downloading them.
+    ///
+    /// # Errors
+    /// When this machine has no apt-get, or no mirror has all of them.
+    pub async fn check_apt_packages(
+        &self,
+        packages: &[String],
+        system: &AptSystem,
+    ) -> Result<(), PackageError> {
+        let _turn = APT_TURN.lock().await;
+        self.ask_mirrors(AptAction::Find, &packages.join(" "), system, &|_| {})
+            .await
+            .map(drop)
+    }
+
+    /// Returns the work folder of the first mirrors that have the packages, its lock, and the names
+    /// of the packages' files.
+    async fn ask_mirrors(
+        &self,
+        action: AptAction,
+        packages: &str,
+        system: &AptSystem,
+        progress: ProgressListener<'_>,
+    ) -> Result<(PathBuf, fs::File, Vec<String>), PackageError> {
         if !self.may_use_network() {
             return Err(PackageError::Offline);
         }
+
         let mut last = None;
         for (place, host_mirrors) in [
             ("this machine's mirrors", false),
@@ -143,14 +213,17 @@ impl PackageCache {
                 continue;
             }
             let root = self.prepare_apt_root(system, host_mirrors)?;
-            let _lock = lock_cache_file(&root, progress).await?;
+            let lock = lock_cache_file(&root, progress).await?;
             system
                 .write_configuration(&root)
                 .map_err(PackageError::io(&root))?;
             let place = place.to_owned();
             progress(PackageProgress::Trying { place });
-            match self.run_apt(&root, package, system, host_mirrors).await {
-                Ok(names) => return pack_debs(root, package.to_owned(), names).await,
+            match self
+                .run_apt(action, &root, packages, system, host_mirrors)
+                .await
+            {
+                Ok(names) => return Ok((root, lock, names)),
                 Err(error) => last = Some(error),
             }
         }
@@ -170,18 +243,27 @@ impl PackageCache {
         created.map_err(PackageError::io(&root))
     }
 
-    /// Downloads a package and its missing dependencies into `root` with apt-get, and returns their file names.
+    /// Runs apt-get in `root`, and returns the file names of the packages and their missing dependencies.
     async fn run_apt(
         &self,
+        action: AptAction,
         root: &Path,
-        package: &str,
+        packages: &str,
         system: &AptSystem,
         host_mirrors: bool,
     ) -> Result<Vec<String>, PackageError> {
         let run = Command::new("sh")
             .args(["-c", FETCH_SCRIPT, "sh"])
             .args([self.apt.as_os_str(), root.as_os_str()])
-            .args([package, &system.arch, if host_mirrors { "yes" } else { "" }])
+            .args([
+                packages,
+                &system.arch,
+                if host_mirrors { "yes" } else { "" },
+            ])
+            .arg(match action {
+                AptAction::Find => "find",
+                AptAction::Download => "download",
+            })
             .env("LC_ALL", "C")
             .stdin(Stdio::null())
             .kill_on_drop(true)
@@ -192,9 +274,7 @@ impl PackageCache {
         if ended.status.success() && !names.is_empty() {
             return Ok(names);
         }
-        let said = String::from_utf8_lossy(&ended.stderr);
-        let why = said.lines().find_map(|line| line.strip_prefix("E: "));
-        let why = why.unwrap_or("apt-get did not name a file").to_owned();
+        let why = apt_errors(&String::from_utf8_lossy(&ended.stderr));
         Err(PackageError::Tool { why })
     }
 }

@@ -12,14 +12,14 @@ use serde_json::Value as Json;
 use super::pip::run_pip;
 use super::{CpuArchitecture, PackageError, WheelSet};
 
-/// The version of Python that is assumed if no host says another one: that of Debian 12.
-pub const USUAL_PYTHON: &str = "3.11";
+/// The version of Python that is assumed if no host says another one: that of Debian 13.
+pub const USUAL_PYTHON: &str = "3.13";
 
 /// The minor version of the oldest glibc 2 on supported hosts, that of Debian 11. Wheels must not need a newer one.
 const OLDEST_GLIBC: u32 = 31;
 
 /// The architecture and the version of Python of the hosts that a package is for.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct HostPlatform {
     /// The architecture.
     pub arch: CpuArchitecture,

@@ -253,7 +253,7 @@ impl OpaqueFiles {
     ) -> HostPackage {
         let is_there = facts.store.contains(self.name.as_str())
             && !facts.damaged.contains_key(self.name.as_str());
-        let missing = match packages.get(&(self.name.clone(), facts.arch)) {
+        let missing = match packages.get(&(self.name.clone(), facts.arch.into())) {
             _ if is_there => None,
             Some(PackageOffer::File(file)) => Some(MissingPackage::File(file.clone())),
             _ => Some(MissingPackage::Unfetched),
@@ -321,7 +321,7 @@ pub fn opaque_files_requests(
             if let Some(opaque) =
                 opaque.filter(|opaque| !facts.store.contains(opaque.name.as_str()))
             {
-                let key = (opaque.name.clone(), facts.arch);
+                let key = (opaque.name.clone(), facts.arch.into());
                 requests.insert(key, opaque.package_request(facts.arch));
             }
         }

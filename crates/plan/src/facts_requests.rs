@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use sdtd_catalog::{Catalog, TemplateRenderer};
 use sdtd_facts::FactsRequest;
-use sdtd_inventory::{Cluster, HostConnection};
+use sdtd_inventory::{Cluster, HostConnection, Service};
 use sdtd_model::id::{CpuArchitecture, HostName, InstanceId};
 
 use crate::desired::{DesiredInstance, init_marker_path};
@@ -113,16 +113,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         if packages::uses_wheels(context.catalog, wanted) {
             request.markers.extend(python_interpreter_paths());
         }
-        for arch in CpuArchitecture::ALL {
-            if let Some(apt) = packages::apt_packages(context.catalog, wanted, arch) {
-                request.markers.extend(
-                    apt.names
-                        .iter()
-                        .flat_map(|name| packages::dpkg_marker_files(name, arch)),
-                );
-                request.paths.insert(apt.home);
-            }
-        }
+        ask_for_apt_packages(&mut request, context.catalog, wanted);
         let hooks = folder
             .into_iter()
             .flat_map(|f| f.text_files())
@@ -172,6 +163,32 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         }
     }
     request
+}
+
+/// Requests whether a service's apt packages are installed, in each version that a release may
+/// choose: asking again once that is known would cost every command a round trip.
+fn ask_for_apt_packages(request: &mut FactsRequest, catalog: &Catalog, wanted: &Service) {
+    let folder = catalog.service_folder(&wanted.name);
+    let of_releases = folder
+        .into_iter()
+        .flat_map(|folder| &folder.descriptor.versions)
+        .filter(|(_, spec)| !spec.releases.is_empty())
+        .map(|(version, _)| version);
+
+    for version in of_releases.chain([&wanted.version]) {
+        let service = Service {
+            version: version.clone(),
+            ..wanted.clone()
+        };
+        for arch in CpuArchitecture::ALL {
+            if let Some(apt) = packages::apt_packages(catalog, &service, arch) {
+                let names = apt.names.iter();
+                let markers = names.flat_map(|name| packages::dpkg_marker_files(name, arch));
+                request.markers.extend(markers);
+                request.paths.insert(apt.home);
+            }
+        }
+    }
 }
 
 /// Also requests facts of `<data folder>/<unit>`, which an instance uses if its data folder existed before sdtd.

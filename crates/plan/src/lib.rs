@@ -24,6 +24,7 @@ mod generated_values;
 mod heaps;
 pub mod host_paths;
 pub mod host_platform;
+pub mod host_releases;
 pub mod host_replacement;
 mod initialized_data;
 mod instance_renderer;

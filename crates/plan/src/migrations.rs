@@ -270,6 +270,7 @@ fn cluster_with_value(
         }
     }
     wanted.needs = descriptor.dependencies_with(&wanted.settings);
+    wanted.needs.extend(wanted.stand_ins.values().cloned());
     let with = wanted.settings.clone();
     for (role, _) in descriptor.roles_with(&with) {
         if !wanted.roles.contains_key(role) {

@@ -10,8 +10,6 @@ use sdtd_catalog::{Catalog, RenderError, TemplateRenderer, descriptor};
 use sdtd_facts::HostFacts;
 use sdtd_inventory::{Cluster, Service};
 use sdtd_model::digest::sha256_hex;
-use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
 use sdtd_model::id::{CpuArchitecture, HostName, ServiceName, is_name_suffix};
 use sdtd_packages as artifact;
 use sdtd_packages::PackageRequest;
@@ -34,8 +32,18 @@ pub struct PackageFile {
     pub gzip: bool,
 }
 
-/// Identifies a service's package for one CPU architecture.
-pub type PackageKey = (ServiceName, CpuArchitecture);
+/// Identifies a service's package for the hosts of one platform.
+pub type PackageKey = (ServiceName, HostPlatform);
+
+/// Returns the key of a service's package for a host. Its Python only matters for wheels.
+#[must_use]
+pub fn package_key(catalog: &Catalog, service: &Service, facts: &HostFacts) -> PackageKey {
+    let platform = match uses_wheels(catalog, service) {
+        true => host_platform(facts),
+        false => facts.arch.into(),
+    };
+    (service.name.clone(), platform)
+}
 
 /// Where a package comes from: a file on this machine, or the apt repositories of the hosts' Linux distribution.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,7 +89,7 @@ pub fn dpkg_marker_files(package: &str, arch: CpuArchitecture) -> [String; 2] {
     ]
 }
 
-/// Where each package comes from, by service and architecture.
+/// Where each package comes from, by service and platform.
 pub type PackageOffers = BTreeMap<PackageKey, PackageOffer>;
 
 /// Stands for the hash of a package that was not downloaded. A plan with it can be shown, but not applied.
@@ -133,15 +141,17 @@ pub fn packages_needed_on(
         found.extend(standalone_packages(cluster, catalog).cloned());
     }
     for service in running {
-        let needs = cluster.services.get(&service).map(|s| s.needs.clone());
-        let needs = needs.unwrap_or_default();
-        let packages = needs.into_iter().filter(|need| {
-            cluster.services.contains_key(need)
+        let Some(service) = cluster.services.get(&service) else {
+            continue;
+        };
+        let packages = service.needs.iter().filter(|need| {
+            cluster.services.contains_key(*need)
+                && !service.stand_ins.contains_key(*need)
                 && catalog
                     .service_folder(need)
                     .is_some_and(|f| f.descriptor.roles.is_empty())
         });
-        found.extend(packages);
+        found.extend(packages.cloned());
     }
     found
 }
@@ -205,7 +215,7 @@ fn is_package_name(tree: &str) -> bool {
     is_hash(last) || last.parse::<u32>().is_ok() && parts.next().is_some_and(is_hash)
 }
 
-/// Returns the packages in hosts' stores that links point to, as (host, service and architecture, folder).
+/// Returns the packages in hosts' stores that links point to, as (host, key, folder).
 /// Packages from the hosts' Linux distribution are left out.
 #[must_use]
 pub fn packages_on_hosts(
@@ -222,7 +232,7 @@ pub fn packages_on_hosts(
             let home = link.and_then(|link| facts.links.get(&link));
             // A tree outside the store is the distribution's.
             let home = home.filter(|home| home.starts_with(&paths.package_store()));
-            let key = (service, facts.arch);
+            let key = package_key(catalog, &cluster.services[&service], facts);
             trees.extend(home.map(|home| (name.clone(), key, home.clone())));
         }
     }
@@ -257,7 +267,7 @@ pub fn package_for_host(
         .package
         .as_ref()?;
     let link = facts.links.get(&paths.package_link(&package.link));
-    let offer = packages.get(&(service.clone(), facts.arch));
+    let offer = packages.get(&package_key(catalog, wanted, facts));
     let apt_packages = apt_packages(catalog, wanted, facts.arch);
     let linked =
         |home: &String| wanted.package.is_none() && link == Some(home) && facts.has_path(home);
@@ -340,38 +350,6 @@ fn wheels_hash_of_source(source: &artifact::PackageSource) -> Option<String> {
     };
     let hash = sha256_hex(&format!("{} {}", wheels.python_version, wheels.lock));
     Some(hash[..12].to_owned())
-}
-
-/// Returns the architecture and Python version for which to fetch a package; fails if it has wheels and hosts differ.
-///
-/// # Errors
-/// When the package has wheels, and hosts of this architecture have different versions of Python.
-pub fn common_platform_of_hosts(
-    (cluster, catalog): (&Cluster, &Catalog),
-    placement: &Placement,
-    facts: &BTreeMap<HostName, HostFacts>,
-    (service, arch): &PackageKey,
-) -> Result<HostPlatform, Problem> {
-    if !uses_wheels(catalog, &cluster.services[service]) {
-        return Ok(HostPlatform::from(*arch));
-    }
-    let mut first: Option<(&HostName, HostPlatform)> = None;
-    for (host, facts) in facts.iter().filter(|(_, facts)| facts.arch == *arch) {
-        if !packages_needed_on(host, cluster, catalog, placement).contains(service) {
-            continue;
-        }
-        let platform = host_platform(facts);
-        let (first_host, first_platform) = first.get_or_insert((host, platform.clone()));
-        if *first_platform != platform {
-            let cause = format!(
-                "{service} needs one version of Python on all its {arch} hosts, but {first_host} has {} and {host} has {}",
-                first_platform.python_version, platform.python_version
-            );
-            return Err(Problem::new(ErrorCode::WrongArchitecture, cause)
-                .with_help("place it on hosts with the same release of Linux"));
-        }
-    }
-    Ok(first.map_or_else(|| HostPlatform::from(*arch), |(_, platform)| platform))
 }
 
 /// Returns a name for a package in a host's store, with a number if a damaged one has the name already.
@@ -481,7 +459,7 @@ pub fn missing_packages(
                 .get(&service)
                 .is_some_and(|s| s.package.is_some());
             if tree.is_some_and(|tree| tree.missing.is_some()) || own_services {
-                keys.insert((service, facts.arch));
+                keys.extend(wanted.map(|wanted| package_key(catalog, wanted, facts)));
             }
         }
     }

@@ -20,6 +20,7 @@ use crate::current_instances::valid_records;
 use crate::desired::DesiredFile;
 use crate::finalization::{finalization_spec, versions_not_finalized};
 use crate::heaps::HeapSizes;
+use crate::host_releases::release_change_warnings;
 use crate::host_replacement;
 use crate::initialized_data::InitializedData;
 use crate::job_planner::{job_start_waves, job_stop_waves};
@@ -171,6 +172,7 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
         input.facts,
     ));
     warnings.extend(unlisted_topic_warnings(input));
+    warnings.extend(release_change_warnings(input));
     let mut left = versions::finalization_pending_notes(then);
     left.extend(migrations::migration_pending_notes(input));
     left.extend(pending_security_notes(&last.security));

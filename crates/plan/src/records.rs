@@ -234,6 +234,9 @@ pub(super) fn new_records(
             placement: Arc::clone(&placed),
             numbers: placement.numbers.clone(),
             versions: versions.clone(),
+            release: (input.facts.get(host))
+                .map(|facts| facts.release.clone())
+                .unwrap_or_default(),
             finalized: finalized.clone(),
             fixed: Arc::clone(&fixed),
             security: security.clone(),

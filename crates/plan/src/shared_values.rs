@@ -11,7 +11,7 @@ use sdtd_catalog::hook_environment::members_variable;
 use sdtd_catalog::template_values::{
     BackendValues, EndpointValues, MemberList, MemberValues, OtherServiceValues, SharedValue,
 };
-use sdtd_inventory::{Host, PlacedEndpoint};
+use sdtd_inventory::{Host, PlacedEndpoint, Service};
 use sdtd_model::id::{InstanceId, RoleName, ServiceName};
 use sdtd_plan_model::{InstanceView, RoleRef};
 
@@ -164,11 +164,16 @@ impl RenderContext<'_> {
         values.collect()
     }
 
-    /// Returns the template values of all services by name (`services`), including the own one, as seen on a host.
-    pub(super) fn other_services(&self, host: &Host) -> BTreeMap<String, OtherServiceValues> {
+    /// Returns the template values of all services by name (`services`), including the own one, as a service sees them on a host.
+    pub(super) fn other_services(
+        &self,
+        seen_by: &Service,
+        host: &Host,
+    ) -> BTreeMap<String, OtherServiceValues> {
         let mut services = BTreeMap::new();
         for name in self.cluster.services.keys() {
-            if let Some(service) = self.other_service(name, host) {
+            let actual = seen_by.stand_ins.get(name).unwrap_or(name);
+            if let Some(service) = self.other_service(actual, host) {
                 services.insert(name.to_string(), service);
             }
         }

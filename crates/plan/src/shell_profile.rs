@@ -86,14 +86,15 @@ impl RenderContext<'_> {
         let link_of_service = |service: &ServiceName| {
             packages::package_link(self.catalog, service, paths).unwrap_or_default()
         };
+        let service = self.cluster.services.get(name);
         // Links, not trees: a tool must go on working when its Java is replaced.
         let installed = self.cluster.services.keys().map(|other| {
+            let stand_in = service.and_then(|service| service.stand_ins.get(other));
             let package = InstalledPackage {
-                home: link_of_service(other),
+                home: link_of_service(stand_in.unwrap_or(other)),
             };
             (other.to_string(), package)
         });
-        let service = self.cluster.services.get(name);
         let release = service.map(|s| self.catalog.release_values(&s.name, &s.version));
         let values = Value::from(Serde(ToolTemplateValues {
             paths: ToolPaths {

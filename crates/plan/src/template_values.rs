@@ -46,7 +46,7 @@ impl RenderContext<'_> {
             members: self.role_members(&RoleRef::of_instance(&member.id)),
             leaving: self.leaving_members(service_context),
             endpoints: self.balanced_endpoints(),
-            services: self.other_services(host),
+            services: self.other_services(service, host),
         };
         let present = Value::from(Serde(&values));
         if !service_context.folder.has_earlier_keys {

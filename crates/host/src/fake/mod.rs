@@ -233,6 +233,7 @@ impl FakeHost {
                 .or(CpuArchitecture::current())
                 .unwrap_or(CpuArchitecture::X86_64),
             os: "Fake Linux".to_owned(),
+            release: String::new(),
             memory_mb: state.memory_mb,
             cpus: 4,
             time: state.time,

@@ -5,6 +5,7 @@
 pub mod certificate_validity;
 mod clocks_and_copies;
 mod connections;
+mod distribution_packages;
 mod exposed_secrets;
 mod foreign_things;
 mod marked_blocks;
@@ -18,6 +19,7 @@ pub use connections::{
     ConnectionFailure, RequiredConnection, connection_checks, missing_perl_check,
     required_connections,
 };
+pub use distribution_packages::{MissingAptPackages, apt_package_check, missing_apt_packages};
 pub use foreign_things::OWNERSHIP;
 pub use marked_blocks::damaged_block_checks;
 use serde::Serialize;

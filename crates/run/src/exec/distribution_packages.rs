@@ -94,7 +94,7 @@ impl Executor {
 /// Returns the problem of an apt package that neither the host nor this machine can download.
 fn not_available_problem(refused: Problem, why: &str) -> Problem {
     let cause = format!("{}; this machine can't get it either: {why}", refused.cause);
-    let help = "choose another `source:` for the service, or name a file of your own as `package:`";
+    let help = "run the same command again when the host or this machine reaches its mirrors; `sdtd check` tests that";
     Problem::new(ErrorCode::PackageNotFound, cause)
         .with_log(refused.log)
         .with_help(help)

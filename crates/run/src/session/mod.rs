@@ -1,5 +1,6 @@
 //! A session with a cluster's hosts: connects, collects facts, makes the plan for a request, and executes it.
 
+mod apt_availability;
 mod connect;
 pub mod connections;
 mod data_moves;
@@ -62,7 +63,7 @@ use sdtd_packages::PackageCache;
 use sdtd_plan::cluster_view::cluster_view;
 use sdtd_plan::facts_requests;
 use sdtd_plan::host_paths::HostPaths;
-use sdtd_plan::kept_versions::keep_recorded_versions;
+use sdtd_plan::host_releases::choose_versions;
 use sdtd_plan::ownership::derive_missing_ledgers;
 use sdtd_plan::placement::Placement;
 use sdtd_plan::secret_settings::secrets_to_mask;
@@ -126,8 +127,10 @@ impl Session {
     ///
     /// It also adds kept versions, removed apps, host replacements and the security state. The errors are only those of listed hosts.
     pub async fn fetch_reachable_facts(&mut self) -> (Facts, Vec<(HostName, HostError)>) {
-        let (mut facts, mut failed) = self.fetch_facts_of(|_| true).await;
-        let has_other_versions = keep_recorded_versions(&mut self.cluster, &self.catalog, &facts);
+        let asked = facts_requests::facts_requests(&self.cluster, &self.catalog);
+        let (mut facts, mut failed) = self.send_facts_requests(asked.clone()).await;
+        let has_other_versions = choose_versions(&mut self.cluster, &self.catalog, &facts)
+            && !self.has_asked_enough(asked);
         if self.add_removed_apps(&facts) || has_other_versions {
             (facts, failed) = self.without_events().fetch_facts_of(|_| true).await;
         }
@@ -151,6 +154,15 @@ impl Session {
         failed.extend(self.missing.iter().cloned());
         failed.sort_by(|a, b| a.0.cmp(&b.0));
         (facts, failed)
+    }
+
+    /// Whether these requests cover all that the cluster's present services need.
+    fn has_asked_enough(&self, asked: migration_facts::FactsRequests) -> bool {
+        let mut all = asked.clone();
+        for (host, request) in facts_requests::facts_requests(&self.cluster, &self.catalog) {
+            all.entry(host).or_default().merge(request);
+        }
+        all == asked
     }
 
     /// Collects the facts of the selected hosts, and returns them with the errors of the hosts that failed.

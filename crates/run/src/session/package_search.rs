@@ -176,17 +176,15 @@ impl Session {
     pub(super) async fn find_packages(
         &self,
         keys: BTreeSet<PackageKey>,
-        facts: &Facts,
         package_policy: PackagePolicy,
     ) -> Result<Vec<(PackageKey, FoundPackage)>, CommandFailure> {
         let opened = open_user_packages(&self.package_cache, &self.events).await;
         opened.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
-        let placement = self.planned_placement(facts);
         let mut tasks = JoinSet::new();
         for key in keys {
-            let request = self.package_request(&key, &placement, facts)?;
+            let request = self.package_request(&key)?;
             let apt_packages =
-                packages::apt_packages(&self.catalog, &self.cluster.services[&key.0], key.1);
+                packages::apt_packages(&self.catalog, &self.cluster.services[&key.0], key.1.arch);
             let (package_cache, events) = (Arc::clone(&self.package_cache), self.events.clone());
             tasks.spawn(async move {
                 let found = find_package(
@@ -218,18 +216,10 @@ impl Session {
         }
     }
 
-    /// Returns the request by which a service's package is searched for; fails if no single one fits all its hosts.
-    fn package_request(
-        &self,
-        key: &PackageKey,
-        placement: &Placement,
-        facts: &Facts,
-    ) -> Result<PackageRequest, CommandFailure> {
-        let definitions = (&self.cluster, &self.catalog);
-        let platform = packages::common_platform_of_hosts(definitions, placement, facts, key)
-            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+    /// Returns the request by which a service's package is searched for.
+    fn package_request(&self, key: &PackageKey) -> Result<PackageRequest, CommandFailure> {
         let wanted = &self.cluster.services[&key.0];
-        packages::package_request(&self.catalog, wanted, platform).map_err(|e| {
+        packages::package_request(&self.catalog, wanted, key.1.clone()).map_err(|e| {
             CommandFailure::from_cause(FailureKind::Usage, ErrorCode::CatalogInvalid, e.to_string())
         })
     }

@@ -41,7 +41,7 @@ impl Session {
         let placement = self.planned_placement(facts);
         let there = packages::packages_on_hosts(&self.cluster, &self.catalog, &placement, facts);
         let keys = there.iter().map(|(_, key, _)| key.clone()).collect();
-        let archives = self.local_archives(keys, facts, package_policy).await?;
+        let archives = self.local_archives(keys, package_policy).await?;
         let mut tasks = JoinSet::new();
         for (host, key, home) in there {
             let service = &self.cluster.services[&key.0];
@@ -104,11 +104,10 @@ impl Session {
     async fn local_archives(
         &self,
         keys: BTreeSet<PackageKey>,
-        facts: &Facts,
         package_policy: PackagePolicy,
     ) -> Result<BTreeMap<PackageKey, LocalArchive>, CommandFailure> {
         let mut archives = BTreeMap::new();
-        for (key, found) in self.find_packages(keys, facts, package_policy).await? {
+        for (key, found) in self.find_packages(keys, package_policy).await? {
             let FoundPackage::File(artifact) = found else {
                 continue;
             };

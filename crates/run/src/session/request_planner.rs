@@ -339,11 +339,17 @@ impl<'s> RequestPlanner<'s> {
         }
         if !needed.is_empty() {
             session.events.emit_phase("packages");
-            for (key, found) in session.find_packages(needed, facts, package_policy).await? {
+            for (key, found) in session.find_packages(needed, package_policy).await? {
                 if let FoundPackage::File(artifact) = &found {
                     files.insert(artifact.sha256.clone(), artifact.path.clone());
                 }
                 offers.insert(key, found.into_offer());
+            }
+
+            let checks = session.check_apt_packages(self.input(), &offers).await;
+            let unavailable = problems_with_verdict(&checks, CheckVerdict::Fail);
+            if !unavailable.is_empty() {
+                return Err(plan_failure(PlanError::Blocked(unavailable)));
             }
         }
         session

@@ -1,0 +1,112 @@
+//! Checks that hosts can get the packages of their Linux distribution that a plan installs.
+
+use std::collections::BTreeMap;
+
+use sdtd_inventory::HostConnection;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::id::{HostName, ServiceName};
+
+use crate::packages::{MissingPackage, PackageOffers};
+use crate::plan_input::PlanInput;
+use crate::planning_context::{package_trees, planned_placement};
+
+use super::HostCheck;
+
+/// The names of the apt packages that a host lacks, by the service that needs them.
+pub type MissingAptPackages = BTreeMap<ServiceName, Vec<String>>;
+
+/// Returns the apt packages that each host has to install.
+///
+/// A service that has other sources too is only included if `offers` chose the distribution.
+#[must_use]
+pub fn missing_apt_packages(
+    input: PlanInput<'_>,
+    offers: &PackageOffers,
+) -> BTreeMap<HostName, MissingAptPackages> {
+    let input = PlanInput {
+        packages: offers,
+        ..input
+    };
+    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+
+    let mut missing: BTreeMap<HostName, MissingAptPackages> = BTreeMap::new();
+    for ((host, service), package) in package_trees(input, &placement) {
+        if let Some(MissingPackage::Distribution(names)) = package.missing
+            && input.cluster.is_listed(&host)
+        {
+            missing.entry(host).or_default().insert(service, names);
+        }
+    }
+    missing
+}
+
+/// Judges whether a host can get its apt packages. `answer` has the reason if it can't.
+#[must_use]
+pub fn apt_package_check(
+    input: PlanInput<'_>,
+    host: &HostName,
+    missing: &MissingAptPackages,
+    answer: Result<(), String>,
+) -> HostCheck {
+    let Err(why) = answer else {
+        let found = format!("it can install {}", list_packages(missing.values()));
+        return HostCheck::pass("packages", host, found);
+    };
+
+    // apt-get names the packages that it does not know. Any other reason concerns all of them.
+    let is_named = |name: &String| why.split([' ', '\'', ';']).any(|word| word == name);
+    let mut concerned = missing.clone();
+    if missing.values().flatten().any(is_named) {
+        concerned.retain(|_, names| names.iter().any(is_named));
+    }
+
+    let services = Vec::from_iter(concerned.keys().map(ServiceName::as_str)).join(", ");
+    let found = format!("it can't get the packages of {services}: {why}");
+    let help = concerned
+        .keys()
+        .find_map(|service| suggest_other_release(input, host, service))
+        .unwrap_or_else(|| suggest_installation(input, host, &concerned));
+    HostCheck::pass("packages", host, found).fail(ErrorCode::PackageNotFound, help)
+}
+
+/// Says which version of a service the host's release has, if that is not the wanted one.
+fn suggest_other_release(
+    input: PlanInput<'_>,
+    host: &HostName,
+    service: &ServiceName,
+) -> Option<String> {
+    let release = &input.facts.get(host)?.release;
+    let descriptor = &input.catalog.service_folder(service)?.descriptor;
+    let wanted = &input.cluster.services.get(service)?.version;
+    let available = descriptor.version_in_release(release)?;
+    let releases = &descriptor.versions.get(wanted)?.releases;
+
+    (available != wanted && !releases.contains(release)).then(|| {
+        format!(
+            "{release} has {service} {available}, not {wanted}, and all hosts of a service need the same version: \
+             place it on hosts with {}, or write `version: {available}` if it has not been deployed yet",
+            releases.join(" or ")
+        )
+    })
+}
+
+fn suggest_installation(
+    input: PlanInput<'_>,
+    host: &HostName,
+    missing: &MissingAptPackages,
+) -> String {
+    let command = format!(
+        "`sudo apt-get install --no-install-recommends {}`",
+        list_packages(missing.values())
+    );
+    match input.cluster.hosts[host].connection {
+        HostConnection::Local { .. } => format!("install them on this machine first: {command}"),
+        HostConnection::Ssh { .. } => format!(
+            "either the host or this machine must reach a mirror that has them; {command} on the host shows what is wrong"
+        ),
+    }
+}
+
+fn list_packages<'a>(names: impl Iterator<Item = &'a Vec<String>>) -> String {
+    Vec::from_iter(names.flatten().map(String::as_str)).join(" ")
+}

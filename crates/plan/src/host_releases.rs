@@ -1,0 +1,111 @@
+//! What follows from the hosts' release of Linux, such as Debian 13 (`trixie`).
+//!
+//! 1. A new service whose versions name `releases` gets the version that its hosts have.
+//! 2. If they have different ones, it gets the oldest. The preflight checks refuse that if it has
+//!    no other source than the distribution.
+//! 3. Each host's record has its release, so that the plan after an upgrade of the host can say
+//!    which packages changed with it. sdtd itself never upgrades a package of the distribution.
+
+use sdtd_catalog::Catalog;
+use sdtd_catalog::release_line::version_numbers;
+use sdtd_facts::Facts;
+use sdtd_inventory::{Cluster, VersionChoice, assign_stand_ins};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::ServiceName;
+
+use crate::host_paths::HostPaths;
+use crate::kept_versions::keep_recorded_versions;
+use crate::packages::{apt_packages, package_link, packages_needed_on};
+use crate::plan_input::PlanInput;
+use crate::planning_context::planned_placement;
+
+/// Settles the versions that the inventory leaves open: the recorded ones, else those of the hosts'
+/// release. Then it adds the older packages that these versions need.
+///
+/// Returns whether the services changed; the facts may then lack some of their files.
+pub fn choose_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) -> bool {
+    let before = cluster.services.clone();
+    take_versions_of_releases(cluster, catalog, facts);
+    keep_recorded_versions(cluster, catalog, facts);
+    // Reading the inventory has reported the limits that can't be met.
+    assign_stand_ins(&mut cluster.services, catalog);
+    cluster.services != before
+}
+
+/// Gives the version of their hosts' release to services for which neither the inventory nor a
+/// record has one.
+fn take_versions_of_releases(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) {
+    let is_recorded = |name: &ServiceName| {
+        let mut records = facts.values().filter_map(|host| host.record.as_ref());
+        records.any(|record| record.versions.contains_key(name.as_str()))
+    };
+    let open: Vec<_> = catalog
+        .folders_of(cluster.services.keys())
+        .into_iter()
+        .filter(|(name, folder)| {
+            let mut versions = folder.descriptor.versions.values();
+            versions.any(|version| !version.releases.is_empty())
+                && cluster.services[*name].version_choice == VersionChoice::Unstated
+                && !is_recorded(name)
+        })
+        .collect();
+    if open.is_empty() {
+        return;
+    }
+
+    let placement = planned_placement(cluster, catalog, facts);
+    for (name, folder) in open {
+        let oldest = facts
+            .iter()
+            .filter(|(host, _)| {
+                // Also the hosts of services that get another version of it for now.
+                let mut services = placement.instances_on(host).map(|id| &id.service);
+                services.any(|service| cluster.services[service].needs.contains(name))
+                    || packages_needed_on(host, cluster, catalog, &placement).contains(name)
+            })
+            .filter_map(|(_, host)| folder.descriptor.version_in_release(&host.release))
+            .min_by_key(|version| version_numbers(version));
+        if let Some(version) = oldest {
+            version.clone_into(&mut cluster.services[name].version);
+        }
+    }
+}
+
+/// Warns of each host whose release has changed since the last deploy, if services run from
+/// packages of its distribution.
+pub(super) fn release_change_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut warnings = Vec::new();
+    for (name, host) in input.cluster.listed_hosts() {
+        let Some(facts) = input.facts.get(name) else {
+            continue;
+        };
+        let before = facts.record.as_ref().map_or("", |record| &record.release);
+        if before.is_empty() || before == facts.release {
+            continue;
+        }
+
+        let paths = HostPaths::new(input.cluster, host);
+        let mut services = Vec::new();
+        for service in input.cluster.services.values() {
+            let link = package_link(input.catalog, &service.name, &paths);
+            let home = link.and_then(|link| facts.links.get(&link));
+            let apt = apt_packages(input.catalog, service, facts.arch);
+            if apt.is_some_and(|apt| Some(&apt.home) == home) {
+                services.push(service.name.as_str());
+            }
+        }
+        if services.is_empty() {
+            continue;
+        }
+
+        let cause = format!(
+            "{name} has changed from {before} to {}, and with it the packages of {}",
+            facts.release,
+            services.join(", ")
+        );
+        let help = "`sdtd status` shows the versions that run. Packages with a version in their name stay as they are: don't let `apt autoremove` take them";
+        warnings.push(Problem::new(ErrorCode::VersionChanged, cause).with_help(help));
+    }
+    warnings
+}

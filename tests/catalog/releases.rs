@@ -1,0 +1,217 @@
+//! What follows from the hosts' release of Linux: the versions of services, and a second Java.
+
+use std::collections::BTreeMap;
+
+use sdtd_catalog::Catalog;
+use sdtd_facts::{Facts, FileFact};
+use sdtd_inventory::Cluster;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_plan::host_releases::choose_versions;
+use sdtd_plan::{PlanInput, check, plan_of_facts};
+use sdtd_plan_model::{Plan, Step};
+
+use crate::support::plans::{bare, catalog, cluster};
+
+/// A cluster on the hosts `a`, `b` and `c`.
+struct Hosts {
+    cluster: Cluster,
+    catalog: Catalog,
+    facts: Facts,
+}
+
+impl Hosts {
+    fn new(releases: [&str; 3], services: &str) -> Self {
+        let catalog = catalog();
+        let mut cluster = read_services(services, &catalog);
+        let mut facts = Facts::new();
+        for (name, release) in cluster.hosts.keys().zip(releases) {
+            facts
+                .entry(name.clone())
+                .or_insert(bare(name, 8192))
+                .release = release.to_owned();
+        }
+        choose_versions(&mut cluster, &catalog, &facts);
+        Self {
+            cluster,
+            catalog,
+            facts,
+        }
+    }
+
+    fn version_of(&self, service: &str) -> &str {
+        &self.cluster.services[service].version
+    }
+
+    fn plan(&self) -> Plan {
+        plan_of_facts(&self.cluster, &self.catalog, &self.facts).unwrap()
+    }
+
+    /// Returns the steps of a first deploy on one host.
+    fn steps_on(&self, host: &str) -> Vec<Step> {
+        let batches = self.plan().waves.into_iter().flat_map(|wave| wave.batches);
+        batches
+            .filter(|batch| batch.host.as_str() == host)
+            .flat_map(|batch| batch.steps)
+            .collect()
+    }
+
+    fn links_on(&self, host: &str) -> BTreeMap<String, String> {
+        let steps = self.steps_on(host).into_iter();
+        steps
+            .filter_map(|step| match step {
+                Step::Link { path, to, .. } => Some((path, to)),
+                _ => None,
+            })
+            .collect()
+    }
+
+    /// Returns the text that a file of a host has after a first deploy.
+    fn file_on(&self, host: &str, name: &str) -> String {
+        let mut steps = self.steps_on(host).into_iter().rev();
+        let text = steps.find_map(|step| match step {
+            Step::File { path, after, .. } if path.ends_with(name) => Some(after),
+            _ => None,
+        });
+        text.unwrap()
+    }
+
+    /// Gives the hosts the records, secrets and links of a first deploy, then upgrades all to Debian 13.
+    fn deploy_and_upgrade_hosts(&mut self, services: &str) {
+        let mut facts = self.facts.clone();
+        for (name, host) in &mut facts {
+            let record = self.file_on(name.as_str(), "record.json");
+            host.record = Some(serde_json::from_str(&record).unwrap());
+            for step in self.steps_on(name.as_str()) {
+                if let Step::File { path, after, .. } = step
+                    && path.ends_with("secrets.json")
+                {
+                    let (mode, owner) = ("0600".to_owned(), "root".to_owned());
+                    host.files.insert(
+                        path,
+                        FileFact {
+                            text: after,
+                            mode,
+                            owner,
+                        },
+                    );
+                }
+            }
+            host.links = self.links_on(name.as_str());
+            host.release = "trixie".to_owned();
+        }
+        self.facts = facts;
+        self.cluster = read_services(services, &self.catalog);
+        choose_versions(&mut self.cluster, &self.catalog, &self.facts);
+    }
+}
+
+fn read_services(services: &str, catalog: &Catalog) -> Cluster {
+    let hosts = "hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }";
+    cluster(
+        &format!("cluster: c\n{hosts}\nservices: {{ {services} }}\n"),
+        catalog,
+    )
+}
+
+const DATABASE: &str = "zookeeper: { servers: 3 }, postgresql: { servers: [a, b] }";
+
+#[test]
+fn a_new_service_gets_the_version_that_its_own_hosts_have() {
+    for (releases, postgresql, java) in [
+        (["trixie", "trixie", "trixie"], "17", "21"),
+        (["bookworm", "bookworm", "bookworm"], "15", "17"),
+        (["noble", "noble", "noble"], "16", "21"),
+        (["trixie", "trixie", "bookworm"], "17", "17"),
+        (["trixie", "bookworm", "trixie"], "15", "17"),
+        (["unknown", "", "unknown"], "17", "21"),
+    ] {
+        let hosts = Hosts::new(releases, DATABASE);
+        let versions = (hosts.version_of("postgresql"), hosts.version_of("java"));
+        assert_eq!(versions, (postgresql, java), "{releases:?}");
+    }
+
+    let named = Hosts::new(
+        ["trixie"; 3],
+        &format!("java: {{ version: 17 }}, {DATABASE}"),
+    );
+    assert_eq!(named.version_of("java"), "17");
+}
+
+#[test]
+fn an_upgrade_of_the_hosts_changes_no_version_and_is_reported() {
+    let services = format!("{DATABASE}, haproxy: {{ on: [a] }}");
+    let mut hosts = Hosts::new(["bookworm"; 3], &services);
+    hosts.deploy_and_upgrade_hosts(&services);
+
+    assert_eq!(hosts.version_of("postgresql"), "15");
+    assert_eq!(hosts.version_of("java"), "17");
+    let warnings = hosts.plan().warnings;
+    let changed: Vec<&str> = warnings
+        .iter()
+        .filter(|warning| warning.code == Some(ErrorCode::VersionChanged))
+        .map(|warning| warning.cause.as_str())
+        .collect();
+    assert_eq!(
+        changed,
+        [
+            "a has changed from bookworm to trixie, and with it the packages of postgresql, haproxy",
+            "b has changed from bookworm to trixie, and with it the packages of postgresql",
+        ]
+    );
+}
+
+#[test]
+fn a_host_whose_release_lacks_the_version_is_told_where_the_service_can_run() {
+    let hosts = Hosts::new(["trixie", "bookworm", "trixie"], DATABASE);
+    let input = PlanInput::of_facts(&hosts.cluster, &hosts.catalog, &hosts.facts);
+    let missing = check::missing_apt_packages(input, input.packages);
+    let (host, packages) = missing.first_key_value().unwrap();
+
+    let answer = Err("Unable to locate package postgresql-15".to_owned());
+    let help = check::apt_package_check(input, host, packages, answer).help;
+    let advice =
+        "trixie has postgresql 17, not 15, and all hosts of a service need the same version";
+    assert!(help.as_ref().unwrap().starts_with(advice), "{help:?}");
+}
+
+const TWO_JAVAS: &str = "zookeeper: { servers: [a, b, c] }, cassandra: { servers: [a] }";
+
+#[test]
+fn a_service_that_needs_an_older_java_gets_it_beside_the_newer_one() {
+    let hosts = Hosts::new(["trixie"; 3], TWO_JAVAS);
+
+    let links = hosts.links_on("a");
+    let (new, old) = (&links["/opt/java"], &links["/opt/java17"]);
+    assert!(
+        new.contains("/java-21-") && old.contains("/java17-17-"),
+        "{links:?}"
+    );
+    assert!(hosts.file_on("a", "zookeeper-server.service").contains(new));
+    assert!(hosts.file_on("a", "cassandra-server.service").contains(old));
+    assert!(!hosts.file_on("a", "nodetool.sh").contains(new));
+    assert!(!hosts.links_on("b").contains_key("/opt/java17"));
+
+    let alone = Hosts::new(["trixie"; 3], "cassandra: {}");
+    assert!(!alone.links_on("a").contains_key("/opt/java"));
+}
+
+#[test]
+fn a_cluster_that_has_the_older_java_gets_no_second_one() {
+    let mut hosts = Hosts::new(["bookworm"; 3], TWO_JAVAS);
+    assert!(!hosts.cluster.services.contains_key("java17"));
+
+    hosts.deploy_and_upgrade_hosts(TWO_JAVAS);
+    assert!(!hosts.cluster.services.contains_key("java17"));
+}
+
+#[test]
+fn the_second_java_has_the_sources_of_the_first() {
+    let catalog = catalog();
+    let [first, second] = ["java", "java17"].map(|name| {
+        let folder = catalog.service_folder(&name.parse().unwrap()).unwrap();
+        let package = folder.descriptor.package.as_ref().unwrap();
+        let values = &folder.descriptor.versions["17"].values;
+        serde_json::json!([package.sources, package.file_names, values])
+    });
+    assert_eq!(first, second);
+}
