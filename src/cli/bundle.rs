@@ -15,7 +15,7 @@ use sdtd_model::id::CpuArchitecture;
 use sdtd_packages::bundle::{WrittenBundle, write_bundle};
 use sdtd_packages::wheels::{HostPlatform, USUAL_PYTHON};
 use sdtd_packages::{PackageCache, PackageError, PackageRequest};
-use sdtd_plan::{packages, planning_context};
+use sdtd_plan::{packages, packages_in_use, planning_context};
 use sdtd_run::session::fetch_packages;
 
 use crate::report::{count_noun, format_bytes};
@@ -138,13 +138,15 @@ fn package_requests(
                 arch,
                 python_version: python_version.to_owned(),
             };
-            let request = packages::package_request(catalog, wanted, platform).map_err(|e| {
-                CommandFailure::from_cause(
-                    FailureKind::Usage,
-                    ErrorCode::CatalogInvalid,
-                    e.to_string(),
-                )
-            })?;
+            let mut request =
+                packages::package_request(catalog, wanted, platform).map_err(|e| {
+                    CommandFailure::from_cause(
+                        FailureKind::Usage,
+                        ErrorCode::CatalogInvalid,
+                        e.to_string(),
+                    )
+                })?;
+            packages_in_use::remove_incomplete_sources(&mut request, cluster);
             if request.sources.is_empty() && request.given.is_none() {
                 problems.push(only_in_distribution_problem(&request));
             } else {

@@ -74,11 +74,13 @@ async fn check_hosts(
     let checks = planner::host_checks(input).map_err(plan_failure);
     let connections = run.session.check_connections(input, |_| true).await;
     let certificates = run.session.check_certificates(&facts);
+    let tools = run.session.check_local_tools(input).await;
     let cluster = run.session.cluster.name.to_string();
     run.close().await;
     let mut checks = checks?;
     checks.extend(connections?);
     checks.extend(certificates);
+    checks.extend(tools?);
     let verdict = checks.iter().map(|check| check.verdict).max();
     let document = CheckDocument {
         v: SCHEMA,

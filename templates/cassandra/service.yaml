@@ -5,12 +5,13 @@ versions:
   "5.0.9": { requires: { java: "11" }, values: { jamm: "0.4.0" } }
 package:
   link: /opt/cassandra
+  checksums: packages/checksums.txt
   file_names: ["apache-cassandra-{{ version }}-bin.tar.gz"]
   sources:
+    - maven: { lock: "packages/{{ version }}.lock", into: lib }
     - archive:
         url: "https://archive.apache.org/dist/cassandra/{{ version }}/apache-cassandra-{{ version }}-bin.tar.gz"
         sums: "https://archive.apache.org/dist/cassandra/{{ version }}/apache-cassandra-{{ version }}-bin.tar.gz.sha512"
-    - maven: { lock: "packages/{{ version }}.lock", into: lib }
 config:
   known_keys: config.txt
   reserved:

@@ -7,8 +7,29 @@ versions:
   "2.2.1": { no_upgrade_from: { "2.3.0": Flink does not promise to read the savepoints of a later version } }
 package:
   link: /opt/flink
-  # Upstream's archive has neither the client of HDFS nor the connector for Kafka.
-  sources: [{ maven: { lock: "packages/{{ version }}.lock", into: lib } }]
+  checksums: packages/checksums.txt
+  sources:
+    - maven: { lock: "packages/{{ version }}.lock", into: lib }
+    - archives:
+        # It is published in Maven repositories only.
+        lacks: { kafka: the connector for Kafka }
+        parts:
+          - url: "https://archive.apache.org/dist/flink/flink-{{ version }}/flink-{{ version }}-bin-scala_2.12.tgz"
+            sums: "https://archive.apache.org/dist/flink/flink-{{ version }}/flink-{{ version }}-bin-scala_2.12.tgz.sha512"
+            take: ["lib/*.jar"]
+            into: lib
+          # The client of HDFS. With the default version of `hdfs` this archive is downloaded anyway.
+          - url: "https://archive.apache.org/dist/hadoop/common/hadoop-3.4.3/hadoop-3.4.3.tar.gz"
+            sums: "https://archive.apache.org/dist/hadoop/common/hadoop-3.4.3/hadoop-3.4.3.tar.gz.sha512"
+            take:
+              - share/hadoop/client/hadoop-client-api-*.jar
+              - share/hadoop/client/hadoop-client-runtime-*.jar
+              - share/hadoop/common/lib/commons-logging-*.jar
+            into: lib
+          # The smallest archive with the locked Java compiler, which is ecj 3.33.0 under another name.
+          - url: "https://archive.apache.org/dist/tomcat/tomcat-10/v10.1.48/bin/apache-tomcat-10.1.48.tar.gz"
+            take: [lib/ecj-4.27.jar]
+            into: lib
 config:
   known_keys: config.txt
   reserved:

@@ -5,12 +5,18 @@ versions:
   "2.5.10": {}
 package:
   link: /opt/hbase
+  checksums: packages/checksums.txt
   file_names: ["hbase-{{ version }}-hadoop3-bin.tar.gz"]
   sources:
-    - archive:
-        url: "https://archive.apache.org/dist/hbase/{{ version }}/hbase-{{ version }}-hadoop3-bin.tar.gz"
-        sums: "https://archive.apache.org/dist/hbase/{{ version }}/hbase-{{ version }}-hadoop3-bin.tar.gz.sha512"
     - maven: { lock: "packages/{{ version }}.lock", into: lib }
+    - archives:
+        parts:
+          - url: "https://archive.apache.org/dist/hbase/{{ version }}/hbase-{{ version }}-hadoop3-bin.tar.gz"
+            sums: "https://archive.apache.org/dist/hbase/{{ version }}/hbase-{{ version }}-hadoop3-bin.tar.gz.sha512"
+          # The smallest archive with the locked Java compiler, which is ecj 3.33.0 under another name.
+          - url: "https://archive.apache.org/dist/tomcat/tomcat-10/v10.1.48/bin/apache-tomcat-10.1.48.tar.gz"
+            take: [lib/ecj-4.27.jar]
+            into: lib
 config:
   known_keys: config.txt
   reserved:

@@ -5,12 +5,13 @@ versions:
   "3.3.6": {}
 package:
   link: /opt/hadoop
+  checksums: packages/checksums.txt
   file_names: ["hadoop-{{ version }}.tar.gz"]
   sources:
+    - maven: { lock: "packages/{{ version }}.lock", into: lib }
     - archive:
         url: "https://archive.apache.org/dist/hadoop/common/hadoop-{{ version }}/hadoop-{{ version }}.tar.gz"
         sums: "https://archive.apache.org/dist/hadoop/common/hadoop-{{ version }}/hadoop-{{ version }}.tar.gz.sha512"
-    - maven: { lock: "packages/{{ version }}.lock", into: lib }
 config:
   known_keys: config.txt
   reserved:

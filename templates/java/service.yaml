@@ -1,11 +1,12 @@
 title: Java runtime
 user: root
 versions:
-  "17": { upgrade_from: ["11", "21"], values: { release: "17.0.15_6", tag: "17.0.15%2B6" } }
-  "21": { upgrade_from: ["11", "17"], values: { release: "21.0.7_6", tag: "21.0.7%2B6" } }
-  "11": { upgrade_from: ["17", "21"], values: { release: "11.0.27_6", tag: "11.0.27%2B6" } }
+  "17": { upgrade_from: ["11", "21"], values: { release: "17.0.21.1_2", tag: "17.0.21.1%2B2" } }
+  "21": { upgrade_from: ["11", "17"], values: { release: "21.0.13.1_2", tag: "21.0.13.1%2B2" } }
+  "11": { upgrade_from: ["17", "21"], values: { release: "11.0.33_10", tag: "11.0.33%2B10" } }
 package:
   link: /opt/java
+  checksums: packages/checksums.txt
   file_names:
     - "OpenJDK{{ version }}U-jre_{{ arch.short }}_linux_*.tar.gz"
     - "OpenJDK{{ version }}U-jdk_{{ arch.short }}_linux_*.tar.gz"

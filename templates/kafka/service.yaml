@@ -55,12 +55,13 @@ finalize:
   - { when: { mode: kraft }, raises: { action: kafka/features, features: features, text: its feature levels } }
 package:
   link: /opt/kafka
+  checksums: packages/checksums.txt
   file_names: ["kafka_2.13-{{ version }}.tgz", "kafka_2.12-{{ version }}.tgz"]
   sources:
+    - maven: { lock: "packages/{{ version }}.lock", into: libs }
     - archive:
         url: "https://archive.apache.org/dist/kafka/{{ version }}/kafka_2.13-{{ version }}.tgz"
         sums: "https://archive.apache.org/dist/kafka/{{ version }}/kafka_2.13-{{ version }}.tgz.sha512"
-    - maven: { lock: "packages/{{ version }}.lock", into: libs }
 config:
   known_keys: config.txt
   reserved:

@@ -6,4 +6,12 @@ versions:
   "3.5.10": { values: { sha256: a1c89c22bd4ed5954441aa4bfc83227ba6a483a4b216785ee90d02e2a2b57017 } }
 package:
   link: /opt/pyspark
-  sources: [{ pip: { requirement: "pyspark=={{ version }}", sha256: "{{ release.sha256 }}", folder: lib } }]
+  checksums: packages/checksums.txt
+  sources:
+    - pip: { requirement: "pyspark=={{ version }}", sha256: "{{ release.sha256 }}", folder: lib }
+    - archives:
+        parts:
+          - url: "https://archive.apache.org/dist/spark/spark-{{ version }}/spark-{{ version }}-bin-hadoop3.tgz"
+            sums: "https://archive.apache.org/dist/spark/spark-{{ version }}/spark-{{ version }}-bin-hadoop3.tgz.sha512"
+            take: ["python/lib/*.zip"]
+            into: lib

@@ -14,8 +14,21 @@ versions:
     values: { scala: "2.12", py4j: 0.10.9.7 }
 package:
   link: /opt/spark
-  # Upstream's archive lacks the connector for Kafka.
-  sources: [{ maven: { lock: "packages/{{ version }}.lock", into: jars } }]
+  checksums: packages/checksums.txt
+  sources:
+    - maven: { lock: "packages/{{ version }}.lock", into: jars }
+    - archives:
+        # It is published in Maven repositories only.
+        lacks: { kafka: the connector for Kafka }
+        parts:
+          - url: "https://archive.apache.org/dist/spark/spark-{{ version }}/spark-{{ version }}-bin-hadoop3.tgz"
+            sums: "https://archive.apache.org/dist/spark/spark-{{ version }}/spark-{{ version }}-bin-hadoop3.tgz.sha512"
+            take: ["jars/*.jar"]
+            into: jars
+          # The smallest archive with the locked Java compiler, which is ecj 3.33.0 under another name.
+          - url: "https://archive.apache.org/dist/tomcat/tomcat-10/v10.1.48/bin/apache-tomcat-10.1.48.tar.gz"
+            take: [lib/ecj-4.27.jar]
+            into: jars
 config:
   known_keys: config.txt
   reserved:

@@ -13,6 +13,12 @@ package:
     - go:
         package: "github.com/influxdata/telegraf/cmd/telegraf@v{{ version }}"
         tags: [custom, inputs.kafka_consumer, parsers.json_v2, outputs.influxdb, outputs.health, serializers.influx]
+    - archives:
+        parts:
+          - url: "https://dl.influxdata.com/telegraf/releases/telegraf-{{ version }}_linux_{{ arch.debian }}.tar.gz"
+            sums: "https://dl.influxdata.com/telegraf/releases/telegraf-{{ version }}_linux_{{ arch.debian }}.tar.gz.DIGESTS"
+            take: [usr/bin/telegraf]
+            into: bin
 config:
   # Of its section `agent`.
   known_keys: config.txt

@@ -9,7 +9,7 @@ package:
     - archive:
         url: "https://archive.apache.org/dist/zeppelin/zeppelin-{{ version }}/zeppelin-{{ version }}-bin-all.tgz"
         sums: "https://archive.apache.org/dist/zeppelin/zeppelin-{{ version }}/zeppelin-{{ version }}-bin-all.tgz.sha512"
-    # Its REST interface and its notes; pages and interpreters are in the archive alone.
+    # Second, though locked: it has the REST interface and the notes, but neither pages nor interpreters.
     - maven: { lock: "packages/{{ version }}.lock", into: lib }
 config:
   known_keys: config.txt

@@ -7,12 +7,13 @@ versions:
   "3.6.2": { no_upgrade_from: { "3.8.4": upstream does not support going back to an older release line }, values: { log: log4j.properties } }
 package:
   link: /opt/zookeeper
+  checksums: packages/checksums.txt
   file_names: ["apache-zookeeper-{{ version }}-bin.tar.gz"]
   sources:
+    - maven: { lock: "packages/{{ version }}.lock", into: lib }
     - archive:
         url: "https://archive.apache.org/dist/zookeeper/zookeeper-{{ version }}/apache-zookeeper-{{ version }}-bin.tar.gz"
         sums: "https://archive.apache.org/dist/zookeeper/zookeeper-{{ version }}/apache-zookeeper-{{ version }}-bin.tar.gz.sha512"
-    - maven: { lock: "packages/{{ version }}.lock", into: lib }
 config:
   known_keys: config.txt
   reserved:

@@ -7,6 +7,7 @@ use sdtd_catalog::descriptor::PackageSourceSpec;
 use sdtd_catalog::hook_environment::{HOOK_VARIABLES, HookVariable};
 use sdtd_catalog::{Catalog, Probe, RoleSpec, ServiceDescriptor, ServiceFolder, TemplateRenderer};
 use sdtd_inventory::Cluster;
+use sdtd_packages::PackageSource;
 use sdtd_plan::packages;
 use sdtd_plan_model::{Plan, Step};
 
@@ -216,6 +217,46 @@ fn hooks_get_the_documented_variables() {
     }
 }
 
+fn assert_archives_are_checked(source: &PackageSource) {
+    match source {
+        PackageSource::Archive {
+            url,
+            sha512: None,
+            sha256: None,
+            sums: None,
+            ..
+        } => {
+            panic!("{url} has no checksum")
+        }
+        PackageSource::Parts { parts, .. } => {
+            for part in parts {
+                assert_archives_are_checked(&part.archive);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// A line with a mistake would pin nothing, and nobody would notice.
+#[test]
+fn every_pinned_checksum_is_well_formed_and_named_by_the_descriptor() {
+    for_each_service(|name, folder| {
+        let path = "packages/checksums.txt";
+        let Some(text) = folder.text_file(path) else {
+            return;
+        };
+        let package = folder.descriptor.package.as_ref().unwrap();
+        assert_eq!(package.checksums.as_deref(), Some(path), "{name}");
+
+        for line in text.lines().filter(|line| !line.starts_with('#')) {
+            let (sum, file) = line.split_once("  ").expect(line);
+            let is_hex = sum.bytes().all(|digit| digit.is_ascii_hexdigit());
+            assert!(is_hex && [64, 128].contains(&sum.len()), "{name}: {line}");
+            assert_eq!(text.matches(file).count(), 1, "{name}: {line}");
+        }
+    });
+}
+
 /// Plans the cluster with every supported version of each service.
 fn assert_every_version_plans(cluster: &mut Cluster, catalog: &Catalog) {
     for name in cluster.services.keys().cloned().collect::<Vec<_>>() {
@@ -234,7 +275,8 @@ fn assert_every_version_plans(cluster: &mut Cluster, catalog: &Catalog) {
                     wanted,
                     sdtd_model::id::CpuArchitecture::Aarch64,
                 );
-                request.unwrap_or_else(|e| panic!("{name} {version}: {e}"));
+                let request = request.unwrap_or_else(|e| panic!("{name} {version}: {e}"));
+                request.sources.iter().for_each(assert_archives_are_checked);
             }
         }
     }

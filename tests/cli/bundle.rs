@@ -1,9 +1,9 @@
 //! `sdtd bundle`: packages are collected on one machine, and deployed from an offline one.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use crate::support::cli::{CommandOutput, path_str, run_with_timeout, sdtd_in};
+use crate::support::cli::{CommandOutput, path_without_build_tools, run_with_timeout, sdtd_in};
 use crate::support::simulator::packages::tar;
 
 /// A service whose only source is unreachable, so its package has to be supplied as a file.
@@ -25,7 +25,7 @@ roles:
 pub const INVENTORY: &str = "cluster: lit\nhosts: { n1: { connection: local, memory: 1G } }\n\
                          services: { candle: { on: [n1] } }\n";
 
-/// An operator's machine with the inventory and the service, but no package cache and no Maven.
+/// An operator's machine with the inventory and the service, but no package cache, Maven, Go or pip.
 pub struct Machine(tempfile::TempDir);
 
 impl Machine {
@@ -60,7 +60,7 @@ impl Machine {
         let mut command = sdtd_in(self.0.path(), &self.path("home"), arguments);
         command
             .args(["--templates", "odd"])
-            .env("PATH", path_without_maven(&self.path("bin")))
+            .env("PATH", path_without_build_tools(&self.path("bin")))
             .env_remove("JAVA_HOME");
         run_with_timeout(&mut command, 60)
     }
@@ -72,20 +72,6 @@ impl Drop for Machine {
             let _ = self.sdtd(&["destroy", "--yes", "--quiet"]);
         }
     }
-}
-
-/// Returns a `PATH` with all system programs except Maven.
-fn path_without_maven(bin: &Path) -> String {
-    let _ = std::fs::create_dir(bin);
-    for folder in ["/usr/sbin", "/usr/bin", "/sbin", "/bin"] {
-        for tool in std::fs::read_dir(folder).into_iter().flatten().flatten() {
-            let name = tool.file_name();
-            if !name.to_string_lossy().starts_with("mvn") {
-                let _ = std::os::unix::fs::symlink(tool.path(), bin.join(name));
-            }
-        }
-    }
-    path_str(bin).to_owned()
 }
 
 /// Creates a bundle, and copies it to a second machine. Returns that machine and the bundle.

@@ -9,6 +9,7 @@ mod dashboard_service;
 mod docs;
 mod inherited_files;
 mod init;
+mod package_sources;
 mod scale;
 mod secrets;
 mod service;

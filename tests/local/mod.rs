@@ -14,6 +14,7 @@ mod quickstart;
 mod reassignment;
 mod roll;
 mod rollback;
+mod upstream_archives;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -48,6 +49,11 @@ pub const TESTS: &[(&str, fn())] = named_tests![
     roll::unhealthy_brokers_and_single_replicas_are_rolled_safely,
     rollback::rollback_restores_packages_and_settings,
     rollback::a_failed_verification_is_repeated_by_the_next_run,
+    upstream_archives::kafka_zookeeper_cassandra_and_zeppelin_start_from_archives,
+    upstream_archives::hdfs_and_hbase_start_from_archives,
+    upstream_archives::flink_runs_a_job_from_archives,
+    upstream_archives::spark_runs_a_python_job_from_archives,
+    upstream_archives::telegraf_starts_from_its_archive,
 ];
 
 /// Returns a loopback address that no other run, test, clone or user's cluster has.

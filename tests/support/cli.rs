@@ -335,3 +335,20 @@ fn shared_cache() -> PathBuf {
     let base = base.or_else(|| Some(std::env::home_dir()?.join(".cache")));
     base.unwrap_or_else(std::env::temp_dir).join("sdtd")
 }
+
+/// Links all system programs except Maven, Go, pip and a JDK's into `bin`, and returns it as a
+/// `PATH`. What is in that folder already stays.
+pub fn path_without_build_tools(bin: &Path) -> String {
+    std::fs::create_dir_all(bin).unwrap();
+    for folder in ["/usr/sbin", "/usr/bin", "/sbin", "/bin"] {
+        for tool in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+            let name = tool.file_name();
+            let left_out = ["mvn", "go", "pip3", "java", "javac", "jlink"];
+            if !left_out.iter().any(|other| name == *other) {
+                // An earlier folder or call may have made the link.
+                let _ = std::os::unix::fs::symlink(tool.path(), bin.join(name));
+            }
+        }
+    }
+    path_str(bin).to_owned()
+}

@@ -6,6 +6,7 @@ pub mod browser;
 pub mod cli;
 pub mod dashboard;
 pub mod events;
+pub mod file_server;
 pub mod golden;
 pub mod harness;
 pub mod lab;

@@ -345,8 +345,12 @@ pub struct PackageSpec {
     /// File names of the package in a user's own folder (*templates*; `*` matches anything).
     #[serde(default)]
     pub file_names: Vec<String>,
-    /// The sources of the package, tried in order.
+    /// The sources of the package, tried in order. One that gives the package which the cluster has comes first.
     pub sources: Vec<PackageSourceSpec>,
+    /// The file in the service's folder that pins archives by their file names, with lines as `sha256sum` or
+    /// `sha512sum` print them. An archive that it does not list is checked against upstream's `sums`.
+    #[serde(default)]
+    pub checksums: Option<String>,
     /// The setting by which the inventory chooses one kind of source, such as `distribution`, for packages that people
     /// often have from elsewhere. Without it all sources are tried.
     #[serde(default)]
@@ -371,6 +375,15 @@ pub enum PackageSourceSpec {
         /// Upstream's checksum file, used if no checksum is given here (SHA-512 or SHA-256 by its length).
         #[serde(default)]
         sums: Option<String>,
+    },
+    /// Files of several archives, for services whose own archive has another layout than the first source, or lacks files.
+    Archives {
+        /// The archives, the service's own first.
+        parts: Vec<ArchivePartSpec>,
+        /// What none of them has, by the service for which it is needed, such as `queue: the connector for Queue`.
+        /// A cluster with that service does not use this source.
+        #[serde(default)]
+        lacks: IndexMap<ServiceName, String>,
     },
     /// Jars fetched by the `mvn` client from coordinates locked by SHA-256.
     Maven {
@@ -434,12 +447,30 @@ pub enum PackageSourceSpec {
     },
 }
 
+/// An archive that upstream publishes, and the files of it that go into a package.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ArchivePartSpec {
+    /// Its address (*template*).
+    pub url: String,
+    /// Upstream's checksum file (*template*), used if the package's `checksums` do not list the archive.
+    #[serde(default)]
+    pub sums: Option<String>,
+    /// The paths of the wanted files below its top folder (*templates*; `*` as in a shell). The files lose their
+    /// folders. Without this key the whole tree is taken as it is.
+    #[serde(default)]
+    pub take: Vec<String>,
+    /// The folder inside the package for them; its top if not given.
+    #[serde(default)]
+    pub into: String,
+}
+
 impl PackageSourceSpec {
     /// Returns the name by which an inventory chooses this kind of source.
     #[must_use]
     pub fn kind_name(&self) -> &'static str {
         match self {
-            Self::Archive { .. } => "archive",
+            Self::Archive { .. } | Self::Archives { .. } => "archive",
             Self::Maven { .. } => "maven",
             Self::Pip { .. } => "pip",
             Self::Wheels { .. } => "wheels",

@@ -603,6 +603,11 @@ error_codes! {
         cause: "The server can't be reached or refused the request, or downloads are turned off for this run.",
         remedy: "Check the network and the proxy settings, or bring the packages with `sdtd bundle` and `--packages`.",
     }
+    PackageDiffers "SDTD-PACKAGE-10" {
+        title: "A host gets another package than the others have",
+        cause: "The version is the same, but this machine can't get the very package that the cluster was deployed with. The other hosts keep theirs.",
+        remedy: "Nothing, as a rule. For the same files everywhere, run the command on the machine that deployed the cluster, or bring a bundle from there.",
+    }
 
     StepFailed "SDTD-RUN-01" {
         title: "A step failed on a host",

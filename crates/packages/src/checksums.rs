@@ -121,7 +121,8 @@ fn parse_digest(text: &str) -> Option<String> {
 /// Three forms are in use: `HASH  file`, `SHA512 (file) = HASH` and `file: AAAAAAAA BBBBBBBB …` over several lines. A
 /// text that is only a checksum counts too.
 pub(crate) fn find_published_checksum(text: &str, file: &str) -> Option<String> {
-    let named = |name: &str| name.trim().trim_start_matches('*').trim_start_matches("./") == file;
+    // Some makers publish the path that the file had on their own machine.
+    let named = |name: &str| name.trim().trim_start_matches('*').rsplit('/').next() == Some(file);
     let lines = || text.lines().map(str::trim).filter(|line| !line.is_empty());
     let plain = lines().find_map(|line| {
         let (sum, name) = line.split_once(char::is_whitespace)?;
@@ -168,6 +169,7 @@ mod tests {
         for text in [
             format!("{}  {file}\n", sum()),
             format!("{} *{file}\n", sum()),
+            format!("# from: here\n{}  ./dist/{file}\n", sum()),
             format!("{}\n", sum()),
             format!("SHA512 ({file}) = {}\n", sum()),
             format!("{}  other.tgz\n{}  {file}\n", "f".repeat(128), sum()),

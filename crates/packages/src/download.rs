@@ -2,10 +2,13 @@
 //!
 //! The bytes go to a `.part` file; beside it stands what the server called that version of the
 //! file, so that a later attempt asks for the rest of the same one and of no other.
+//!
+//! A server that has sent a file in this run is waited for when the network goes away. One that
+//! never has is given up at once, so that a machine without internet soon tries its other sources.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use reqwest::header::{HeaderName, IF_RANGE, RANGE};
@@ -16,22 +19,32 @@ use super::remote_file::{
     RemoteFileVersion, delete_partial_file, file_length, is_web_page, join_causes,
     parse_content_range, refusal_error, request_error,
 };
+use super::retry::Retries;
 use super::{PackageError, PackageProgress, ProgressListener};
 
 const CONNECT: Duration = Duration::from_secs(5);
 const SILENCE: Duration = Duration::from_secs(30);
-/// The number of attempts without any new bytes after which a download fails.
-const ATTEMPTS: u32 = 4;
 /// The number of bytes after which progress is reported again.
 const REPORT_EVERY: u64 = 256 * 1024;
 /// The most bytes that are read as a checksum file.
 const TEXT: usize = 64 * 1024;
 
-/// The HTTP client of a run. A server that was unreachable once is not tried again.
-#[derive(Debug, Default)]
+/// The HTTP client of a run, and what it has learnt about servers.
+#[derive(Debug)]
 pub(crate) struct NetworkAccess {
+    /// How long a download that has begun waits for the network.
+    pub(crate) patience: Duration,
     client: OnceLock<Result<Client, String>>,
-    down: Mutex<HashMap<String, String>>,
+    servers: Mutex<KnownServers>,
+}
+
+/// Servers by host and port.
+#[derive(Debug, Default)]
+struct KnownServers {
+    /// Those that have sent a file, or a part of one.
+    working: HashSet<String>,
+    /// Those that are not tried again in this run, with the reasons.
+    down: HashMap<String, String>,
 }
 
 /// The result of one download request: complete, or worth another attempt.
@@ -42,8 +55,31 @@ enum DownloadOutcome {
 }
 
 impl NetworkAccess {
-    /// Downloads a short text, such as a checksum file; fails for an error status, or if it is longer than 64 KiB.
-    pub(crate) async fn fetch_text(&self, url: &str) -> Result<String, PackageError> {
+    pub(crate) fn new(patience: Duration) -> Self {
+        Self {
+            patience,
+            client: OnceLock::new(),
+            servers: Mutex::default(),
+        }
+    }
+
+    /// Downloads a short text, such as a checksum file, with retries; fails for an error status, or
+    /// if it is longer than 64 KiB.
+    pub(crate) async fn fetch_text(
+        &self,
+        url: &str,
+        progress: ProgressListener<'_>,
+    ) -> Result<String, PackageError> {
+        let mut retries = Retries::default();
+        loop {
+            match self.try_text(url).await {
+                Err(error) => self.pause_after(error, url, &mut retries, progress).await?,
+                text => return text,
+            }
+        }
+    }
+
+    async fn try_text(&self, url: &str) -> Result<String, PackageError> {
         let mut response = self.request(url, &[]).await?;
         if !response.status().is_success() {
             return Err(refusal_error(&response));
@@ -69,30 +105,58 @@ impl NetworkAccess {
     ) -> Result<bool, PackageError> {
         let resumed = file_length(part) > 0
             && RemoteFileVersion::read_beside(part).is_some_and(|v| v.can_continue(url));
-        let mut failed = 0;
+        let mut retries = Retries::default();
+        // Some servers begin anew with each attempt, so only a new record counts as progress.
+        let mut longest = 0;
         loop {
-            let before = file_length(part);
-            let why = match self.try_download(url, part, progress).await? {
-                DownloadOutcome::Complete => return Ok(resumed),
-                DownloadOutcome::Interrupted(why) => why,
+            let outcome = self.try_download(url, part, progress).await;
+            let length = file_length(part);
+            let error = match outcome {
+                Ok(DownloadOutcome::Complete) => return Ok(resumed),
+                Ok(DownloadOutcome::Interrupted(why)) => PackageError::Interrupted {
+                    why: format!("the download stopped after {length} bytes: {why}"),
+                },
+                Err(error) => error,
             };
-            failed = if file_length(part) > before {
-                1
-            } else {
-                failed + 1
-            };
-            if failed >= ATTEMPTS {
-                let why = format!(
-                    "the download stopped after {} bytes: {why}",
-                    file_length(part)
-                );
-                return Err(PackageError::Refused { why });
+
+            if length > longest {
+                longest = length;
+                retries = Retries::default();
             }
-            tokio::time::sleep(Duration::from_millis(200) * failed).await;
+            self.pause_after(error, url, &mut retries, progress).await?;
         }
     }
 
-    /// Makes one attempt to download a file or its rest into `part`; a cut or a busy server gives `Interrupted`.
+    /// Waits for the next attempt after an error, or returns the error if there is to be none.
+    async fn pause_after(
+        &self,
+        error: PackageError,
+        url: &str,
+        retries: &mut Retries,
+        progress: ProgressListener<'_>,
+    ) -> Result<(), PackageError> {
+        let host = host_and_port_of_url(url)?;
+        let has_worked = self.servers().working.contains(&host);
+        let tries_again = match &error {
+            PackageError::Interrupted { .. } | PackageError::Unreachable { .. } if has_worked => {
+                retries.pause(self.patience, progress).await
+            }
+            PackageError::Interrupted { .. } => retries.pause(Duration::ZERO, progress).await,
+            _ => false,
+        };
+        if tries_again {
+            return Ok(());
+        }
+
+        if let PackageError::Unreachable { why, .. } = &error {
+            let mut servers = self.servers();
+            servers.working.remove(&host);
+            servers.down.insert(host, why.clone());
+        }
+        Err(error)
+    }
+
+    /// Makes one attempt to download a file or its rest into `part`; a cut gives `Interrupted`.
     /// It starts again if the file has changed, and fails if the server refuses or sends a web page.
     async fn try_download(
         &self,
@@ -130,21 +194,18 @@ impl NetworkAccess {
                     "the server sent another part of the file than requested".into(),
                 ))
             }
-            status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => Ok(
-                DownloadOutcome::Interrupted(format!("the server answered {status}")),
-            ),
             _ => Err(refusal_error(&response)),
         }
     }
 
-    /// Sends a GET request; remembers a server that is unreachable, and fails at once for it in the rest of the run.
+    /// Sends a GET request; fails at once for a server that was given up in this run.
     async fn request(
         &self,
         url: &str,
         headers: &[(HeaderName, String)],
     ) -> Result<Response, PackageError> {
         let host = host_and_port_of_url(url)?;
-        if let Some(why) = self.unreachable_servers().get(&host) {
+        if let Some(why) = self.servers().down.get(&host) {
             return Err(PackageError::Unreachable {
                 host,
                 why: why.clone(),
@@ -156,19 +217,25 @@ impl NetworkAccess {
         for (name, value) in headers {
             request = request.header(name, value);
         }
-        request.send().await.map_err(|error| {
+        let response = request.send().await.map_err(|error| {
             if !error.is_connect() && !error.is_timeout() {
                 return request_error(error, url);
             }
-            let why = join_causes(&error.without_url());
-            self.unreachable_servers().insert(host.clone(), why.clone());
-            PackageError::Unreachable { host, why }
-        })
+            PackageError::Unreachable {
+                host: host.clone(),
+                why: join_causes(&error.without_url()),
+            }
+        })?;
+
+        // An error status or a web page may come from a proxy that will never reach the server.
+        if response.status().is_success() && !is_web_page(&response) {
+            self.servers().working.insert(host);
+        }
+        Ok(response)
     }
 
-    /// Returns the servers that were unreachable in this run, with the reasons.
-    fn unreachable_servers(&self) -> std::sync::MutexGuard<'_, HashMap<String, String>> {
-        self.down.lock().unwrap_or_else(PoisonError::into_inner)
+    fn servers(&self) -> MutexGuard<'_, KnownServers> {
+        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -106,6 +106,12 @@ pub enum PackageError {
         /// What it said instead.
         why: String,
     },
+    /// A download was cut, or its server was busy. Another attempt may succeed.
+    #[error("{why}")]
+    Interrupted {
+        /// What the network, the server or the downloading program said.
+        why: String,
+    },
     /// A program on the operator's machine is missing or failed.
     #[error("{why}")]
     Tool {
@@ -132,6 +138,27 @@ impl PackageError {
         move |source| Self::Io { path, source }
     }
 
+    /// Returns the error for a program that has failed: `Interrupted` if its output tells of a
+    /// connection that was lost midway, else `Tool`.
+    pub(crate) fn of_failed_tool(why: String, output: &str) -> Self {
+        // The words of Go, Java and Python. Those for a server that was never reached are left out.
+        const CUTS: [&str; 7] = [
+            "connection reset",
+            "unexpected eof",
+            "read tcp",
+            "premature end",
+            "read timed out",
+            "connection broken: ",
+            "incompleteread",
+        ];
+        let output = output.to_lowercase();
+        if CUTS.iter().any(|words| output.contains(words)) {
+            Self::Interrupted { why }
+        } else {
+            Self::Tool { why }
+        }
+    }
+
     /// Returns the error code for users and scripts.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
@@ -141,9 +168,10 @@ impl PackageError {
             Self::Architecture { .. } | Self::ForeignProgram { .. } => ErrorCode::WrongArchitecture,
             Self::Layout { .. } | Self::Bundle { .. } => ErrorCode::PackageDamaged,
             Self::Sum { .. } | Self::Lock(_) => ErrorCode::CatalogInvalid,
-            Self::Unreachable { .. } | Self::Refused { .. } | Self::Offline => {
-                ErrorCode::DownloadFailed
-            }
+            Self::Unreachable { .. }
+            | Self::Refused { .. }
+            | Self::Interrupted { .. }
+            | Self::Offline => ErrorCode::DownloadFailed,
             Self::Tool { .. } => ErrorCode::LocalProgramFailed,
             Self::Io { .. } => ErrorCode::LocalFileFailed,
         }
@@ -175,6 +203,7 @@ impl PackageError {
         match self {
             Self::Unreachable { .. }
             | Self::Refused { .. }
+            | Self::Interrupted { .. }
             | Self::Tool { .. }
             | Self::Offline
             | Self::Architecture { .. } => true,

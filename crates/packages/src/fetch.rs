@@ -14,12 +14,15 @@ use super::cache_files::{lock_cache_file, run_blocking, with_ending};
 use super::cached_checksum::CachedChecksum;
 use super::checksums::{self, ExpectedChecksum, FileChecksums};
 use super::jar_lock_file::JarLockFile;
+use super::local_tools::LocalTool;
 use super::maven::MavenClient;
 use super::package_cache::{PackageCache, find_own_program};
 use super::remote_file::delete_partial_file;
+use super::retry::Retries;
+use super::user_package::UserPackage;
 use super::{
-    NAME_FILE, PackageArchive, PackageError, PackageRequest, PackageSource, ProgressListener,
-    archive_writer, go_program, jlink, pip, wheels,
+    ArchivePart, NAME_FILE, PackageArchive, PackageError, PackageRequest, PackageSource,
+    ProgressListener, archive_parts, archive_writer, go_program, jlink, pip, wheels,
 };
 
 /// The beginning of the names of temporary folders in the cache.
@@ -30,15 +33,44 @@ const TREE: &str = "tree";
 const ABANDONED: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl PackageCache {
-    /// Downloads or builds a package from one source into the cache, unless it is there already, and returns it.
-    ///
-    /// Only one process at a time works on a package; the others wait and use its result.
-    pub(super) async fn fetch_from(
+    /// Fetches a package from one source. If Maven, Go or pip lose the network midway, they are run
+    /// again until it is back; they keep what they have downloaded.
+    pub(super) async fn fetch_with_retries(
         &self,
         package_request: &PackageRequest,
         source: &PackageSource,
         progress: ProgressListener<'_>,
     ) -> Result<PackageArchive, PackageError> {
+        let mut fetched = self.fetch_from(package_request, source, progress).await;
+        // The download of an archive has its own retries.
+        let was_cut = LocalTool::of_source(source).is_some()
+            && matches!(fetched, Err(PackageError::Interrupted { .. }));
+
+        let mut retries = Retries::default();
+        while was_cut
+            && fetched
+                .as_ref()
+                .is_err_and(PackageError::allows_next_source)
+            && retries.pause(self.net.patience, progress).await
+        {
+            self.maven_down.store(false, Ordering::Relaxed);
+            fetched = self.fetch_from(package_request, source, progress).await;
+        }
+        fetched
+    }
+
+    /// Downloads or builds a package from one source into the cache, unless it is there already, and returns it.
+    ///
+    /// Only one process at a time works on a package; the others wait and use its result.
+    async fn fetch_from(
+        &self,
+        package_request: &PackageRequest,
+        source: &PackageSource,
+        progress: ProgressListener<'_>,
+    ) -> Result<PackageArchive, PackageError> {
+        if let Some(archive) = self.recheck_cached(package_request, source).await {
+            return Ok(archive);
+        }
         let place = self.cache_path(package_request, source)?;
         fs::create_dir_all(&self.cache).map_err(PackageError::io(&self.cache))?;
         let _lock = lock_cache_file(&place, progress).await?;
@@ -47,6 +79,13 @@ impl PackageCache {
         }
         match source {
             PackageSource::Archive { .. } => self.fetch_archive(source, &place, progress).await,
+            PackageSource::Parts { parts, .. } => {
+                let archives = self.fetch_parts(package_request, parts, progress).await?;
+                let work = create_work_folder(&self.cache)?;
+                let folder = work.path().to_owned();
+                run_blocking(move || archive_parts::pack_parts(&archives, &folder)).await?;
+                store_built_package(work, &place, source.describe()).await
+            }
             PackageSource::Maven { lock, into } => {
                 let lock = JarLockFile::parse(lock)?;
                 self.assemble_jars(&lock, into, &place, progress).await
@@ -99,6 +138,27 @@ impl PackageCache {
         }
     }
 
+    /// Returns the archive of each part: from the user's folder, from the cache, or downloaded.
+    async fn fetch_parts(
+        &self,
+        package_request: &PackageRequest,
+        parts: &[ArchivePart],
+        progress: ProgressListener<'_>,
+    ) -> Result<Vec<(ArchivePart, PackageArchive)>, PackageError> {
+        let mut archives = Vec::new();
+        for part in parts {
+            let archive = match self.user_copy_of(&part.archive) {
+                Some(file) => {
+                    let own = UserPackage::from_user_folder(file, Some(&part.archive))?;
+                    self.read_user_package(own, package_request).await?
+                }
+                None => Box::pin(self.fetch_from(package_request, &part.archive, progress)).await?,
+            };
+            archives.push((part.clone(), archive));
+        }
+        Ok(archives)
+    }
+
     /// Downloads an archive to the cache file `place`; checks its layout and its declared or published checksum if any.
     async fn fetch_archive(
         &self,
@@ -127,7 +187,7 @@ impl PackageCache {
         if expected.is_empty() {
             checked = "no checksum known";
             if let Some(address) = sums {
-                expected.push(self.published_checksum(address, source).await?);
+                expected.push(self.published_checksum(address, source, progress).await?);
                 checked = "checked by upstream's own sum file";
             }
         }
@@ -169,8 +229,9 @@ impl PackageCache {
         &self,
         address: &str,
         source: &PackageSource,
+        progress: ProgressListener<'_>,
     ) -> Result<ExpectedChecksum, PackageError> {
-        let text = self.net.fetch_text(address).await?;
+        let text = self.net.fetch_text(address, progress).await?;
         let file = source.file_name().unwrap_or_default();
         match checksums::find_published_checksum(&text, file) {
             Some(sum) => Ok(ExpectedChecksum::from_length(sum)),

@@ -51,7 +51,6 @@ async fn run_go(command: &mut Command) -> Result<String, PackageError> {
     }
     let errors = String::from_utf8_lossy(&output.stderr);
     let reason = errors.lines().next_back().unwrap_or("no reason given");
-    Err(PackageError::Tool {
-        why: format!("go failed: {}", reason.trim()),
-    })
+    let why = format!("go failed: {}", reason.trim());
+    Err(PackageError::of_failed_tool(why, &errors))
 }

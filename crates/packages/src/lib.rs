@@ -1,12 +1,14 @@
 //! Packages on the operator's machine: for each request, one complete and checked file to upload.
 //!
 //! A package is searched in this order: a file that the user names, the user's folder of packages (or a bundle of them,
-//! written where there was a network), the local cache, then the sources of the catalog (an upstream archive, jars
-//! downloaded by Maven, a Java runtime built from the local JDK). The result is always one tar file with one SHA-256.
+//! written where there was a network), the local cache, then the sources of the catalog (jars downloaded by Maven, an
+//! upstream archive, a Java runtime built from the local JDK). Among sources, the one that gives the package which the
+//! cluster has already wins. The result is always one tar file with one SHA-256.
 //! Nothing here connects to the cluster's hosts, and nothing prints: callers get [`PackageProgress`].
 
 pub mod apt;
 mod archive_layout;
+mod archive_parts;
 pub mod archive_writer;
 pub mod bundle;
 mod bundle_entry;
@@ -21,11 +23,13 @@ mod go_program;
 mod jar_lock_file;
 mod jdk;
 mod jlink;
+mod local_tools;
 mod maven;
 mod package_cache;
 mod pip;
 mod remote_file;
 mod request;
+mod retry;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -37,8 +41,11 @@ pub mod wheels;
 pub use error::{FailedSource, PackageError};
 pub use file_checksums::file_checksums;
 pub use jar_lock_file::{JarLockError, JarLockFile, LockedJar, MavenCoordinate};
+pub use local_tools::{LocalTool, PackageObstacle};
 pub use package_cache::PackageCache;
-pub use request::{GoProgram, PackageRequest, PackageSource, PipDistribution, WheelSet};
+pub use request::{
+    ArchivePart, GoProgram, PackageRequest, PackageSource, PipDistribution, WheelSet,
+};
 pub use sdtd_model::id::CpuArchitecture;
 
 use std::path::PathBuf;
@@ -93,6 +100,8 @@ pub enum PackageProgress {
     },
     /// Another sdtd is fetching the same package. This one waits and uses the result.
     Waiting,
+    /// A download was interrupted, and is tried again after a pause.
+    Retrying,
     /// Bytes of a download that are on disk.
     Bytes {
         /// How many there are, those of an earlier attempt included.
@@ -119,6 +128,7 @@ impl PackageProgress {
                 (format!("not available from {place}, using {next}"), 0, None)
             }
             Self::Waiting => ("waiting for another run of sdtd".to_owned(), 0, None),
+            Self::Retrying => ("interrupted, trying again".to_owned(), 0, None),
             Self::Bytes { done, total } => ("downloading".to_owned(), *done, *total),
             Self::Jars { done, total } => (
                 "downloading jars".to_owned(),

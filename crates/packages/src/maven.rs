@@ -96,7 +96,7 @@ impl MavenClient {
         let mut child = command.spawn().map_err(|error| self.start_error(&error))?;
         let said = match child.stdout.take() {
             Some(stdout) => read_output(stdout, lock, progress).await?,
-            None => Vec::new(),
+            None => MavenOutput::default(),
         };
         let status = child
             .wait()
@@ -120,23 +120,31 @@ impl MavenClient {
     }
 }
 
-/// Reads Maven's output, reports each jar as progress, and returns the error lines; fails after five silent minutes.
+/// What a run of Maven has printed.
+#[derive(Default)]
+struct MavenOutput {
+    errors: Vec<String>,
+    has_downloaded: bool,
+}
+
+/// Reads Maven's output, and reports each jar as progress; fails after five silent minutes.
 async fn read_output(
     stdout: ChildStdout,
     lock: &JarLockFile,
     progress: ProgressListener<'_>,
-) -> Result<Vec<String>, MavenFailure> {
+) -> Result<MavenOutput, MavenFailure> {
     let names: BTreeSet<String> = lock
         .jars
         .iter()
         .map(|jar| jar.coordinate.file_name())
         .collect();
-    let (mut seen, mut errors) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut output = MavenOutput::default();
     let mut lines = BufReader::new(stdout).lines();
     loop {
         let line = match timeout(SILENCE, lines.next_line()).await {
             Ok(Ok(Some(line))) => line,
-            Ok(_) => return Ok(errors),
+            Ok(_) => return Ok(output),
             Err(_) => {
                 let why = format!("mvn printed nothing for {} seconds", SILENCE.as_secs());
                 return Err(MavenFailure {
@@ -145,8 +153,9 @@ async fn read_output(
                 });
             }
         };
+        output.has_downloaded |= line.contains("Downloaded from");
         if let Some(error) = line.strip_prefix("[ERROR] ") {
-            errors.push(error.trim().to_owned());
+            output.errors.push(error.trim().to_owned());
         } else if line.contains("Downloaded from") || line.contains("Copying ") {
             let named = |word: &str| names.get(word.rsplit('/').next().unwrap_or(word)).cloned();
             if let Some(name) = line.split_whitespace().find_map(named)
@@ -162,7 +171,7 @@ async fn read_output(
 }
 
 /// Converts Maven's error lines into a failure, and marks it if the network was the cause.
-fn classify_failure(errors: &[String], status: ExitStatus) -> MavenFailure {
+fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
     const NETWORK: [&str; 6] = [
         "Could not transfer",
         "Connect to ",
@@ -171,6 +180,7 @@ fn classify_failure(errors: &[String], status: ExitStatus) -> MavenFailure {
         "Unknown host",
         "unknown host",
     ];
+    let errors = &output.errors;
     let network = errors
         .iter()
         .any(|line| NETWORK.iter().any(|word| line.contains(word)));
@@ -183,10 +193,12 @@ fn classify_failure(errors: &[String], status: ExitStatus) -> MavenFailure {
         Some(line) => format!("mvn: {line}"),
         None => format!("mvn ended with {status}"),
     };
-    MavenFailure {
-        error: PackageError::Tool { why },
-        network,
-    }
+    let error = if network && output.has_downloaded {
+        PackageError::Interrupted { why }
+    } else {
+        PackageError::of_failed_tool(why, &errors.join("\n"))
+    };
+    MavenFailure { error, network }
 }
 
 /// Verifies the jars in the folder `jars` against the lock file, and returns them as archive entries below `into`.

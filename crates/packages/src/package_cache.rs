@@ -16,6 +16,8 @@ use super::download::NetworkAccess;
 use super::error::FailedSource;
 use super::jar_lock_file::JarLockFile;
 use super::jdk::{self, InstalledJdk};
+use super::local_tools::LocalTool;
+use super::retry::OUTAGE;
 use super::user_package::UserPackage;
 use super::{
     CpuArchitecture, PackageArchive, PackageError, PackageProgress, PackageRequest, PackageSource,
@@ -45,7 +47,7 @@ impl PackageCache {
             packages: None,
             bundle: OnceCell::new(),
             network: true,
-            net: NetworkAccess::default(),
+            net: NetworkAccess::new(OUTAGE),
             maven: "mvn".into(),
             apt: "apt-get".into(),
             maven_down: AtomicBool::new(false),
@@ -107,13 +109,15 @@ impl PackageCache {
                 .ok()?;
             return known.or_else(|| self.bundle()?.find_listed(package_request));
         }
-        package_request
-            .sources
-            .iter()
-            .find_map(|source| self.cached_from(package_request, source))
+        let sources = package_request.sources.iter();
+        sources
+            .filter_map(|source| self.cached_from(package_request, source))
+            .min_by_key(|archive| !package_request.is_in_use(&archive.sha256))
     }
 
     /// Returns a package from the user's files or the cache, or downloads or builds it and stores it in the cache.
+    ///
+    /// If no source gives the package that the cluster has, it returns that of the first source that works.
     ///
     /// # Errors
     ///
@@ -128,32 +132,87 @@ impl PackageCache {
         if let Some(user_package) = self.find_user_package(package_request)? {
             return self.read_user_package(user_package, package_request).await;
         }
-        let cached = package_request
-            .sources
-            .iter()
-            .find_map(|source| self.cached_from(package_request, source));
-        if let Some(artifact) = cached {
-            return Ok(artifact);
+        let sources = self.sources_in_order(package_request);
+        match self.choose_cached(package_request, &sources).await {
+            Some(archive) => Ok(archive),
+            None => self.try_sources(package_request, &sources, progress).await,
         }
-        for source in &package_request.sources {
-            if let Some(artifact) = self.recheck_cached(package_request, source).await {
-                return Ok(artifact);
+    }
+
+    /// Returns the sources in the catalog's order, except that an archive comes first if the cluster
+    /// runs from it, or the user has put it into their folder.
+    fn sources_in_order<'a>(&self, package_request: &'a PackageRequest) -> Vec<&'a PackageSource> {
+        let mut sources: Vec<_> = package_request.sources.iter().collect();
+        sources.sort_by_cached_key(|source| {
+            let pinned = source.pinned_sha256();
+            let is_in_use = pinned.is_some_and(|sum| package_request.is_in_use(&sum));
+            let own_file = source.main_part().and_then(|part| self.user_copy_of(part));
+            !is_in_use && own_file.is_none()
+        });
+        sources
+    }
+
+    /// Returns a cached package that no source could improve on; `None` if there is none.
+    async fn choose_cached(
+        &self,
+        package_request: &PackageRequest,
+        sources: &[&PackageSource],
+    ) -> Option<PackageArchive> {
+        let is_first_package = package_request.in_use.is_empty();
+        for source in sources {
+            if let Some(archive) = self.recheck_cached(package_request, source).await
+                && (is_first_package || package_request.is_in_use(&archive.sha256))
+            {
+                return Some(archive);
+            }
+            // An archive from the time before a tool was installed must not hide the locked source.
+            let has_tool = LocalTool::of_source(source).is_some_and(|tool| self.has_tool(tool));
+            if is_first_package && has_tool {
+                break;
             }
         }
+        None
+    }
+
+    /// Asks the sources until one gives the package: that of the cluster, if it has one.
+    async fn try_sources(
+        &self,
+        package_request: &PackageRequest,
+        sources: &[&PackageSource],
+        progress: ProgressListener<'_>,
+    ) -> Result<PackageArchive, PackageError> {
         let mut tried = self.describe_local_misses(package_request);
         let (mut errors, mut foreign) = (0, None);
-        if let Some(first) = package_request.sources.first() {
+        let mut different = None;
+        if let Some(first) = sources.first() {
             let place = first.describe_briefly();
             progress(PackageProgress::Trying { place });
         }
-        for (n, source) in package_request.sources.iter().enumerate() {
-            let error = match self.fetch_from(package_request, source, progress).await {
-                Ok(artifact) => return Ok(artifact),
+
+        for (n, source) in sources.iter().enumerate() {
+            // A pinned archive that the cluster runs from was tried first.
+            if different.is_some() && source.pinned_sha256().is_some() {
+                continue;
+            }
+            let error = match self
+                .fetch_with_retries(package_request, source, progress)
+                .await
+            {
+                Ok(archive)
+                    if package_request.in_use.is_empty()
+                        || package_request.is_in_use(&archive.sha256) =>
+                {
+                    return Ok(archive);
+                }
+                Ok(archive) => {
+                    different.get_or_insert(archive);
+                    continue;
+                }
                 Err(error) if error.allows_next_source() => error,
                 Err(error) => return Err(error),
             };
             // The reason is reported only if all sources fail.
-            if let Some(next) = package_request.sources.get(n + 1) {
+            if let Some(next) = sources.get(n + 1) {
                 let (place, next) = (source.describe_briefly(), next.describe_briefly());
                 progress(PackageProgress::Passed { place, next });
             }
@@ -164,8 +223,10 @@ impl PackageCache {
                 _ => errors += 1,
             }
         }
-        match foreign {
-            Some(error) if errors == 0 => Err(error),
+
+        match (different, foreign) {
+            (Some(archive), _) => Ok(archive),
+            (None, Some(error)) if errors == 0 => Err(error),
             _ => Err(PackageError::NotFound {
                 name: package_request.name.clone(),
                 version: package_request.version.clone(),
@@ -173,6 +234,17 @@ impl PackageCache {
                 tried,
             }),
         }
+    }
+
+    /// Whether the user gave a bundle, or a file for this package.
+    pub(super) fn has_bundle_or_package(&self, package_request: &PackageRequest) -> bool {
+        self.has_bundle() || !matches!(self.find_user_package(package_request), Ok(None))
+    }
+
+    /// Returns the file in the user's folder that has the name of a source's archive, if any.
+    pub(super) fn user_copy_of(&self, source: &PackageSource) -> Option<PathBuf> {
+        let file = self.packages.as_ref()?.join(source.file_name()?);
+        file.is_file().then_some(file)
     }
 
     /// Returns error lines saying that the user's bundle or folder and the cache lack a package; searches no files.
@@ -243,7 +315,7 @@ impl PackageCache {
 
     /// Returns the user's file as a package after checking architecture and checksum; hashes it only if not cached.
     /// A new checksum is saved in the cache.
-    async fn read_user_package(
+    pub(super) async fn read_user_package(
         &self,
         user_package: UserPackage,
         package_request: &PackageRequest,
@@ -281,21 +353,24 @@ impl PackageCache {
         Some(CachedChecksum::read_current(&with_ending(&file, ".json"), &file)?.into_archive())
     }
 
-    /// Hashes a cached package whose modification time changed, and returns it if the content is the same.
+    /// Returns a source's package from the cache. If its modification time changed, the content must be the same.
     ///
     /// Copying the cache changes the times.
-    async fn recheck_cached(
+    pub(super) async fn recheck_cached(
         &self,
         package_request: &PackageRequest,
         source: &PackageSource,
     ) -> Option<PackageArchive> {
+        if let Some(archive) = self.cached_from(package_request, source) {
+            return Some(archive);
+        }
         let file = self.cache_path(package_request, source).ok()?;
         let renewed =
             run_blocking(move || Ok(CachedChecksum::refresh(&with_ending(&file, ".json"), &file)));
         renewed.await.ok()?.map(CachedChecksum::into_archive)
     }
 
-    /// Returns the cache path for a source's package: name, version, and a hash of what determines its content.
+    /// Returns the cache path for a source's package: its name, and a hash of what determines its content.
     pub(super) fn cache_path(
         &self,
         package_request: &PackageRequest,
@@ -308,14 +383,8 @@ impl PackageCache {
                 sums,
                 sha256,
                 ..
-            } => {
-                let ending = if url.ends_with(".tar") {
-                    "tar"
-                } else {
-                    "tar.gz"
-                };
-                (format!("{url} {sha512:?} {sums:?} {sha256:?}"), ending)
-            }
+            } => (format!("{url} {sha512:?} {sums:?} {sha256:?}"), "tar.gz"),
+            PackageSource::Parts { parts, .. } => (format!("{parts:?}"), "tar"),
             PackageSource::Maven { lock, into } => (
                 format!("{into} {}", JarLockFile::parse(lock)?.canonical_text()),
                 "tar",
@@ -348,10 +417,14 @@ impl PackageCache {
             }
         };
         let key = &sha256_hex(&what)[..16];
-        let name = format!(
-            "{}-{}-{key}.{ending}",
-            package_request.name, package_request.version
-        );
+        // Several packages may be made of one archive, which is downloaded once.
+        let name = match source.file_name() {
+            Some(file) => format!("{key}-{file}"),
+            None => format!(
+                "{}-{}-{key}.{ending}",
+                package_request.name, package_request.version
+            ),
+        };
         Ok(self.cache.join(name.replace(['/', '\0'], "_")))
     }
 

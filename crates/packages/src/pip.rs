@@ -70,9 +70,8 @@ pub(crate) async fn run_pip(arguments: &[String], folder: &Path) -> Result<(), P
     let reason = errors
         .lines()
         .rfind(|line| line.to_lowercase().starts_with("error"));
-    Err(PackageError::Tool {
-        why: format!("pip3: {}", reason.unwrap_or("no reason given")),
-    })
+    let why = format!("pip3: {}", reason.unwrap_or("no reason given"));
+    Err(PackageError::of_failed_tool(why, &errors))
 }
 
 /// Unpacks the files below `folder` from each tar.gz in `work/download` into `work`, and returns them as entries.

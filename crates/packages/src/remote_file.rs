@@ -90,18 +90,22 @@ pub(crate) fn is_web_page(response: &Response) -> bool {
     kind.is_some_and(|kind| kind.starts_with("text/html"))
 }
 
-/// Returns the error for a response that is not the requested file.
+/// Returns the error for a response that is not the requested file; `Interrupted` for a busy server.
 pub(crate) fn refusal_error(response: &Response) -> PackageError {
-    let why = match response.status() {
+    let status = response.status();
+    let why = match status {
         StatusCode::OK => "the server answered with a web page instead of the file".into(),
         status => format!("the server answered {status}"),
     };
+    if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
+        return PackageError::Interrupted { why };
+    }
     PackageError::Refused { why }
 }
 
 /// Returns the error for a failed request, with all its causes.
 pub(crate) fn request_error(error: reqwest::Error, url: &str) -> PackageError {
-    PackageError::Refused {
+    PackageError::Interrupted {
         why: format!("{url}: {}", join_causes(&error.without_url())),
     }
 }

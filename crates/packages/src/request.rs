@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::CpuArchitecture;
 
+use super::checksums::{ExpectedChecksum, find_published_checksum};
+
 /// A request for a package: name, version, architecture, and the sources that may have it.
 #[derive(Clone, Debug)]
 pub struct PackageRequest {
@@ -23,6 +25,31 @@ pub struct PackageRequest {
     pub given: Option<PathBuf>,
     /// Patterns (`*`, `?`) for the package's file in the user's folder, if it is not named `<name>-<version>…`.
     pub file_names: Vec<String>,
+    /// The first hex digits of the SHA-256 of the packages that the cluster has of this version.
+    /// One of these is taken if any source gives it.
+    pub in_use: Vec<String>,
+}
+
+impl PackageRequest {
+    /// Whether the cluster has the package with this SHA-256.
+    pub(crate) fn is_in_use(&self, sha256: &str) -> bool {
+        self.in_use.iter().any(|digits| sha256.starts_with(digits))
+    }
+
+    /// Removes the sources that lack something for a service of the cluster. Returns what they
+    /// lack, for people; `None` if nothing was removed.
+    pub fn remove_incomplete_sources(&mut self, services: &[&str]) -> Option<String> {
+        let mut lacking = None;
+        self.sources.retain(|source| {
+            let PackageSource::Parts { lacks, .. } = source else {
+                return true;
+            };
+            let needed = services.iter().find_map(|service| lacks.get(*service));
+            lacking = needed.cloned().or(lacking.take());
+            needed.is_none()
+        });
+        lacking
+    }
 }
 
 /// Returns the architecture that a file's name contains, such as `arm64`; `None` if there is none.
@@ -71,6 +98,14 @@ pub enum PackageSource {
         #[serde(default = "one")]
         strip: usize,
     },
+    /// Files of several release archives, packed into one.
+    Parts {
+        /// The archives, the service's own first.
+        parts: Vec<ArchivePart>,
+        /// What none of them has, for people, by the other service for which it is needed.
+        #[serde(default)]
+        lacks: BTreeMap<String, String>,
+    },
     /// Jars from a Maven repository, each locked by its SHA-256.
     Maven {
         /// The text of the lock file.
@@ -99,6 +134,17 @@ pub enum PackageSource {
         /// The modules it has; those they need are added.
         modules: Vec<String>,
     },
+}
+
+/// A release archive, and the files of it that go into a package.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ArchivePart {
+    /// The archive: a [`PackageSource::Archive`].
+    pub archive: PackageSource,
+    /// Patterns (`*`, `?`) for paths below its top folder. Without any, the whole tree is taken.
+    pub take: Vec<String>,
+    /// The folder of the package that gets them, as in `lib`; empty for its top.
+    pub into: String,
 }
 
 /// A source distribution of Python, and the folder of it that makes a package.
@@ -138,10 +184,52 @@ fn one() -> usize {
 }
 
 impl PackageSource {
+    /// Gives an archive without a checksum the one that `checksums` has for its file name, if any.
+    /// `checksums` has lines as `sha256sum` and `sha512sum` print them.
+    #[must_use]
+    pub fn pinned_by(mut self, checksums: &str) -> Self {
+        let pinned = self
+            .file_name()
+            .and_then(|file| find_published_checksum(checksums, file));
+        if let Self::Archive {
+            sha512: sha512 @ None,
+            sha256: sha256 @ None,
+            ..
+        } = &mut self
+        {
+            match pinned.map(ExpectedChecksum::from_length) {
+                Some(ExpectedChecksum::Sha256(sum)) => *sha256 = Some(sum),
+                Some(ExpectedChecksum::Sha512(sum)) => *sha512 = Some(sum),
+                None => {}
+            }
+        }
+        self
+    }
+
+    /// Returns the SHA-256 of the source's package if it is known without fetching it.
+    pub(crate) fn pinned_sha256(&self) -> Option<String> {
+        match self {
+            Self::Archive { sha256, .. } => sha256.as_deref().map(str::to_ascii_lowercase),
+            _ => None,
+        }
+    }
+
+    /// Returns the service's own archive if the source has several; `None` for other sources.
+    pub(crate) fn main_part(&self) -> Option<&Self> {
+        match self {
+            Self::Parts { parts, .. } => parts.first().map(|part| &part.archive),
+            _ => None,
+        }
+    }
+
     /// Describes the source for messages: an archive by its full address, others by their kind.
     pub(crate) fn describe(&self) -> String {
         match self {
             Self::Archive { url, .. } => format!("archive {url}"),
+            Self::Parts { parts, .. } => {
+                let names = parts.iter().filter_map(|part| part.archive.file_name());
+                format!("files of {}", names.collect::<Vec<_>>().join(", "))
+            }
             Self::Maven { .. } => "Maven repository".into(),
             Self::Pip(_) => "pip".into(),
             Self::Wheels(wheels) => format!("pip (wheels for Python {})", wheels.python_version),
@@ -159,6 +247,7 @@ impl PackageSource {
                 let rest = url.split_once("://").map_or(url.as_str(), |(_, rest)| rest);
                 rest.split('/').next().unwrap_or(rest).to_owned()
             }
+            Self::Parts { .. } => "upstream's archives".into(),
             Self::Maven { .. } => "the Maven repository".into(),
             _ => self.describe(),
         }

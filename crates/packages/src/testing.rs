@@ -4,6 +4,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use flate2::{Compression, write::GzEncoder};
 
@@ -41,6 +42,7 @@ pub(crate) fn request(name: &str, version: &str) -> PackageRequest {
         sources: Vec::new(),
         given: None,
         file_names: Vec::new(),
+        in_use: Vec::new(),
     }
 }
 
@@ -88,7 +90,8 @@ pub(crate) struct Bench {
 impl Bench {
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let shelf = PackageCache::new(dir.path().join("cache"));
+        let mut shelf = PackageCache::new(dir.path().join("cache"));
+        shelf.net.patience = Duration::ZERO;
         Self {
             dir,
             package_cache: shelf,
@@ -170,7 +173,18 @@ pub(crate) struct Server {
 
 impl Server {
     pub(crate) fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        Self::start_with_outage(Duration::ZERO)
+    }
+
+    /// Starts a server that refuses all connections for this long after its first answer.
+    pub(crate) fn start_with_outage(mut outage: Duration) -> Self {
+        // Nobody else takes the port of this address while it is closed.
+        let address = if outage.is_zero() {
+            "127.0.0.1:0"
+        } else {
+            "127.0.0.77:0"
+        };
+        let mut listener = TcpListener::bind(address).unwrap();
         let root = format!("http://{}", listener.local_addr().unwrap());
         let server = Self {
             root,
@@ -179,9 +193,16 @@ impl Server {
         };
         let (pages, log) = (server.pages.clone(), server.log.clone());
         std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
+            while let Ok((stream, _)) = listener.accept() {
                 let answered = answer(stream, &pages);
                 log.lock().unwrap().extend(answered);
+
+                if !outage.is_zero() {
+                    let address = listener.local_addr().unwrap();
+                    drop(listener);
+                    std::thread::sleep(std::mem::take(&mut outage));
+                    listener = TcpListener::bind(address).unwrap();
+                }
             }
         });
         server

@@ -25,6 +25,11 @@ pub(crate) fn find_package_file(
         names.extend(entry.file_name().into_string().ok());
     }
     names.retain(|name| is_usable_archive(name, package_request.arch));
+    // Such an archive is no package by itself; it only saves its download.
+    let sources = package_request.sources.iter();
+    for part in sources.filter_map(PackageSource::main_part) {
+        names.retain(|name| part.file_name() != Some(name));
+    }
     names.sort();
     let upstream = |name: &str| {
         package_request
@@ -92,7 +97,7 @@ fn starts_with_version(file: &str, name: &str, version: &str) -> bool {
 }
 
 /// Whether a whole file name matches a pattern with `*` and `?`.
-fn matches_pattern(pattern: &str, name: &str) -> bool {
+pub(crate) fn matches_pattern(pattern: &str, name: &str) -> bool {
     let mut rest = pattern.chars();
     match rest.next() {
         None => name.is_empty(),

@@ -284,6 +284,7 @@ impl OpaqueFiles {
             }],
             given: None,
             file_names: Vec::new(),
+            in_use: Vec::new(),
         }
     }
 }

@@ -40,6 +40,7 @@ mod operations;
 mod output_tests;
 pub mod ownership;
 pub mod packages;
+pub mod packages_in_use;
 mod parallel;
 mod peer_addresses;
 pub mod placement;

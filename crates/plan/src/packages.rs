@@ -267,8 +267,13 @@ pub fn package_for_host(
     }
     let nothing_else =
         allowed_sources(package, wanted).all(|source| source.kind_name() == "distribution");
+    // The offer is for hosts that lack the package. It must not replace what the others run from.
+    let has_own_tree = link
+        .and_then(|to| to.rsplit('/').next())
+        .filter(|tree| facts.store.contains(*tree) && !facts.damaged.contains_key(*tree))
+        .is_some_and(|tree| is_package_of_version(tree, service, &wanted.version));
     let offered = match offer {
-        Some(PackageOffer::Distribution(apt)) => Some(apt.clone()),
+        Some(PackageOffer::Distribution(apt)) if !has_own_tree => Some(apt.clone()),
         _ => apt_packages.filter(|_| nothing_else && wanted.package.is_none()),
     };
     if let Some(apt) = offered {
@@ -518,6 +523,12 @@ pub fn package_request(
     let renderer = TemplateRenderer::new();
     let text = |t: &str| renderer.render(&place, t, &values);
     let maybe = |t: &Option<String>| t.as_deref().map(text).transpose();
+    let checksums = match &package.checksums {
+        Some(path) => folder
+            .text_file(path)
+            .ok_or_else(|| wrong(format!("there is no file `{path}`")))?,
+        None => "",
+    };
     let lock_text = |lock: &str| -> Result<String, RenderError> {
         let path = text(lock)?;
         let found = folder.text_file(&path).map(str::to_owned);
@@ -537,7 +548,20 @@ pub fn package_request(
                 sums: maybe(sums)?,
                 sha256: maybe(sha256)?,
                 strip: 1,
-            },
+            }
+            .pinned_by(checksums),
+            descriptor::PackageSourceSpec::Archives { parts, lacks } => {
+                artifact::PackageSource::Parts {
+                    parts: parts
+                        .iter()
+                        .map(|part| render_archive_part(part, checksums, text))
+                        .collect::<Result<_, _>>()?,
+                    lacks: lacks
+                        .iter()
+                        .map(|(service, what)| (service.to_string(), what.clone()))
+                        .collect(),
+                }
+            }
             descriptor::PackageSourceSpec::Maven { lock, into } => artifact::PackageSource::Maven {
                 lock: lock_text(lock)?,
                 into: text(into)?,
@@ -601,6 +625,27 @@ pub fn package_request(
             .iter()
             .map(|n| text(n))
             .collect::<Result<_, _>>()?,
+        in_use: Vec::new(),
+    })
+}
+
+fn render_archive_part(
+    part: &descriptor::ArchivePartSpec,
+    checksums: &str,
+    render: impl Fn(&str) -> Result<String, RenderError>,
+) -> Result<artifact::ArchivePart, RenderError> {
+    let archive = artifact::PackageSource::Archive {
+        url: render(&part.url)?,
+        sha512: None,
+        sums: part.sums.as_deref().map(&render).transpose()?,
+        sha256: None,
+        strip: 1,
+    };
+    let take = part.take.iter().map(|pattern| render(pattern));
+    Ok(artifact::ArchivePart {
+        archive: archive.pinned_by(checksums),
+        take: take.collect::<Result<_, _>>()?,
+        into: part.into.clone(),
     })
 }
 

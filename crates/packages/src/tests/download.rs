@@ -1,6 +1,7 @@
 //! Archives from a server, whole, cut, wrong and gone.
 
 use std::fs;
+use std::time::Duration;
 
 use super::super::testing::{Bench, Page, Server, archive, release, request, sums};
 use super::super::{ArchiveFormat, PackageProgress, PackageSource, cache_files};
@@ -180,6 +181,55 @@ async fn upstreams_sum_file_is_asked_where_no_checksum_is_known() {
     let error = bench.resolve(&wanted).await.unwrap_err().to_string();
     assert!(
         error.contains("other.sha512 has no checksum for k.tgz"),
+        "{error}"
+    );
+}
+
+#[tokio::test]
+async fn a_download_waits_for_a_server_that_is_gone_for_a_while() {
+    // Longer than the four attempts that any server gets.
+    let server = Server::start_with_outage(Duration::from_secs(2));
+    let mut bench = Bench::new();
+    bench.package_cache.net.patience = Duration::from_secs(60);
+    let body = release();
+    let mut page = Page::new(&body[..]);
+    page.cut = Some(400_000);
+    let mut wanted = request("mill", "3.9.1");
+    wanted.sources = vec![archive(
+        server.put("/k.tgz", page),
+        Some(sums(&body).sha512),
+    )];
+
+    let got = bench.resolve(&wanted).await.unwrap();
+
+    assert_eq!(fs::read(got.path).unwrap(), body);
+    assert!(
+        bench
+            .told
+            .lock()
+            .unwrap()
+            .contains(&PackageProgress::Retrying)
+    );
+}
+
+#[tokio::test]
+async fn a_server_that_never_sent_a_file_is_not_waited_for() {
+    let server = Server::start();
+    let mut bench = Bench::new();
+    bench.package_cache.net.patience = Duration::from_secs(3600);
+    let mut proxy_error = Page::new("");
+    proxy_error.status = 503;
+    let mut wanted = request("mill", "3.9.1");
+    wanted.sources = vec![
+        archive(server.put("/k.tgz", proxy_error), None),
+        archive("http://127.0.0.1:1/k.tgz".into(), None),
+    ];
+
+    let resolved = tokio::time::timeout(Duration::from_secs(60), bench.resolve(&wanted)).await;
+
+    let error = resolved.unwrap().unwrap_err().to_string();
+    assert!(
+        error.contains("503") && error.contains("is unreachable"),
         "{error}"
     );
 }

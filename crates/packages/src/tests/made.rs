@@ -8,13 +8,13 @@ use super::super::testing::{Bench, request, sums};
 use super::super::*;
 
 /// A client that behaves like mvn as far as it is used, and copies `jar` for each jar.
-fn mvn(bench: &mut Bench, script: &str) {
+pub(super) fn mvn(bench: &mut Bench, script: &str) {
     let path = bench.file("mvn", format!("#!/bin/sh\n{script}").as_bytes());
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
     bench.package_cache.maven = path;
 }
 
-fn locked(jars: &[(&str, &[u8])]) -> PackageSource {
+pub(super) fn locked(jars: &[(&str, &[u8])]) -> PackageSource {
     let lines = jars
         .iter()
         .map(|(name, body)| format!("{name} {}\n", sums(body).sha256));
@@ -78,6 +78,27 @@ async fn an_unreachable_repository_is_not_waited_for_twice() {
     let calls = fs::read_to_string(bench.dir.path().join("own/calls")).unwrap();
     let calls: Vec<bool> = calls.lines().map(|line| line.ends_with(" -o")).collect();
     assert_eq!(calls, [false, true]);
+}
+
+#[tokio::test]
+async fn maven_is_run_again_after_it_has_lost_the_network() {
+    let mut bench = Bench::new();
+    mvn(
+        &mut bench,
+        r#"calls=$(dirname "$0")/calls; echo "$@" >>"$calls"
+        case $(wc -l <"$calls") in
+            *1) echo '[INFO] Downloaded from central: b-1.jar' ;;
+            *3) mkdir jars; printf x >jars/a-1.jar; exit 0 ;;
+        esac
+        echo '[ERROR] Could not transfer artifact a:a:jar:1: Connect to 10.0.0.1 failed'; exit 1"#,
+    );
+    let mut wanted = request("mill", "3.9.1");
+    wanted.sources = vec![locked(&[("a:a:1", b"x")])];
+
+    bench.resolve(&wanted).await.unwrap();
+
+    let calls = fs::read_to_string(bench.dir.path().join("own/calls")).unwrap();
+    assert_eq!(calls.matches(" -U").count(), 3, "{calls}");
 }
 
 /// Slow and dependent on this machine: needs mvn and a repository it can reach.

@@ -6,3 +6,4 @@ mod bundle;
 mod download;
 mod made;
 mod places;
+mod source_choice;

@@ -11,6 +11,7 @@ mod foreign_things;
 mod host_replacement;
 mod job_queries;
 mod leaving_hosts;
+mod local_tools;
 mod maintenance;
 mod migration_facts;
 mod outage;

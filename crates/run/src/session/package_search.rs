@@ -14,6 +14,7 @@ use sdtd_packages::{PackageArchive, PackageCache, PackageError, PackageProgress,
 use sdtd_plan::extra_files;
 use sdtd_plan::packages;
 use sdtd_plan::packages::{AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers};
+use sdtd_plan::packages_in_use::{hashes_in_use, remove_incomplete_sources};
 use sdtd_plan::placement::Placement;
 
 use super::{Facts, Session};
@@ -114,7 +115,7 @@ pub async fn fetch_packages(
 /// Opens the bundle or folder that `--packages` names, if any, and emits the progress; fails if it is damaged.
 ///
 /// So a damaged bundle is reported only once.
-async fn open_user_packages(
+pub(super) async fn open_user_packages(
     package_cache: &PackageCache,
     events: &EventSink,
 ) -> Result<(), Problem> {
@@ -184,7 +185,10 @@ impl Session {
         let placement = self.planned_placement(facts);
         let mut tasks = JoinSet::new();
         for key in keys {
-            let request = self.package_request(&key, &placement, facts)?;
+            let mut request = self.package_request(&key, &placement, facts)?;
+            let service = &self.cluster.services[&key.0];
+            request.in_use = hashes_in_use(self.plan_input(facts), service, &request);
+            remove_incomplete_sources(&mut request, &self.cluster);
             let apt_packages =
                 packages::apt_packages(&self.catalog, &self.cluster.services[&key.0], key.1);
             let (package_cache, events) = (Arc::clone(&self.package_cache), self.events.clone());
@@ -219,7 +223,7 @@ impl Session {
     }
 
     /// Returns the request by which a service's package is searched for; fails if no single one fits all its hosts.
-    fn package_request(
+    pub(super) fn package_request(
         &self,
         key: &PackageKey,
         placement: &Placement,

@@ -16,6 +16,7 @@ use sdtd_plan::cluster_view::cluster_view;
 use sdtd_plan::fix_planner::plan_fixes;
 use sdtd_plan::job_planner::plan_job_action;
 use sdtd_plan::packages::PackageOffers;
+use sdtd_plan::packages_in_use::different_package_warnings;
 use sdtd_plan::placement::Placement;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::start_stop::InstanceSelection;
@@ -271,6 +272,7 @@ impl<'s> RequestPlanner<'s> {
     ) -> Result<(Plan, BTreeMap<String, PathBuf>), CommandFailure> {
         let session = self.session;
         let placement = session.planned_placement(self.facts);
+        let missing_tools = session.require_local_tools(self.input()).await?;
         let (packages, files) = self.offer_packages(&placement, package_policy).await?;
         session.events.emit_phase("plan");
         self.mark_instances_to_reinitialize(&packages)?;
@@ -304,6 +306,12 @@ impl<'s> RequestPlanner<'s> {
         let mut plan = sdtd_plan::plan(input).map_err(plan_failure)?;
         plan.warnings.extend(session.removed_host_notes(&placement));
         plan.warnings.extend(few_replicas);
+        plan.warnings.extend(missing_tools);
+        // Without a download it is not known whether a source has the cluster's package.
+        if package_policy == PackagePolicy::Fetch {
+            plan.warnings
+                .extend(different_package_warnings(input, &placement));
+        }
         plan.left.extend(unlisted);
         if self.options.security == SecurityAction::FinalizePhase && !plan.view.security.is_plain()
         {

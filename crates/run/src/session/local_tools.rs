@@ -1,0 +1,163 @@
+//! Checks that this machine has the tools for the packages that hosts lack: Maven, Go and pip.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::HostName;
+use sdtd_packages::{LocalTool, PackageObstacle, PackageRequest, PackageSource};
+use sdtd_plan::check::{CheckVerdict, HostCheck, problems_with_verdict};
+use sdtd_plan::packages::missing_packages;
+use sdtd_plan::packages_in_use::{hosts_lacking, remove_incomplete_sources};
+use sdtd_plan::{PlanError, PlanInput};
+
+use super::package_search::open_user_packages;
+use super::{Session, plan_failure};
+
+/// The name of the check.
+const TOOLS: &str = "tools";
+
+/// The packages that a missing tool concerns in the same way, and the hosts that wait for them.
+#[derive(Default)]
+struct ConcernedPackages {
+    names: BTreeSet<String>,
+    hosts: BTreeSet<HostName>,
+}
+
+impl Session {
+    /// Checks what this machine needs for the packages that hosts lack. A missing tool fails the
+    /// check, or warns if upstream's archives do instead. The list is empty if nothing is missing.
+    ///
+    /// # Errors
+    /// When the user's bundle is damaged, or the sources of a package can't be rendered.
+    pub async fn check_local_tools(
+        &self,
+        input: PlanInput<'_>,
+    ) -> Result<Vec<HostCheck>, CommandFailure> {
+        let placement = self.planned_placement(input.facts);
+        let needed = missing_packages(&self.cluster, &self.catalog, &placement, input.facts);
+        if !needed.is_empty() {
+            let opened = open_user_packages(&self.package_cache, &self.events).await;
+            opened.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
+        }
+
+        let mut checks = Vec::new();
+        let mut by_tool: BTreeMap<(LocalTool, CheckVerdict), ConcernedPackages> = BTreeMap::new();
+        for key in needed {
+            let mut request = self.package_request(&key, &placement, input.facts)?;
+            let lacking = remove_incomplete_sources(&mut request, &self.cluster);
+            let Some(obstacle) = self.package_cache.find_obstacle(&request) else {
+                continue;
+            };
+            let hosts = hosts_lacking(input, &placement, &self.cluster.services[&key.0])
+                .into_iter()
+                .map(|(host, _)| host.clone())
+                .filter(|host| input.facts[host].arch == request.arch);
+
+            match obstacle {
+                PackageObstacle::Impossible(error) => {
+                    let problem = Problem::new(error.code(), format!("{}: {error}", key.0))
+                        .with_optional_help(error.help());
+                    checks.extend(hosts.map(|host| tool_check(host, CheckVerdict::Fail, &problem)));
+                }
+                PackageObstacle::MissingTool {
+                    tool,
+                    has_other_source,
+                } => {
+                    let verdict = if has_other_source {
+                        CheckVerdict::Warn
+                    } else {
+                        CheckVerdict::Fail
+                    };
+                    let concerned = by_tool.entry((tool, verdict)).or_default();
+                    concerned.names.insert(describe_package(&request, lacking));
+                    concerned.hosts.extend(hosts);
+                }
+            }
+        }
+
+        for ((tool, verdict), concerned) in by_tool {
+            let problem = missing_tool_problem(tool, verdict, concerned.names);
+            let hosts = concerned.hosts.into_iter();
+            checks.extend(hosts.map(|host| tool_check(host, verdict, &problem)));
+        }
+        Ok(checks)
+    }
+
+    /// Returns the warnings of [`Self::check_local_tools`].
+    ///
+    /// # Errors
+    /// When a package takes a tool that is missing. The failure also names what blocks the plan on
+    /// the hosts, so that the user learns all of it at once.
+    pub(super) async fn require_local_tools(
+        &self,
+        input: PlanInput<'_>,
+    ) -> Result<Vec<Problem>, CommandFailure> {
+        let checks = self.check_local_tools(input).await?;
+        let mut missing = problems_with_verdict(&checks, CheckVerdict::Fail);
+        if missing.is_empty() {
+            return Ok(problems_with_verdict(&checks, CheckVerdict::Warn));
+        }
+
+        if let Err(PlanError::Blocked(problems)) = sdtd_plan::plan(input) {
+            missing.extend(problems);
+        }
+        Err(plan_failure(PlanError::Blocked(missing)))
+    }
+}
+
+/// Names a package, and what its archives lack: `removed` if that has ruled them out.
+fn describe_package(request: &PackageRequest, removed: Option<String>) -> String {
+    let lacking = request.sources.iter().find_map(|source| match source {
+        PackageSource::Parts { lacks, .. } => lacks.values().next().cloned(),
+        _ => None,
+    });
+    match removed.or(lacking) {
+        Some(what) => format!("{} (its archives lack {what})", request.name),
+        None => request.name.clone(),
+    }
+}
+
+fn missing_tool_problem(
+    tool: LocalTool,
+    verdict: CheckVerdict,
+    packages: BTreeSet<String>,
+) -> Problem {
+    let command = tool.command();
+    let packages = Vec::from_iter(packages).join(", ");
+    let install = format!(
+        "install it here (on Debian: `sudo apt install {}`)",
+        tool.debian_package()
+    );
+
+    let (cause, help) = match verdict {
+        CheckVerdict::Fail => (
+            format!("this machine needs `{command}` to fetch {packages}"),
+            format!(
+                "{install}, or run `sdtd bundle` on a machine that has it and add `--packages FILE`"
+            ),
+        ),
+        _ => (
+            format!(
+                "this machine has no `{command}`, so upstream's archives are used for {packages}"
+            ),
+            format!(
+                "for the very files that sdtd was tested with, {install} first; hosts keep the package that they get"
+            ),
+        ),
+    };
+    Problem::new(ErrorCode::LocalProgramFailed, cause).with_help(help)
+}
+
+fn tool_check(host: HostName, verdict: CheckVerdict, problem: &Problem) -> HostCheck {
+    HostCheck {
+        what: TOOLS,
+        host,
+        verdict,
+        code: problem.code,
+        found: problem.cause.clone(),
+        help: problem.help.clone(),
+        fix: None,
+    }
+}

@@ -1,0 +1,130 @@
+//! Each service starts from archives in upstream's layout, on a machine without Maven, Go, pip or
+//! a JDK. `tests/fixtures/upstream-archives.sh` makes the archives, and says how true they are.
+
+use std::process::Command;
+
+use super::{DestroyOnDrop, address, cluster_index};
+use crate::support::cli::{Cli, path_str, path_without_build_tools, run_with_timeout};
+use crate::support::file_server::serve_files;
+use crate::support::golden::project_path;
+use crate::support::harness::skip_unless_root;
+
+/// Writes an inventory of one host; `rest` follows the key `services`.
+fn write_inventory(cli: &Cli, rest: &str) {
+    let address = address(21 + 3 * cluster_index(cli), 0);
+    cli.write_inventory(&format!(
+        "cluster: tried\nhosts: {{ n1: {{ connection: local, address: {address}, memory: 8G }} }}\n\
+         services:\n{rest}"
+    ));
+}
+
+/// Makes the archives from the locked packages of the services `locked`, and of `others` without
+/// them. Then deploys the inventory from these, and returns the cluster.
+fn deploy_from_archives<'a>(
+    cli: &'a Cli,
+    locked: &str,
+    others: &[&str],
+    inventory: &str,
+) -> DestroyOnDrop<'a> {
+    write_inventory(cli, locked);
+    run_with_timeout(&mut cli.sdtd(&["bundle", "--out", "locked.tar"]), 1800).assert_success();
+
+    let mut script = Command::new("bash");
+    script
+        .arg(project_path("tests/fixtures/upstream-archives.sh"))
+        .args([
+            path_str(&project_path("templates")),
+            &serve_files(cli.path("www")),
+        ])
+        .args(others)
+        .current_dir(cli.path(""));
+    run_with_timeout(&mut script, 1800).assert_success();
+
+    // From here on, the machine has an empty cache.
+    std::fs::remove_file(cli.path("cache")).unwrap();
+    write_inventory(cli, inventory);
+    let cluster = DestroyOnDrop(cli, cli.path("inventory.yaml"));
+    let output = run_without_tools(cli, &["deploy", "--yes"]);
+    assert!(output.contains("deployed and verified"), "{output}");
+    assert!(
+        !output.contains("jlink") && !output.contains("locked)"),
+        "{output}"
+    );
+    run_without_tools(cli, &["plan", "--check"]);
+    cluster
+}
+
+fn run_without_tools(cli: &Cli, arguments: &[&str]) -> String {
+    let mut command = cli.sdtd(arguments);
+    command
+        .args(["--templates", "catalog"])
+        .env("PATH", path_without_build_tools(&cli.path("bin")))
+        .env_remove("JAVA_HOME");
+    run_with_timeout(&mut command, 1200)
+        .assert_success()
+        .combined()
+}
+
+const ZOOKEEPER: &str = "  zookeeper: { servers: 1, heap: 128M }\n";
+const HDFS: &str = "  hdfs: { datanodes: 1, heap: 160M }\n";
+const KAFKA: &str = "  kafka: { brokers: 1, heap: 256M }\n";
+
+pub fn kafka_zookeeper_cassandra_and_zeppelin_start_from_archives() {
+    let services = format!(
+        "{ZOOKEEPER}{KAFKA}  cassandra: {{ servers: 1, heap: 512M }}\n  \
+         zeppelin: {{ servers: 1, heap: 256M, ports: {{ web: 8090 }} }}\n"
+    );
+    let cli = Cli::new();
+    let _cluster = deploy_from_archives(&cli, &services, &[], &services);
+}
+
+pub fn hdfs_and_hbase_start_from_archives() {
+    let services =
+        format!("{ZOOKEEPER}{HDFS}  hbase: {{ masters: 1, regionservers: 1, heap: 256M }}\n");
+    let cli = Cli::new();
+    let _cluster = deploy_from_archives(&cli, &services, &[], &services);
+
+    // The hooks that move regions are compiled on the host, and upstream's archive has no compiler.
+    let mut compile = cli.shell(
+        "cd local/tried/n1/etc/hbase/tools && sh run.sh org.eclipse.jdt.internal.compiler.batch.Main \
+         -11 -proc:none -nowarn -d none Balancer.java",
+    );
+    run_with_timeout(&mut compile, 300).assert_success();
+}
+
+// The verification of a deploy runs a job on each engine.
+pub fn flink_runs_a_job_from_archives() {
+    let locked = format!("{ZOOKEEPER}{HDFS}");
+    let services = format!("{locked}  flink: {{ jobmanagers: 1, taskmanagers: 1, heap: 256M }}\n");
+    let cli = Cli::new();
+    let _cluster = deploy_from_archives(&cli, &locked, &["flink"], &services);
+}
+
+pub fn spark_runs_a_python_job_from_archives() {
+    let locked = format!("{ZOOKEEPER}{HDFS}");
+    let services = format!(
+        "{locked}  spark: {{ masters: 1, workers: 1, history_servers: 0, heap: 1536M, python: true }}\n"
+    );
+    let cli = Cli::new();
+    let _cluster = deploy_from_archives(&cli, &locked, &["spark"], &services);
+
+    cli.write(
+        "sum.py",
+        "from pyspark import SparkContext\nprint('sum', SparkContext().range(10).sum())\n",
+    );
+    let mut submit = cli.shell("local/tried/n1/opt/spark/bin/spark-submit --master local sum.py");
+    run_with_timeout(&mut submit, 300)
+        .assert_success()
+        .assert_contains(&["sum 45"]);
+}
+
+pub fn telegraf_starts_from_its_archive() {
+    skip_unless_root("to install InfluxDB");
+    let locked = format!("{ZOOKEEPER}{KAFKA}");
+    let services = format!(
+        "{locked}  influxdb: {{ servers: 1 }}\n  telegraf: {{ topics: {{ readings: {{ numbers: [value] }} }} }}\n\
+         topics:\n  readings: {{ partitions: 1 }}\n"
+    );
+    let cli = Cli::new();
+    let _cluster = deploy_from_archives(&cli, &locked, &["telegraf"], &services);
+}
