@@ -79,12 +79,14 @@ async fn check_hosts(
         .check_apt_packages(input, &PackageOffers::new())
         .await;
     let certificates = run.session.check_certificates(&facts);
+    let tools = run.session.check_local_tools(input).await;
     let cluster = run.session.cluster.name.to_string();
     run.close().await;
     let mut checks = checks?;
     checks.extend(connections?);
     checks.extend(packages);
     checks.extend(certificates);
+    checks.extend(tools?);
     let verdict = checks.iter().map(|check| check.verdict).max();
     let document = CheckDocument {
         v: SCHEMA,

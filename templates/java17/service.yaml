@@ -2,9 +2,10 @@ title: Java 17 runtime
 # For services that don't run on the cluster's newer Java (`at_most`). A test keeps its sources the same as those of `java`.
 user: root
 versions:
-  "17": { values: { release: "17.0.15_6", tag: "17.0.15%2B6" } }
+  "17": { values: { release: "17.0.21.1_2", tag: "17.0.21.1%2B2" } }
 package:
   link: /opt/java17
+  checksums: packages/checksums.txt
   file_names:
     - "OpenJDK{{ version }}U-jre_{{ arch.short }}_linux_*.tar.gz"
     - "OpenJDK{{ version }}U-jdk_{{ arch.short }}_linux_*.tar.gz"

@@ -66,6 +66,12 @@ pub fn apt_package_check(
         .keys()
         .find_map(|service| suggest_other_release(input, host, service))
         .unwrap_or_else(|| suggest_installation(input, host, &concerned));
+    let help = match concerned.keys().find(|name| has_other_sources(input, name)) {
+        Some(service) => format!(
+            "{help}. Or let this machine download {service}, or name a file of your own as its `package:`"
+        ),
+        None => help,
+    };
     HostCheck::pass("packages", host, found).fail(ErrorCode::PackageNotFound, help)
 }
 
@@ -88,6 +94,12 @@ fn suggest_other_release(
             releases.join(" or ")
         )
     })
+}
+
+fn has_other_sources(input: PlanInput<'_>, service: &ServiceName) -> bool {
+    let folder = input.catalog.service_folder(service);
+    let package = folder.and_then(|folder| folder.descriptor.package.as_ref());
+    package.is_some_and(|package| package.sources.len() > 1)
 }
 
 fn suggest_installation(

@@ -1,10 +1,60 @@
-//! Checks the hosts before packages are downloaded, which may take minutes.
+//! Checks the hosts and this machine before packages are downloaded, which may take minutes.
 
 use sdtd_model::error::CommandFailure;
-use sdtd_plan::check::{CheckVerdict, problems_with_verdict};
+use sdtd_model::event::Problem;
+use sdtd_plan::check::{CheckVerdict, missing_apt_packages, problems_with_verdict};
+use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::{PlanError, PlanInput, planner};
 
-use super::plan_failure;
+use super::{Session, plan_failure};
+
+impl Session {
+    /// Checks that the packages which hosts lack can be had, as far as that is known without a
+    /// download. Returns the warnings.
+    ///
+    /// # Errors
+    /// When this machine lacks a tool, or a host can't get a package of its distribution. The failure
+    /// also names what else blocks the plan, so that the user learns all of it at once.
+    pub(super) async fn require_package_sources(
+        &self,
+        input: PlanInput<'_>,
+    ) -> Result<Vec<Problem>, CommandFailure> {
+        let mut checks = self.check_local_tools(input).await?;
+        checks.extend(self.check_apt_packages(input, &PackageOffers::new()).await);
+        let mut missing = problems_with_verdict(&checks, CheckVerdict::Fail);
+        if missing.is_empty() {
+            return Ok(problems_with_verdict(&checks, CheckVerdict::Warn));
+        }
+
+        if let Err(PlanError::Blocked(problems)) = sdtd_plan::plan(input) {
+            missing.extend(problems);
+        }
+        Err(plan_failure(PlanError::Blocked(missing)))
+    }
+
+    /// Checks the packages for which `offers` fall back on the hosts' distribution, since their
+    /// other sources have failed.
+    ///
+    /// # Errors
+    /// When a host can't get one.
+    pub(super) async fn require_fallback_packages(
+        &self,
+        input: PlanInput<'_>,
+        offers: &PackageOffers,
+    ) -> Result<(), CommandFailure> {
+        let checked = missing_apt_packages(input, &PackageOffers::new());
+        if missing_apt_packages(input, offers) == checked {
+            return Ok(());
+        }
+
+        let checks = self.check_apt_packages(input, offers).await;
+        let missing = problems_with_verdict(&checks, CheckVerdict::Fail);
+        if missing.is_empty() {
+            return Ok(());
+        }
+        Err(plan_failure(PlanError::Blocked(missing)))
+    }
+}
 
 /// Fails if a host does not pass the preflight checks; for a deployed cluster, only the memory check counts.
 ///
