@@ -65,8 +65,7 @@ pub(crate) async fn run_bundle_command(
     }
     let requests = package_requests(&opened, &archs, &args.python)?;
     let cache = Arc::new(setup::package_cache(global, &opened.dirs));
-    let reporters =
-        setup::start_reporting(global, &opened, "bundle", UnreachablePolicy::Ignore, None);
+    let reporters = setup::start_reporting(global, &opened, "bundle", UnreachablePolicy::Ignore);
     if args.arch.is_empty() && has_remote_hosts(&opened) {
         let text = format!(
             "the packages are for {}, like this machine",

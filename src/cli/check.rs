@@ -6,10 +6,13 @@ use serde::Serialize;
 use sdtd_host::HostError;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::code_suffix;
-use sdtd_model::event::SCHEMA;
+use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::HostName;
-use sdtd_plan::check::{CheckVerdict, HostCheck, foreign_thing_problems, group_equal_checks};
+use sdtd_plan::check::{
+    CheckVerdict, HostCheck, SUDO, foreign_thing_problems, group_equal_checks, sudo_password_check,
+};
 use sdtd_plan::planner;
+use sdtd_plan::sudoers::{SudoUsers, sudoers_rule};
 use sdtd_run::session::{PackagePolicy, RequestedAction, plan_failure};
 
 use crate::report::{StatusMark, standard_output};
@@ -23,7 +26,7 @@ use super::{GlobalArgs, InventoryArg, output_error};
 pub struct CheckArgs {
     #[command(flatten)]
     inventory: InventoryArg,
-    /// Fix problems that are safe to fix; shows a plan first, with how to undo it, and asks.
+    /// Fix problems that are safe to fix, and offer sudo without a password; shows each plan, with how to undo it, and asks.
     #[arg(long)]
     apply: bool,
 }
@@ -36,6 +39,9 @@ struct CheckDocument<'a> {
     verdict: CheckVerdict,
     checks: &'a [HostCheck],
     unreachable: Vec<String>,
+    /// The problems of hosts that answer, but refuse the login or sudo.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    refused: Vec<Problem>,
 }
 
 /// Runs `sdtd check`: prints the results of all checks. With `--apply` it asks, fixes what it can, and checks again.
@@ -46,11 +52,23 @@ pub(crate) async fn run_check_command(
     global: &GlobalArgs,
     args: &CheckArgs,
 ) -> Result<(), CommandFailure> {
-    let found = check_hosts(global, args).await?;
-    if !args.apply || !found.can_fix {
+    let mut found = check_hosts(global, args).await?;
+    found
+        .sudo_users
+        .retain(|_, user| sudoers_rule(user).is_some());
+    if !args.apply || !found.can_fix && found.sudo_users.is_empty() {
         return found.result;
     }
-    apply_fixes(global, args).await?;
+
+    if found.can_fix {
+        apply_fixes(global, args, RequestedAction::FixHosts).await?;
+    }
+    // This has a question of its own: the user may want the other fixes, and keep the password.
+    if !found.sudo_users.is_empty() {
+        let action = RequestedAction::AddSudoersRules(found.sudo_users);
+        apply_fixes(global, args, action).await?;
+    }
+
     // Check again: the problems that remain decide the exit code.
     check_hosts(global, args).await?.result
 }
@@ -59,6 +77,8 @@ pub(crate) async fn run_check_command(
 struct HostFindings {
     /// Whether sdtd can fix any of the problems.
     can_fix: bool,
+    /// The users whose sudo asks for a password that is not in the secrets.
+    sudo_users: SudoUsers,
     /// The command's result if nothing is fixed: an error if a check failed or a host was unreachable.
     result: Result<(), CommandFailure>,
 }
@@ -75,21 +95,33 @@ async fn check_hosts(
     let connections = run.session.check_connections(input, |_| true).await;
     let certificates = run.session.check_certificates(&facts);
     let cluster = run.session.cluster.name.to_string();
+    let sudo_users = global
+        .sudo_keyring
+        .users_not_in(&run.session.secrets.variables);
     run.close().await;
+
     let mut checks = checks?;
     checks.extend(connections?);
     checks.extend(certificates);
+    checks.extend(
+        sudo_users
+            .iter()
+            .map(|(host, user)| sudo_password_check(host, user)),
+    );
+    let (unreachable, refused) = setup::split_host_errors(&failed);
     let verdict = checks.iter().map(|check| check.verdict).max();
     let document = CheckDocument {
         v: SCHEMA,
         cluster,
         verdict: verdict.unwrap_or(CheckVerdict::Pass),
         checks: &checks,
-        unreachable: failed.iter().map(|(host, _)| host.to_string()).collect(),
+        unreachable,
+        refused,
     };
     print_checks(global, args, &document).map_err(output_error)?;
     Ok(HostFindings {
         can_fix: checks.iter().any(|check| check.fix.is_some()),
+        sudo_users,
         result: fail_by_verdict(global, &document, &failed),
     })
 }
@@ -115,7 +147,11 @@ fn fail_by_verdict(
 }
 
 /// Connects to the hosts, plans fixes for the failed host checks, asks the user, and applies them.
-async fn apply_fixes(global: &GlobalArgs, args: &CheckArgs) -> Result<(), CommandFailure> {
+async fn apply_fixes(
+    global: &GlobalArgs,
+    args: &CheckArgs,
+    action: RequestedAction,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(
         global,
@@ -124,7 +160,7 @@ async fn apply_fixes(global: &GlobalArgs, args: &CheckArgs) -> Result<(), Comman
         UnreachablePolicy::OutOfReach,
     )
     .await?;
-    let request = RequestedAction::FixHosts.into();
+    let request = action.into();
     let planned = run
         .session
         .prepare_plan(&request, PackagePolicy::OnlyName)
@@ -179,7 +215,7 @@ fn print_checks(
             if let Some(help) = &check.help {
                 out.write_wrapped(&format!("    help: {help}"))?;
             }
-            if args.apply && check.fix.is_none() {
+            if args.apply && check.fix.is_none() && check.what != SUDO {
                 out.write_line("    sdtd can't fix this for you")?;
             }
         }

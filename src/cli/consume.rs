@@ -15,7 +15,7 @@ use sdtd_traffic::quantities::{parse_duration, parse_position};
 
 use crate::report::{MessagePrinter, Output, PrinterOptions};
 
-use super::live_cluster::{MessageService, with_reachable_hosts};
+use super::live_cluster::{MessageService, with_services};
 use super::{GlobalArgs, InventoryArg, output_error};
 
 /// The messages per second that `--follow` shows on a terminal.
@@ -101,7 +101,7 @@ pub(crate) async fn run_consume_command(
 ) -> Result<(), CommandFailure> {
     let (mut name, mut inventory) = (args.topic.clone(), args.inventory.clone());
     inventory.separate_from_subject("topic", &mut name)?;
-    with_reachable_hosts(global, &inventory, "consume", async |run, facts| {
+    with_services(global, &inventory, "consume", async |run, facts| {
         let mut service = MessageService::find(run, facts)?;
         let topic = service.find_topic(&name, &args.partition).await?;
         if let Some(login) = &args.user {

@@ -98,8 +98,7 @@ pub(crate) async fn run_dashboard_command(
         address: listener.local_addr().map_err(output_error)?,
         names: args.name.clone(),
         password,
-        // An action is a run of its own, which can't ask for the password of sudo.
-        allows_actions: is_loopback && !args.read_only && !global.ask_become_pass,
+        allows_actions: is_loopback && !args.read_only,
         shows_messages: args.messages || is_loopback && !args.no_messages,
     });
     let cluster = opened.loaded.cluster.name.to_string();

@@ -191,6 +191,7 @@ impl FollowUpAction {
             RequestedAction::Stop(_)
             | RequestedAction::Destroy(_)
             | RequestedAction::FixHosts
+            | RequestedAction::AddSudoersRules(_)
             | RequestedAction::ChangeJob { .. } => Self::Nothing,
             _ => Self::VerifyAndPlan,
         }

@@ -131,11 +131,12 @@ fn drill_failure(problem: Problem) -> CommandFailure {
 async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> Result<(), CommandFailure> {
     let stop = StopSignal::default();
     let opened = open_for_drills(global, &args.inventory)?;
-    let mut run = setup::begin_run(
+    let mut run = setup::begin_run_with(
         &global.without_screen(),
         opened,
         "drill load",
         UnreachablePolicy::Fatal,
+        setup::RootNeed::IfFree,
     )
     .await?;
     let ready = prepare_load(&mut run, args).await;

@@ -209,13 +209,6 @@ async fn run_drills(
     drills: Vec<DrillSpec>,
     slack: u32,
 ) -> Result<(), CommandFailure> {
-    if global.ask_become_pass {
-        let cause = "a drill starts other runs, which can't ask for a password";
-        let help = "allow sudo without a password for the login user while drills run";
-        return Err(usage_error(
-            Problem::new(ErrorCode::InvalidArgument, cause).with_help(help),
-        ));
-    }
     let cluster = opened.loaded.cluster.name.to_string();
     let mut run = setup::begin_run(global, opened, "drill", UnreachablePolicy::Fatal).await?;
     let context = match confirm_drills(global, &run, &drills).await {

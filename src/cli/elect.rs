@@ -72,7 +72,9 @@ pub(crate) async fn run_elect_command(
         ));
     }
     let quiet = global.without_screen();
-    let mut run = setup::begin_run(&quiet, opened, "topics", UnreachablePolicy::OutOfReach).await?;
+    let policy = UnreachablePolicy::OutOfReach;
+    let mut run =
+        setup::begin_run_with(&quiet, opened, "topics", policy, setup::RootNeed::IfFree).await?;
     let result = elect_leaders(global, &what, &mut run).await;
     run.close().await;
     result
@@ -110,7 +112,7 @@ async fn elect_leaders(
     let change = elections.unclean_election_change(service.driver_request(), topic, &partitions);
     print_planned_leaders(global, &found)?;
     confirm_losses(global, run, topic).await?;
-    let lock = run.acquire_lock(global).await?;
+    let lock = run.lock_for_service_change(global).await?;
     let done = service
         .driver
         .apply_change(service.driver_request(), &change)

@@ -19,7 +19,7 @@ use crate::report::{
 };
 
 use super::deploy::ask_to_continue;
-use super::live_cluster::{MessageService, with_reachable_hosts};
+use super::live_cluster::{MessageService, with_services};
 use super::questions::usage_error;
 use super::setup::CommandRun;
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
@@ -97,7 +97,7 @@ pub(crate) async fn run_groups_command(
         }
     };
     inventory.separate_from_subject("group", &mut name)?;
-    with_reachable_hosts(global, &inventory, "groups", async |run, facts| {
+    with_services(global, &inventory, "groups", async |run, facts| {
         let service = MessageService::find(run, facts)?;
         let collector = service.start_collector();
         let snapshot = collector.first_snapshot().await;

@@ -13,7 +13,7 @@ use sdtd_run::session::Facts;
 use sdtd_run::verify::Prober;
 
 use super::service_handle::ServiceHandle;
-use super::setup::{self, CommandRun, OpenedInventory};
+use super::setup::{self, CommandRun, OpenedInventory, RootNeed};
 use super::topic_lookup::take_topic;
 use super::{GlobalArgs, InventoryArg};
 
@@ -24,8 +24,28 @@ pub(crate) async fn with_reachable_hosts(
     command: &str,
     work: impl AsyncFnOnce(&CommandRun, &Facts) -> Result<(), CommandFailure>,
 ) -> Result<(), CommandFailure> {
+    with_hosts(global, inventory, command, RootNeed::Always, work).await
+}
+
+/// Like [`with_reachable_hosts`], for a command that only talks to services, and so needs no password for sudo.
+pub(crate) async fn with_services(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    command: &str,
+    work: impl AsyncFnOnce(&CommandRun, &Facts) -> Result<(), CommandFailure>,
+) -> Result<(), CommandFailure> {
+    with_hosts(global, inventory, command, RootNeed::IfFree, work).await
+}
+
+async fn with_hosts(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    command: &str,
+    root_need: RootNeed,
+    work: impl AsyncFnOnce(&CommandRun, &Facts) -> Result<(), CommandFailure>,
+) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, inventory)?;
-    let mut run = begin_silent_run(global, opened, command).await?;
+    let mut run = begin_silent_run_with(global, opened, command, root_need).await?;
     let (facts, failed) = run.session.fetch_reachable_facts().await;
     let result = if facts.is_empty() {
         setup::fail_if_unreachable(&global.without_screen(), &failed)
@@ -39,13 +59,22 @@ pub(crate) async fn with_reachable_hosts(
 /// Connects to the reachable hosts for a run that prints no events and no warnings, and writes no log.
 pub(crate) async fn begin_silent_run(
     global: &GlobalArgs,
+    opened: OpenedInventory,
+    command: &str,
+) -> Result<CommandRun, CommandFailure> {
+    begin_silent_run_with(global, opened, command, RootNeed::Always).await
+}
+
+async fn begin_silent_run_with(
+    global: &GlobalArgs,
     mut opened: OpenedInventory,
     command: &str,
+    root_need: RootNeed,
 ) -> Result<CommandRun, CommandFailure> {
     // Standard output is for messages and documents alone; `plan` shows these warnings.
     opened.loaded.warnings.findings.clear();
     let policy = setup::UnreachablePolicy::Ignore;
-    setup::begin_run(&global.without_screen(), opened, command, policy).await
+    setup::begin_run_with(&global.without_screen(), opened, command, policy, root_need).await
 }
 
 /// Creates a prober (health checker) for the cluster, leaving out new members that are not deployed yet.

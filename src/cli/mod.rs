@@ -48,6 +48,7 @@ mod setup;
 mod sockets;
 mod start_stop;
 mod status;
+mod sudo_prompt;
 mod support;
 mod top;
 mod topic_lookup;
@@ -148,9 +149,11 @@ pub struct GlobalArgs {
         value_name = "SECONDS"
     )]
     lock_wait: u64,
-    /// Ask for the sudo password of the hosts.
-    #[arg(long, global = true, hide_short_help = true)]
-    ask_become_pass: bool,
+    /// Ask for the sudo password even if one is stored, in the secrets or in SDTD_SUDO_PASSWORD.
+    #[arg(long, global = true, hide_short_help = true, alias = "ask-become-pass")]
+    ask_sudo_password: bool,
+    #[arg(skip)]
+    sudo_keyring: sdtd_run::session::sudo::SudoKeyring,
 }
 
 impl GlobalArgs {
@@ -412,8 +415,11 @@ fn parse_command_line() -> Result<Cli, clap::Error> {
 }
 
 /// Options that have a new name; the old ones are still accepted.
-const RENAMED_OPTIONS: [(&str, &str); 2] =
-    [("--anew", "--reinitialize"), ("--copies", "--replicas")];
+const RENAMED_OPTIONS: [(&str, &str); 3] = [
+    ("--anew", "--reinitialize"),
+    ("--copies", "--replicas"),
+    ("--ask-become-pass", "--ask-sudo-password"),
+];
 
 /// Returns a note for each option that was given by its old name. Ignores arguments after `--`.
 fn renamed_options(arguments: impl Iterator<Item = String>) -> Vec<String> {

@@ -25,7 +25,7 @@ use sdtd_traffic::samples::SampleKind;
 use crate::report::{StatusLine, count_noun, print_note, standard_output};
 
 use super::inventory_arg::InventoryOption;
-use super::live_cluster::{MessageService, with_reachable_hosts};
+use super::live_cluster::{MessageService, with_services};
 use super::questions::usage_error;
 use super::{GlobalArgs, output_error, print_text};
 
@@ -160,7 +160,7 @@ pub(crate) async fn run_produce_command(
         ));
     }
     let sources = args.open_sources()?;
-    with_reachable_hosts(global, &inventory, "produce", async |run, facts| {
+    with_services(global, &inventory, "produce", async |run, facts| {
         let mut service = MessageService::find(run, facts)?;
         let topic = service.find_topic(name, args.partition.as_slice()).await?;
         if let Some(login) = &args.user {

@@ -1,4 +1,4 @@
-//! `sdtd secret`: the only command that shows the value of a secret setting.
+//! `sdtd secret`: the only command that shows the value of a secret setting. It also stores sudo's password.
 
 use clap::Args;
 use serde_json::json;
@@ -8,11 +8,11 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_plan::secret_settings::{SecretSetting, secret_settings};
 
-use crate::report::standard_output;
+use crate::report::{count_noun, standard_output};
 
 use super::inventory_arg::InventoryOption;
-use super::setup::{self, UnreachablePolicy};
-use super::{GlobalArgs, output_error};
+use super::setup::{self, OpenedInventory, UnreachablePolicy};
+use super::{GlobalArgs, output_error, print_text};
 
 /// Arguments of `sdtd secret`: the inventory, and the service and setting to show; without them, secrets are listed.
 #[derive(Debug, Args)]
@@ -22,6 +22,9 @@ pub struct SecretArgs {
     service: Option<String>,
     /// The secret setting, such as `password`.
     setting: Option<String>,
+    /// Ask for the sudo password, test it on the hosts, and keep it in the cluster's secrets.
+    #[arg(long, conflicts_with = "service")]
+    store_sudo_password: bool,
     #[command(flatten)]
     inventory: InventoryOption,
 }
@@ -35,6 +38,9 @@ pub(crate) async fn run_secret_command(
     args: &SecretArgs,
 ) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory.clone().into())?;
+    if args.store_sudo_password {
+        return store_sudo_password(global, opened).await;
+    }
     let (cluster, catalog) = (opened.loaded.cluster.clone(), opened.catalog.clone());
     let secrets = secret_settings(&cluster, &catalog);
     let (Some(service), Some(name)) = (&args.service, &args.setting) else {
@@ -82,6 +88,38 @@ pub(crate) async fn run_secret_command(
     standard_output()
         .write_raw(&format!("{line}\n"))
         .map_err(output_error)
+}
+
+/// Connects to all hosts, and saves the passwords that their sudo has accepted.
+async fn store_sudo_password(
+    global: &GlobalArgs,
+    opened: OpenedInventory,
+) -> Result<(), CommandFailure> {
+    let quiet = global.without_screen();
+    let mut run = setup::begin_run(&quiet, opened, "secret", UnreachablePolicy::Ignore).await?;
+    // A host that was not asked may depend on the password that is stored now.
+    let saved = setup::fail_if_unreachable(&quiet, &run.session.missing).and_then(|()| {
+        let variables = &mut run.session.secrets.variables;
+        let hosts = global.sudo_keyring.store_in(variables);
+        run.save_secrets().map(|()| hosts)
+    });
+    let place = run.secret_store.source().to_string();
+    run.close().await;
+    let hosts = saved?;
+
+    if global.json {
+        let document = json!({ "v": SCHEMA, "stored_for": hosts });
+        return standard_output()
+            .write_json(&document)
+            .map_err(output_error);
+    }
+    if hosts.is_empty() {
+        return print_text("No host's sudo asks for a password, so none was stored.");
+    }
+    let hosts = count_noun(hosts.len(), "host");
+    print_text(&format!(
+        "The sudo password of {hosts} is stored in {place}."
+    ))
 }
 
 /// Prints, as text or JSON, the service, name and meaning of each secret, without its value.

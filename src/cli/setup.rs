@@ -16,6 +16,7 @@ use sdtd_drill::drill_run::SelfInvocation;
 use sdtd_driver::DriverRegistry;
 use sdtd_host::HostError;
 use sdtd_host::host_problems;
+use sdtd_host::lock::{self, ClusterLock, LockWait};
 use sdtd_inventory::{
     FindingSeverity, FindingStyle, Host, InventoryError, InventoryVariables, LoadedInventory,
     ReadContext, find_secrets_source,
@@ -29,6 +30,7 @@ use sdtd_model::id::HostName;
 use sdtd_packages::PackageCache;
 use sdtd_plan::PlanInput;
 use sdtd_plan::secret_settings::secrets_to_mask;
+use sdtd_run::session::sudo::become_root_if_free;
 use sdtd_run::session::{
     ConnectOptions, ConnectResult, HostConnector, Session, accept_host_keys, assign_local_roots,
     connect_hosts,
@@ -39,7 +41,7 @@ use crate::report;
 use crate::report::{Output, OutputFormat, OutputOptions, Reporters, SecretMask};
 
 use super::verification_state::VerificationState;
-use super::{GlobalArgs, InventoryArg, sockets};
+use super::{GlobalArgs, InventoryArg, sockets, sudo_prompt};
 
 /// Loads the built-in catalog, extended by the user's own folders. Prints notes about them, once in a run of sdtd.
 ///
@@ -209,6 +211,29 @@ pub struct CommandRun {
     pub sockets: TempDir,
     /// When it began.
     pub began: std::time::Instant,
+    /// Whether commands run as the login user on some hosts, which only [`RootNeed::IfFree`] allows.
+    lacks_root: bool,
+}
+
+/// Whether a command needs root's rights on the hosts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RootNeed {
+    /// It does, and asks for sudo's password if it must.
+    Always,
+    /// It only talks to services, and does without where sudo asks for a password. Anybody can read
+    /// the hosts' records, which say where the services are.
+    IfFree,
+}
+
+/// The cluster's lock while a service is changed through its own protocol; empty without root's rights.
+pub struct ServiceChangeLock(Option<ClusterLock>);
+
+impl ServiceChangeLock {
+    pub async fn release(self) {
+        if let Some(lock) = self.0 {
+            lock.release().await;
+        }
+    }
 }
 
 /// Whether a run ends if any host fails to connect, skips hosts that are out of reach, or skips all that fail.
@@ -254,21 +279,20 @@ impl RunReporters {
     }
 }
 
-/// Starts a run's output and log, with `password` masked, and emits the start event and the inventory's warnings.
+/// Starts a run's output and log, and emits the start event and the inventory's warnings.
 /// With [`UnreachablePolicy::Ignore`] the run writes no log.
 pub fn start_reporting(
     global: &GlobalArgs,
     opened: &OpenedInventory,
     command: &str,
     unreachable_policy: UnreachablePolicy,
-    password: Option<&str>,
 ) -> RunReporters {
     let began = std::time::Instant::now();
     let time = sdtd_model::unix_time_seconds();
     let id = format!("{time:010}-{}", std::process::id());
     let logs = (unreachable_policy != UnreachablePolicy::Ignore).then(|| opened.dirs.state.clone());
     let loaded = &opened.loaded;
-    let (events, reporters, screen) = start_reporters(global, logs, loaded, password);
+    let (events, reporters, screen) = start_reporters(global, logs, loaded);
     events.emit(EventKind::RunStarted {
         command: command.to_owned(),
         cluster: loaded.cluster.name.to_string(),
@@ -289,7 +313,7 @@ pub fn start_reporting(
 }
 
 /// Starts a run and its reporters, and connects to all hosts; fails for an unreachable one unless the policy allows it.
-/// It asks for the sudo password first if needed.
+/// It asks for sudo's password if a host needs one.
 ///
 /// # Errors
 /// When a host can't be reached and `unreachable_policy` says that this is fatal.
@@ -299,20 +323,35 @@ pub(crate) async fn begin_run(
     command: &str,
     unreachable_policy: UnreachablePolicy,
 ) -> Result<CommandRun, CommandFailure> {
-    let password = ask_password(global)?;
+    begin_run_with(
+        global,
+        opened,
+        command,
+        unreachable_policy,
+        RootNeed::Always,
+    )
+    .await
+}
+
+/// Like [`begin_run`], but the command says whether it needs root's rights.
+///
+/// # Errors
+/// When a host can't be reached and `unreachable_policy` says that this is fatal.
+pub(crate) async fn begin_run_with(
+    global: &GlobalArgs,
+    opened: OpenedInventory,
+    command: &str,
+    unreachable_policy: UnreachablePolicy,
+    root_need: RootNeed,
+) -> Result<CommandRun, CommandFailure> {
+    let stored = sudo_prompt::stored_passwords(global, &opened.secret_store);
     let RunReporters {
         events,
         reporters,
         screen,
         id,
         began,
-    } = start_reporting(
-        global,
-        &opened,
-        command,
-        unreachable_policy,
-        password.as_deref(),
-    );
+    } = start_reporting(global, &opened, command, unreachable_policy);
     let OpenedInventory {
         secret_store,
         loaded,
@@ -322,17 +361,37 @@ pub(crate) async fn begin_run(
     let sockets = sockets::create_socket_folder()?;
     let access = ConnectOptions {
         accept_new: global.accept_new,
-        password,
         sockets: sockets.path().to_owned(),
         kept: sockets::persistent_socket_folder(),
         forks: global.forks,
     };
     let asks = (report::can_ask() && !global.yes).then(|| events.clone());
-    let joiner = HostConnector::new(move |hosts| {
-        connect_with_questions(hosts, access.clone(), asks.clone())
-    });
+
     let hosts = loaded.cluster.hosts.values().cloned().collect();
-    let (connected, missing) = joiner.connect(hosts).await;
+    let mut hosts = connect_with_questions(hosts, &access, asks.as_ref()).await;
+    events.flush().await;
+    let lacks_root = match root_need {
+        RootNeed::IfFree => Ok(become_root_if_free(&mut hosts).await),
+        RootNeed::Always => sudo_prompt::become_root(global, &mut hosts, &stored, &screen)
+            .await
+            .map(|()| false),
+    };
+    let (connected, missing) = hosts;
+
+    let later = Arc::new((access, asks, global.sudo_keyring.clone(), stored));
+    let joiner = HostConnector::new(move |hosts| {
+        let later = Arc::clone(&later);
+        async move {
+            let (access, asks, keyring, stored) = &*later;
+            let mut hosts = connect_with_questions(hosts, access, asks.as_ref()).await;
+            match root_need {
+                RootNeed::IfFree => _ = become_root_if_free(&mut hosts).await,
+                // Only a question can fail.
+                RootNeed::Always => _ = keyring.become_root(&mut hosts, stored, None).await,
+            }
+            hosts
+        }
+    });
     let session = Session {
         cluster: loaded.cluster,
         catalog,
@@ -366,17 +425,21 @@ pub(crate) async fn begin_run(
         id,
         sockets,
         began,
+        lacks_root: matches!(lacks_root, Ok(true)),
     };
-    if run
-        .session
-        .missing
-        .iter()
-        .any(|(_, e)| unreachable_policy.ends_run(e))
-    {
-        let failure = run.session.report_unreachable_hosts(&run.session.missing);
-        return Err(run
-            .end_with_failure(Some(failure), "hosts are unreachable; nothing was changed")
-            .await);
+    if let Err(interruption) = lacks_root {
+        run.close().await;
+        return Err(interruption);
+    }
+
+    let missing = &run.session.missing;
+    if missing.iter().any(|(_, e)| unreachable_policy.ends_run(e)) {
+        let headline = match missing.iter().all(|(_, e)| e.is_out_of_reach()) {
+            true => "hosts are unreachable; nothing was changed",
+            false => "sdtd has no access to some hosts; nothing was changed",
+        };
+        let failure = run.session.report_unreachable_hosts(missing);
+        return Err(run.end_with_failure(Some(failure), headline).await);
     }
     Ok(run)
 }
@@ -384,13 +447,13 @@ pub(crate) async fn begin_run(
 /// Connects to hosts. If `asks` is set, asks the user about unknown host keys, and connects to those hosts too.
 async fn connect_with_questions(
     hosts: Vec<Host>,
-    access: ConnectOptions,
-    asks: Option<EventSink>,
+    access: &ConnectOptions,
+    asks: Option<&EventSink>,
 ) -> ConnectResult {
-    let (mut connected, mut failed) = connect_hosts(&hosts, &access).await;
+    let (mut connected, mut failed) = connect_hosts(&hosts, access).await;
     if let Some(events) = asks {
         events.flush().await;
-        accept_host_keys(&hosts, &access, &mut connected, &mut failed).await;
+        accept_host_keys(&hosts, access, &mut connected, &mut failed).await;
     }
     (connected, failed)
 }
@@ -437,6 +500,16 @@ pub fn fail_if_unreachable(
     })
 }
 
+/// Returns the names of the hosts that do not answer, and the problems of those that refuse sdtd.
+pub fn split_host_errors(failed: &[(HostName, HostError)]) -> (Vec<String>, Vec<Problem>) {
+    let (silent, refusing): (Vec<_>, Vec<_>) = failed
+        .iter()
+        .cloned()
+        .partition(|(_, error)| error.is_out_of_reach());
+    let names = silent.iter().map(|(host, _)| host.to_string());
+    (names.collect(), host_problems(&refusing))
+}
+
 /// Returns the package cache of this machine, with the user's own packages of `--packages`.
 pub fn package_cache(global: &GlobalArgs, dirs: &UserFolders) -> PackageCache {
     let cache = PackageCache::new(dirs.cache.join("packages"));
@@ -466,6 +539,7 @@ pub fn self_invocation(global: &GlobalArgs, inventory: &Path) -> Result<SelfInvo
             .map_err(|error| Problem::new(ErrorCode::LocalProgramFailed, error.to_string()))?,
         inventory: inventory.to_owned(),
         options,
+        sudo_keyring: global.sudo_keyring.clone(),
     })
 }
 
@@ -480,7 +554,6 @@ fn start_reporters(
     global: &GlobalArgs,
     logs: Option<PathBuf>,
     loaded: &LoadedInventory,
-    password: Option<&str>,
 ) -> (EventSink, JoinHandle<Reporters>, report::TerminalScreen) {
     let cluster = loaded.cluster.name.to_string();
     let options = OutputOptions {
@@ -490,7 +563,7 @@ fn start_reporters(
             OutputFormat::Auto
         },
         level: global.verbosity(),
-        secrets: SecretMask::new(password),
+        secrets: SecretMask::default(),
         state: logs.map(|logs| logs.join(&cluster)),
     };
     let reporters = Reporters::new(&options);
@@ -498,21 +571,6 @@ fn start_reporters(
     let (events, receiver) = sdtd_model::event_sink::event_channel();
     let reporters = report::report_events(receiver, reporters);
     (events, reporters, screen)
-}
-
-/// Prompts for the sudo password and returns it if `--ask-become-pass` was given; else returns `None`.
-fn ask_password(global: &GlobalArgs) -> Result<Option<String>, CommandFailure> {
-    if !global.ask_become_pass {
-        return Ok(None);
-    }
-    let asked = report::ask_secret("sudo password of the hosts: ");
-    asked.map(Some).map_err(|e| {
-        CommandFailure::from_cause(
-            FailureKind::Usage,
-            ErrorCode::NotConfirmed,
-            format!("no password: {e}"),
-        )
-    })
 }
 
 /// Starts a task for Ctrl-C: the first requests `stop` and warns through `events`, the second ends sdtd at once.
@@ -603,19 +661,35 @@ impl CommandRun {
     pub(crate) async fn acquire_lock(
         &self,
         global: &GlobalArgs,
-    ) -> Result<sdtd_host::lock::ClusterLock, CommandFailure> {
-        let wait = std::time::Duration::from_secs(global.lock_wait);
-        let how = sdtd_host::lock::LockWait {
-            timeout: wait,
+    ) -> Result<ClusterLock, CommandFailure> {
+        let hosts = &self.session.connected_hosts;
+        let paths = self.session.host_state_paths();
+        lock::acquire_lock(hosts, &paths, &self.id, self.lock_wait(global)).await
+    }
+
+    /// Acquires the cluster's lock for a change that a service makes itself, such as a new topic.
+    /// Only root can take the lock, so a run without its rights just waits until the lock is free.
+    ///
+    /// # Errors
+    /// When somebody else holds it, or a host can't be asked.
+    pub(crate) async fn lock_for_service_change(
+        &self,
+        global: &GlobalArgs,
+    ) -> Result<ServiceChangeLock, CommandFailure> {
+        if !self.lacks_root {
+            return Ok(ServiceChangeLock(Some(self.acquire_lock(global).await?)));
+        }
+        let hosts = &self.session.connected_hosts;
+        let paths = self.session.host_state_paths();
+        lock::wait_until_unlocked(hosts, &paths, self.lock_wait(global)).await?;
+        Ok(ServiceChangeLock(None))
+    }
+
+    fn lock_wait(&self, global: &GlobalArgs) -> LockWait<'_> {
+        LockWait {
+            timeout: std::time::Duration::from_secs(global.lock_wait),
             stop: &self.session.stop,
-        };
-        sdtd_host::lock::acquire_lock(
-            &self.session.connected_hosts,
-            &self.session.host_state_paths(),
-            &self.id,
-            how,
-        )
-        .await
+        }
     }
 
     /// Reports the summary of a run, closes all connections, and waits until all output is written.

@@ -7,8 +7,10 @@ use futures_util::future::join_all;
 use serde::Serialize;
 
 use sdtd_facts::UnitFact;
+use sdtd_host::HostError;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{InstanceSummary, Problem};
+use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::describe_version;
 use sdtd_plan::{migrations, versions};
 use sdtd_plan_model::{ClusterView, InstanceView};
@@ -62,6 +64,9 @@ struct StatusDocument<'a> {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     jobs: Vec<JobRow>,
     unreachable: Vec<String>,
+    /// The problems of hosts that answer, but refuse the login or sudo.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    refused: Vec<Problem>,
     /// Notes on hosts that the inventory no longer lists.
     leaving: Vec<String>,
     /// Services with an upgrade or migration that is not finalized.
@@ -105,7 +110,7 @@ async fn print_status(
         .with_shared_answers();
     let (security, rows, engines) = tokio::join!(
         run.session.security_notes(&prober, &facts),
-        instance_rows(&prober, &facts),
+        instance_rows(&prober, &facts, &failed),
         run.session.observe_jobs(&facts)
     );
     let mut jobs = job_rows(&run.session.cluster, &engines);
@@ -120,6 +125,7 @@ async fn print_status(
         rows.iter().all(|row| row.healthy || row.leaving) && jobs.iter().all(|job| job.healthy);
     let mut out = standard_output();
     if global.json {
+        let (unreachable, refused) = setup::split_host_errors(&failed);
         let document = StatusDocument {
             v: sdtd_model::event::SCHEMA,
             cluster: run.session.cluster.name.to_string(),
@@ -127,7 +133,8 @@ async fn print_status(
             instances: &rows,
             jobs,
             security,
-            unreachable: failed.iter().map(|(host, _)| host.to_string()).collect(),
+            unreachable,
+            refused,
             leaving: leaving.into_iter().map(|note| note.cause).collect(),
             unfinished: unfinished.into_iter().map(|note| note.cause).collect(),
         };
@@ -179,10 +186,17 @@ fn table_cells(row: &InstanceRow) -> Vec<String> {
 }
 
 /// Probes all instances at the same time, and returns their rows. Those that are leaving come last.
-async fn instance_rows(prober: &Prober, facts: &Facts) -> Vec<InstanceRow> {
+async fn instance_rows(
+    prober: &Prober,
+    facts: &Facts,
+    failed: &[(HostName, HostError)],
+) -> Vec<InstanceRow> {
     let row_of = |(member, leaving): (InstanceView, bool)| async move {
         let facts = facts.get(&member.id.host);
-        let unit = facts.map(|f| f.units.get(&member.unit).cloned());
+        let error = failed.iter().find(|(host, _)| *host == member.id.host);
+        let unit = facts
+            .map(|f| f.units.get(&member.unit).cloned())
+            .ok_or(error.map_or("unreachable", |(_, error)| error.state_name()));
         let row = instance_row(prober, &member, unit).await;
         InstanceRow { leaving, ..row }
     };
@@ -201,17 +215,17 @@ async fn instance_rows(prober: &Prober, facts: &Facts) -> Vec<InstanceRow> {
 }
 
 /// Probes an instance for a limited time if its systemd unit (`known`) is active, and returns its row.
-/// `known` is `None` if the host is unreachable, and `Some(None)` if the unit does not exist.
+/// `known` is the host's state if it can't be asked, and `Ok(None)` if the unit does not exist.
 async fn instance_row(
     prober: &Prober,
     member: &InstanceView,
-    known: Option<Option<UnitFact>>,
+    known: Result<Option<UnitFact>, &str>,
 ) -> InstanceRow {
-    let unit = known.clone().flatten().unwrap_or_default();
+    let unit = known.clone().ok().flatten().unwrap_or_default();
     let state = match &known {
-        None => "unreachable".to_owned(),
-        Some(None) => "absent".to_owned(),
-        Some(Some(unit)) => unit.state.clone(),
+        Err(host_state) => (*host_state).to_owned(),
+        Ok(None) => "absent".to_owned(),
+        Ok(Some(unit)) => unit.state.clone(),
     };
     let asked = match unit.active {
         true => prober.probe_status(member).await,

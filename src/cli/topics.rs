@@ -156,11 +156,12 @@ pub(crate) async fn run_topics_command(
     if let TopicsCommand::Elect(args) = &what {
         return super::elect::run_elect_command(global, opened, args).await;
     }
-    let mut run = setup::begin_run(
+    let mut run = setup::begin_run_with(
         &global.without_screen(),
         opened,
         "topics",
         UnreachablePolicy::Fatal,
+        setup::RootNeed::IfFree,
     )
     .await?;
     let result = run_topic_subcommand(global, &what, &mut run).await;
@@ -346,7 +347,7 @@ async fn confirm_and_change_topics(
         print_planned_change(global, line)?;
     }
     super::deploy::ask_to_continue(global, run).await?;
-    let lock = run.acquire_lock(global).await?;
+    let lock = run.lock_for_service_change(global).await?;
     // The topics may have changed while the question was open, or while this run waited for the lock.
     let now = topics
         .compare_topics(service.driver_request(), &wanted)
@@ -400,7 +401,7 @@ async fn confirm_and_delete_topics(
     }
     super::deploy::ask_to_continue(global, run).await?;
     let topics = service.driver.require_topics()?;
-    let lock = run.acquire_lock(global).await?;
+    let lock = run.lock_for_service_change(global).await?;
     let now = describe_deletions(service, names).await;
     if let Err(problem) = check_same_changes(&lines, now) {
         lock.release().await;

@@ -16,7 +16,7 @@ use crate::report::{print_note, standard_output};
 
 use super::deploy::ask_to_continue;
 use super::inventory_arg::InventoryOption;
-use super::live_cluster::with_reachable_hosts;
+use super::live_cluster::with_services;
 use super::questions::usage_error;
 use super::security::write_ca_file;
 use super::service_handle::ServiceHandle;
@@ -69,7 +69,7 @@ pub(crate) async fn run_users_command(
         UsersCommand::Show(ShowUserArgs { inventory, .. })
         | UsersCommand::Delete { inventory, .. } => inventory.clone().into(),
     };
-    with_reachable_hosts(global, &inventory, "users", async |run, facts| {
+    with_services(global, &inventory, "users", async |run, facts| {
         let service = ServiceHandle::find_with_facts(
             run,
             facts,
@@ -247,7 +247,7 @@ impl UsersContext<'_> {
             "programs that log in as `{login}` will be refused"
         ));
         ask_to_continue(self.global, self.run).await?;
-        let lock = self.run.acquire_lock(self.global).await?;
+        let lock = self.run.lock_for_service_change(self.global).await?;
         let deleted = self.delete_login_and_password(login).await;
         lock.release().await;
         deleted?;

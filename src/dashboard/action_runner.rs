@@ -125,6 +125,7 @@ impl ActionRunner {
             .map(|word| quote_if_needed(&word.to_string_lossy()))
             .collect();
         command.env(ANSWERS_VARIABLE, "1").env("NO_COLOR", "1");
+        command.envs(invocation.sudo_keyring.child_environment());
         // Ctrl-C for the dashboard must not reach it.
         command
             .process_group(0)

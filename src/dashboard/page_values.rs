@@ -159,6 +159,7 @@ fn instance_badge(
     let role = instance.status.as_ref().map(|status| status.role.as_str());
     let text = match outage.map(|alert| alert.kind) {
         Some(AlertKind::HostDown) => language.translate_text("unreachable"),
+        Some(AlertKind::HostRefuses) => "?",
         Some(AlertKind::InstanceDown) => language.translate_text("down"),
         Some(AlertKind::InstanceFrozen) => language.translate_text("frozen"),
         Some(_) => language.translate_text("unhealthy"),

@@ -157,6 +157,7 @@ impl PeerDashboard {
                 source,
                 cause,
                 silent_for_s: None,
+                is_refusal: false,
             })),
         }
     }

@@ -93,6 +93,16 @@ pub fn ask_yes(question: &str) -> io::Result<bool> {
     ))
 }
 
+/// Whether the user can type a password: sdtd runs in the foreground of a terminal. Its standard
+/// input and output may be pipes.
+#[must_use]
+pub fn can_ask_secret() -> bool {
+    // The system would stop a process in the background that reads from the terminal.
+    std::fs::File::open("/dev/tty").is_ok_and(|terminal| {
+        rustix::termios::tcgetpgrp(terminal) == Ok(rustix::process::getpgrp())
+    })
+}
+
 /// Asks for a password, and hides what the user types.
 ///
 /// # Errors

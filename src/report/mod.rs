@@ -41,7 +41,7 @@ use std::io;
 
 pub use ask::{
     ANSWERS_VARIABLE, YES_NO_HINT, ask_line, ask_secret, ask_until_valid, ask_yes, can_ask,
-    can_confirm, is_answered_by_program, print_failure, print_note,
+    can_ask_secret, can_confirm, is_answered_by_program, print_failure, print_note,
 };
 pub use drive::report_events;
 pub use error_text::{error_explanation, error_reference};

@@ -41,6 +41,7 @@ async fn create_drill_context(simulator: &Simulator) -> DrillContext {
             program: PathBuf::new(),
             inventory: PathBuf::new(),
             options: Vec::new(),
+            sudo_keyring: sdtd_run::session::sudo::SudoKeyring::default(),
         },
         folder: PathBuf::new(),
         run_id: "test".to_owned(),

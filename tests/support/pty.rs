@@ -5,7 +5,10 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use super::cli::{CommandOutput, RunningCommand};
+use super::cli::{Cli, CommandOutput, RunningCommand};
+
+/// The seconds after which [`with_sudo_answers`] gives up.
+const SCRIPT_TIMEOUT: u64 = 600;
 
 /// Runs sdtd on a pseudo-terminal (with util-linux's `script`), and types an answer.
 pub fn in_terminal(home: &Path, arguments: &[&str], answer: &str) -> CommandOutput {
@@ -45,5 +48,32 @@ pub fn answer_after(
     // Keep stdin open until the end, because closing it ends the terminal.
     let output = running.wait(120);
     drop(keyboard);
+    output
+}
+
+/// Runs a shell script with sdtd on a pseudo-terminal, and types these keys at its prompts for
+/// sudo's password. Fails unless there are as many prompts as answers.
+#[track_caller]
+pub fn with_sudo_answers(cli: &Cli, script: &str, answers: &[&str]) -> CommandOutput {
+    let mut command = cli.shell("exec script -qec \"$SCRIPT\" /dev/null");
+    command.env("SCRIPT", script).stdin(Stdio::piped());
+    let mut running = RunningCommand::start(&mut command);
+    let mut keyboard = running.take_stdin();
+
+    let mut typed = 0;
+    while !running.has_exited() && running.elapsed() < Duration::from_secs(SCRIPT_TIMEOUT) {
+        // sdtd switches the echo off just after it has printed the prompt.
+        let screen = running.stdout_so_far();
+        std::thread::sleep(Duration::from_millis(300));
+        if screen.matches("sudo password for").count() > typed {
+            let keys = answers.get(typed);
+            let keys = keys.unwrap_or_else(|| panic!("{script}\n{screen}\none prompt too many"));
+            keyboard.write_all(keys.as_bytes()).unwrap();
+            typed += 1;
+        }
+    }
+
+    let output = running.wait(SCRIPT_TIMEOUT);
+    assert_eq!(typed, answers.len(), "{output}\ntoo few prompts");
     output
 }

@@ -201,6 +201,7 @@ fn write_step(out: &mut String, step: &Step) {
             "== certificate {path}: {} {:?}",
             spec.subject, spec.names
         ),
+        Step::SudoersRule { path, rule } => writeln!(out, "== rule in {path}\n{rule}"),
         Step::Sysctl { key, after, .. } => writeln!(out, "== kernel setting {key}={after}"),
         Step::Block { path, after, .. } => {
             let text = after.clone().unwrap_or_default();

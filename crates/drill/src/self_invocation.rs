@@ -9,6 +9,7 @@ use tokio::process::{Child, Command};
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_run::session::sudo::SudoKeyring;
 
 /// The program, inventory and options with which drills start sdtd again.
 #[derive(Debug, Clone)]
@@ -19,6 +20,8 @@ pub struct SelfInvocation {
     pub inventory: PathBuf,
     /// Options that every command gets, such as `--templates`.
     pub options: Vec<OsString>,
+    /// The passwords for sudo. A child gets them in its environment, which other users can't read.
+    pub sudo_keyring: SudoKeyring,
 }
 
 impl SelfInvocation {
@@ -38,6 +41,7 @@ impl SelfInvocation {
         Command::new(&self.program)
             .args(&self.options)
             .args(arguments)
+            .envs(self.sudo_keyring.child_environment())
             .stdin(Stdio::piped())
             .stdout(Stdio::from(file))
             .stderr(Stdio::from(other))

@@ -349,11 +349,11 @@ impl FactsReader {
 /// Returns the target of a link from `a -> b`, without the quotes that some tools add; `None` if it is no link.
 fn parse_link_target(path: &str, shown: &str) -> Option<String> {
     let (from, to) = shown.split_once(" -> ")?;
-    let plain = if from == path {
-        to
-    } else {
-        to.trim_matches('\'')
-    };
+    if from == path {
+        return Some(to.to_owned());
+    }
+    // The Rust coreutils take double quotes.
+    let plain = to.strip_prefix(['\'', '"'])?.strip_suffix(['\'', '"'])?;
     Some(plain.to_owned())
 }
 

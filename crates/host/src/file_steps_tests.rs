@@ -156,6 +156,37 @@ fn a_kernel_setting_is_only_changed_if_it_is_what_the_plan_was_made_for() {
 }
 
 #[test]
+fn a_rule_for_sudo_is_only_put_in_place_if_visudo_accepts_it() {
+    // What is there, the exit code of visudo, the answer, and what is there afterwards.
+    let cases = [
+        (None, 0, CHANGED, Some("rule\n")),
+        (None, 1, FAILED, None),
+        (Some("rule\n"), 0, "@sdtd 1 ok", Some("rule\n")),
+        (Some("theirs\n"), 0, FAILED, Some("theirs\n")),
+    ];
+    for (before, code, answer, after) in cases {
+        for test in ShellTest::in_each_shell() {
+            fs::create_dir(test.path("sudoers.d")).unwrap();
+            if let Some(text) = before {
+                test.write("sudoers.d/pi", text);
+            }
+            test.write_program("visudo", &format!("grep -qx rule \"$3\" && exit {code}"));
+            let step = Step::SudoersRule {
+                path: test.path_text("sudoers.d/pi"),
+                rule: "rule".to_owned(),
+            };
+
+            let out = test.run(&steps_text(&test, &[step]));
+            let case = format!("{}: {before:?}: {out:?}", test.shell_name());
+            assert_eq!(out.stdout.trim_end(), answer, "{case}");
+            let files = test.list("sudoers.d").into_iter();
+            let texts = files.map(|name| test.read(&format!("sudoers.d/{name}")));
+            assert_eq!(Vec::from_iter(texts), Vec::from_iter(after), "{case}");
+        }
+    }
+}
+
+#[test]
 fn a_key_replaces_any_other_and_is_private() {
     for test in ShellTest::in_each_shell() {
         for there in [None, Some("an older key\n")] {

@@ -38,6 +38,18 @@ pub enum HostError {
     /// The host refused to run commands as root.
     #[error("sudo was denied: {0}")]
     Sudo(String),
+    /// sudo asks for a password, and none was given to it.
+    #[error("sudo needs the password of {user}")]
+    SudoNeedsPassword {
+        /// The login user.
+        user: String,
+    },
+    /// sudo refused the password that it was given.
+    #[error("sudo did not accept the password of {user}")]
+    SudoPasswordWrong {
+        /// The login user.
+        user: String,
+    },
     /// The connection was lost, or a command ended without an answer.
     #[error("the connection was lost: {0}")]
     Lost(String),
@@ -65,6 +77,22 @@ impl HostError {
         )
     }
 
+    /// Returns a word or two for the state of the host in a table. Only a host that does not
+    /// answer is `unreachable`.
+    #[must_use]
+    pub fn state_name(&self) -> &'static str {
+        match self {
+            Self::Unreachable(_) | Self::Lost(_) | Self::TimedOut(_) => "unreachable",
+            Self::HostKeyUnknown { .. } | Self::HostKeyChanged { .. } | Self::Login { .. } => {
+                "no login"
+            }
+            Self::Sudo(_) | Self::SudoNeedsPassword { .. } | Self::SudoPasswordWrong { .. } => {
+                "no sudo"
+            }
+            Self::StorageFailed(_) | Self::Facts(_) => "unknown",
+        }
+    }
+
     /// Returns the error code for users and scripts.
     #[must_use]
     pub fn code(&self) -> ErrorCode {
@@ -74,6 +102,8 @@ impl HostError {
             Self::HostKeyChanged { .. } => ErrorCode::HostKeyChanged,
             Self::Login { .. } => ErrorCode::LoginRefused,
             Self::Sudo(_) => ErrorCode::SudoDenied,
+            Self::SudoNeedsPassword { .. } => ErrorCode::SudoNeedsPassword,
+            Self::SudoPasswordWrong { .. } => ErrorCode::SudoPasswordWrong,
             Self::Lost(_) | Self::TimedOut(_) => ErrorCode::ConnectionLost,
             Self::StorageFailed(_) => ErrorCode::HostStorageFailed,
             Self::Facts(FactsError::Newer(_)) => ErrorCode::HostRecordNewer,
@@ -93,7 +123,9 @@ impl HostError {
                 "if you reinstalled the host, remove the old key with `ssh-keygen -R {destination}`; otherwise find out who answers"
             ),
             Self::Login { .. } => "set `ssh: { user: …, key: … }` in the inventory, or copy your key with `ssh-copy-id`".to_owned(),
-            Self::Sudo(_) => "allow sudo without a password for the login user, or add `--ask-become-pass`".to_owned(),
+            Self::Sudo(_) => "as root, install sudo and add the login user to the group `sudo`; or name another user with `ssh: { user: … }`".to_owned(),
+            Self::SudoNeedsPassword { .. } => "at a terminal, store it with `sdtd secret --store-sudo-password`, or let `sdtd check --apply` allow sudo without it; or set SDTD_SUDO_PASSWORD".to_owned(),
+            Self::SudoPasswordWrong { .. } => "store the right one with `sdtd secret --store-sudo-password`; if SDTD_SUDO_PASSWORD is set, correct that".to_owned(),
             Self::Lost(_) | Self::TimedOut(_) => "run the same command again: it continues where it stopped".to_owned(),
             Self::StorageFailed(said) => return remedy_for_message(said),
             Self::Facts(_) => return None,
@@ -155,12 +187,27 @@ pub const DISK_FULL: &str = "No space left on device";
 
 /// Converts a host's error into a problem for the user, with its error code, the host's name and advice.
 #[must_use]
-pub fn host_problem(host: &HostName, error: &HostError) -> Problem {
+pub fn host_problem(host: &impl std::fmt::Display, error: &HostError) -> Problem {
     Problem::new(error.code(), format!("{host}: {error}")).with_optional_help(error.help())
 }
 
-/// Converts the errors of several hosts into problems for the user.
+/// Converts the errors of several hosts into problems for the user. Hosts that lack the same
+/// user's password share one, since usually all of them do.
 #[must_use]
 pub fn host_problems(failed: &[(HostName, HostError)]) -> Vec<Problem> {
-    failed.iter().map(|(h, e)| host_problem(h, e)).collect()
+    let mut groups: Vec<(String, &HostError)> = Vec::new();
+    for (host, error) in failed {
+        let is_shared = matches!(error, HostError::SudoNeedsPassword { .. });
+        match groups
+            .iter_mut()
+            .find(|(_, other)| is_shared && *other == error)
+        {
+            Some((hosts, _)) => *hosts += &format!(", {host}"),
+            None => groups.push((host.to_string(), error)),
+        }
+    }
+    let groups = groups.into_iter();
+    groups
+        .map(|(hosts, error)| host_problem(&hosts, error))
+        .collect()
 }

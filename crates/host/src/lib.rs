@@ -38,6 +38,7 @@ mod step_result;
 pub mod step_script;
 #[cfg(test)]
 mod steps_tests;
+mod sudo;
 
 pub use direct_network::DirectNetwork;
 pub use fake::FakeHost;
@@ -53,3 +54,4 @@ pub use running_command::{BoxedExit, BoxedReader, BoxedWriter, RunningCommand};
 pub use shell_host::{CommandChannel, PrivilegeMethod, ShellHost, hook_command};
 pub use ssh_connection::{SocketPaths, SshConnection, SshOptions};
 pub use step_result::{HookResult, StepResult};
+pub use sudo::SudoPassword;

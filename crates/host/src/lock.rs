@@ -4,7 +4,7 @@
 //! hosts. A host answers one request after the other (`lock.sh`). The owner renews the lock while it works, so the lock
 //! of a dead owner expires; if the owner ran on this machine, its end is recognized at once. A run that loses its lock
 //! (`unlock` removed it, or this machine slept for longer than a lease) ends like one that was interrupted. Runs that
-//! change nothing take no lock.
+//! change nothing take no lock. Runs without root's rights can't take it, and only wait until it is free.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -90,11 +90,7 @@ pub async fn acquire_lock(
         };
         tokio::time::sleep(pause).await;
         if stop.is_requested() {
-            return Err(CommandFailure::from_cause(
-                FailureKind::Interrupted,
-                ErrorCode::Interrupted,
-                "interrupted while waiting for the cluster's lock",
-            ));
+            return Err(interrupted_wait_failure());
         }
     }
     let lock = Arc::new(HeldLock {
@@ -112,6 +108,53 @@ pub async fn acquire_lock(
         lock,
         renewing: renewing.abort_handle(),
     })
+}
+
+/// Waits until no living run holds the cluster's lock, without taking it. This needs no root.
+///
+/// # Errors
+/// When the lock is still held after `wait.timeout`, or the run is interrupted while it waits.
+pub async fn wait_until_unlocked(
+    connected_hosts: &ConnectedHosts,
+    state_paths: &BTreeMap<HostName, HostStatePaths>,
+    wait: LockWait<'_>,
+) -> Result<(), CommandFailure> {
+    let until = Instant::now() + wait.timeout;
+    // A renewal for a run that does not have the lock only names its holder.
+    let request = LockRequest::Renew(LockOwner::current_process("nobody"));
+    loop {
+        let answers = ask_all_hosts(connected_hosts, state_paths, &request).await;
+        let held = answers.iter().find_map(|(host, answer)| match answer {
+            Ok(LockResponse::Held(Some(other), age)) if *age <= LEASE && !other.is_known_dead() => {
+                Some(lock_held_problem(host, &other.describe(*age)))
+            }
+            _ => None,
+        });
+        match held {
+            None => return Ok(()),
+            Some(problem) if Instant::now() >= until => {
+                return Err(CommandFailure::new(FailureKind::Locked, problem));
+            }
+            Some(_) => tokio::time::sleep(TRY_EVERY).await,
+        }
+        if wait.stop.is_requested() {
+            return Err(interrupted_wait_failure());
+        }
+    }
+}
+
+fn lock_held_problem(host: &HostName, who: &str) -> Problem {
+    let cause = format!("the cluster is locked on {host} by {who}");
+    let help = "wait for it with `--lock-wait SECONDS`; if that run is dead, remove its lock with `sdtd unlock`";
+    Problem::new(ErrorCode::LockHeld, cause).with_help(help)
+}
+
+fn interrupted_wait_failure() -> CommandFailure {
+    CommandFailure::from_cause(
+        FailureKind::Interrupted,
+        ErrorCode::Interrupted,
+        "interrupted while waiting for the cluster's lock",
+    )
 }
 
 impl HeldLock {
@@ -240,12 +283,7 @@ async fn try_to_acquire(
                 continue;
             }
         };
-        let problem = Problem::new(
-            ErrorCode::LockHeld,
-            format!("the cluster is locked on {host} by {who}"),
-        );
-        let help = "wait for it with `--lock-wait SECONDS`; if that run is dead, remove its lock with `sdtd unlock`";
-        let problem = problem.with_help(help);
+        let problem = lock_held_problem(&host, &who);
         return Ok(match is_tie {
             true => LockAttempt::Tie(problem),
             false => LockAttempt::Held(problem),

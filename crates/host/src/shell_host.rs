@@ -3,7 +3,7 @@
 use std::io::{self, SeekFrom};
 use std::ops::Range;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncSeekExt, AsyncWriteExt, BufReader};
 
@@ -22,6 +22,7 @@ use super::running_command::{BoxedReader, BoxedWriter, RunningCommand};
 use super::ssh_connection::SshConnection;
 use super::step_result::{HookResult, StepResult};
 use super::step_script::{HostStatePaths, steps_script};
+use super::sudo::{self, AS_ROOT, SudoPassword};
 
 /// How commands reach a host: over SSH, as processes of this machine, or not at all.
 pub enum CommandChannel {
@@ -34,14 +35,14 @@ pub enum CommandChannel {
 }
 
 /// The privileges of commands: those of the login user, or root's by sudo, with or without a password.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub enum PrivilegeMethod {
-    /// Commands run as the login user, who has the rights that they need.
+    /// Commands run as the login user.
     No,
     /// By sudo, without a password.
     Sudo,
     /// By sudo, with this password.
-    Password(String),
+    Password(SudoPassword),
 }
 
 /// A host with a shell: the channel by which commands reach it, and how they get root's privileges.
@@ -54,18 +55,18 @@ pub struct ShellHost {
 
 /// The longest that collecting facts may take. A small host under load has needed a quarter of it.
 const FACTS_WITHIN: Duration = Duration::from_secs(60);
+/// The longest that sudo may take to start a command: 20 seconds if it can't resolve the host's name.
+const SUDO_WITHIN: Duration = Duration::from_secs(60);
 /// The most bytes that are read of a host's answer: more is a fault, not an answer.
 const ANSWER_LIMIT: u64 = 16 << 20;
-/// The line after which a script begins. Before it may stand a password that sudo did not ask for.
-const BEGIN: &str = "@sdtd-begin";
-/// Runs what follows as root: by sudo, unless the login is root's own (then there may be no sudo).
-const AS_ROOT: &str = r#"sh -c 'while read -r k _ v _; do [ "$k" = Uid: ] && break; done </proc/self/status; [ "$v" = 0 ] && exec "$@"; exec sudo -n -- "$@"' sh"#;
 /// The beginning of the line in which a script reports its exit code.
 const EXIT: &str = "@sdtd-exit ";
 /// The beginning of the line in which a host reports, by its own clock, from when on log lines are wanted.
 const SINCE: &str = "@sdtd-since ";
 /// The exit code of `timeout` for a command that took too long.
 const TIMED_OUT: i32 = 124;
+/// The exit code of `timeout` for a failure of its own.
+const TIMEOUT_FAILED: i32 = 125;
 /// How many bytes of a package are read at once.
 const CHUNK: usize = 256 << 10;
 
@@ -101,9 +102,9 @@ impl ShellHost {
         let command = match &self.rights {
             PrivilegeMethod::No => inner,
             PrivilegeMethod::Sudo => format!("{AS_ROOT} {inner}"),
-            PrivilegeMethod::Password(_) => wrap_in_password_sudo(&inner),
+            PrivilegeMethod::Password(password) => password.wrap_command(&inner)?,
         };
-        let mut process = match &self.channel {
+        let process = match &self.channel {
             CommandChannel::Ssh(ssh) => ssh.spawn_command(&command).await?,
             CommandChannel::Local(local) => local.spawn_command(&command)?,
             CommandChannel::PortsOnly(_) => {
@@ -112,15 +113,55 @@ impl ShellHost {
                 ));
             }
         };
-        if let PrivilegeMethod::Password(password) = &self.rights {
-            let first = format!("{password}\n{BEGIN}\n");
-            process
-                .stdin
-                .write_all(first.as_bytes())
-                .await
-                .map_err(connection_lost)?;
+        let PrivilegeMethod::Password(password) = &self.rights else {
+            return Ok(process);
+        };
+        tokio::time::timeout(SUDO_WITHIN, password.answer_prompt(process))
+            .await
+            .unwrap_or(Err(HostError::TimedOut(SUDO_WITHIN)))
+    }
+
+    /// Runs all later commands as root, if that needs no password. Call it while they still run as
+    /// the login user.
+    ///
+    /// # Errors
+    /// [`HostError::SudoNeedsPassword`]; or when sudo refuses, or the connection is lost.
+    pub async fn become_root(&mut self) -> Result<(), HostError> {
+        let (ended, user) = self.retry_if_resumed(|| self.probe_sudo()).await?;
+        if ended.code == Some(0) {
+            self.rights = PrivilegeMethod::Sudo;
+            return Ok(());
         }
-        Ok(process)
+        if sudo::asks_for_password(&ended.complaint) {
+            return Err(HostError::SudoNeedsPassword { user });
+        }
+        Err(HostError::Sudo(last_lines(&ended.complaint, 3).join("; ")))
+    }
+
+    /// Returns how sudo without a password ended, and the name of the login user.
+    async fn probe_sudo(&self) -> Result<(CommandEnd, String), HostError> {
+        // A login may print lines of its own first.
+        let mut user = String::new();
+        let ended = self
+            .run_lines(sudo::PROBE, SUDO_WITHIN, &mut |line| {
+                line.clone_into(&mut user)
+            })
+            .await?;
+        match ended.code {
+            Some(TIMED_OUT) => Err(HostError::TimedOut(SUDO_WITHIN)),
+            _ if user.is_empty() => Err(self.refusal_error(&ended)),
+            _ => Ok((ended, user)),
+        }
+    }
+
+    /// Tries a password once, and runs all later commands as root with it.
+    ///
+    /// # Errors
+    /// [`HostError::SudoPasswordWrong`]; or when sudo refuses, or the connection is lost.
+    pub async fn become_root_with(&mut self, password: SudoPassword) -> Result<(), HostError> {
+        self.rights = PrivilegeMethod::Password(password);
+        let tried = self.run_script(":", SUDO_WITHIN, &mut |_| {}).await;
+        tried.map(drop)
     }
 
     /// Runs a shell script, passes each line of its output to `line`, and returns its exit code and error output.
@@ -130,6 +171,7 @@ impl ShellHost {
         within: Duration,
         line: &mut (dyn FnMut(&str) + Send),
     ) -> Result<CommandEnd, HostError> {
+        let began = Instant::now();
         let work = async {
             let RunningCommand {
                 mut stdin,
@@ -146,8 +188,13 @@ impl ShellHost {
             let (_, out, complaint) =
                 tokio::join!(write, read_lines(stdout, line), read_all(stderr));
             out.map_err(connection_lost)?;
+            let code = match end.await? {
+                // `timeout -k` of the Rust coreutils 0.0.30 says so when the time is up.
+                Some(TIMEOUT_FAILED) if began.elapsed() >= within => Some(TIMED_OUT),
+                code => code,
+            };
             Ok(CommandEnd {
-                code: end.await?,
+                code,
                 complaint: complaint.map_err(connection_lost)?,
             })
         };
@@ -161,15 +208,22 @@ impl ShellHost {
     /// # Errors
     /// When the host can't be asked, or its answer can't be used.
     pub async fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
+        self.retry_if_resumed(|| self.request_facts(request)).await
+    }
+
+    /// Makes a request that changes nothing; repeats it on a new connection if an earlier run's is dead.
+    async fn retry_if_resumed<T, F>(&self, request: impl Fn() -> F) -> Result<T, HostError>
+    where
+        F: Future<Output = Result<T, HostError>>,
+    {
         let is_resumed = match &self.channel {
             CommandChannel::Ssh(ssh) => ssh.take_resumed_flag(),
             CommandChannel::Local(_) | CommandChannel::PortsOnly(_) => false,
         };
-        match self.request_facts(request).await {
-            // Collecting facts changes nothing, so it is safe to repeat.
+        match request().await {
             Err(error) if is_resumed && error.is_out_of_reach() => {
                 self.reconnect().await?;
-                self.request_facts(request).await
+                request().await
             }
             answer => answer,
         }
@@ -196,7 +250,7 @@ impl ShellHost {
         let said = ended.complaint.trim().replace('\n', "; ");
         let by_sudo =
             said.contains("sudo") || said.contains("password") || said.contains("try again");
-        if self.rights != PrivilegeMethod::No && by_sudo {
+        if !matches!(self.rights, PrivilegeMethod::No) && by_sudo {
             return HostError::Sudo(said);
         }
         HostError::Lost(format!("exit {}: {said}", ended.code.unwrap_or(-1)))
@@ -467,7 +521,7 @@ impl ShellHost {
         };
         // Use the host's clock, as its services do in their logs. This line also separates the two logs.
         let clock =
-            seconds.map(|s| format!("date -d '-{s} seconds' '+{SINCE}%F %T' 2>/dev/null\n"));
+            seconds.map(|s| format!("date --date='-{s} seconds' '+{SINCE}%F %T' 2>/dev/null\n"));
         let clock = clock.unwrap_or_default();
         let text = format!("tail -n {lines} {log} 2>/dev/null\necho\n{clock}{log_command}");
         let (mut found, mut begin) = (Vec::new(), None);
@@ -504,16 +558,6 @@ impl ShellHost {
             ssh.close().await;
         }
     }
-}
-
-/// Wraps a command in a sudo that reads its password from the input; the command gets the input after [`BEGIN`].
-///
-/// sudo removes `SSH_CONNECTION` from the environment. [`READER`] needs it, so it is passed as an argument.
-fn wrap_in_password_sudo(command: &str) -> String {
-    let skip_password = format!("while IFS= read -r l; do [ \"$l\" = {BEGIN} ] && break; done");
-    let script = format!("SSH_CONNECTION=$1; {skip_password}; exec {command}");
-    let script = quote(&script);
-    format!("sudo -S -p '' -- sh -c {script} sh \"$SSH_CONNECTION\"")
 }
 
 /// The exit code and the error output of a command that has ended.
@@ -703,20 +747,6 @@ from the journal";
         };
         let lines = host.read_log_tail(&state_paths, &member, 10, None).await;
         assert_eq!(lines.unwrap(), ["", "started"]);
-    }
-
-    #[test]
-    fn a_script_gets_the_ssh_connection_through_sudo_with_a_password() {
-        let connection = "10.0.0.1 50000 10.0.0.2 2222";
-        let command = wrap_in_password_sudo(READER);
-        let login = format!("export SSH_CONNECTION='{connection}'; {command}");
-        let input = format!("password\n{BEGIN}\necho \"$1\"; cat\n{GO}\nrest\n");
-        for test in sdtd_shell_testing::ShellTest::in_each_shell() {
-            test.write_program("sudo", "shift 4; unset SSH_CONNECTION; exec \"$@\"");
-            let output = test.run_with_input(&login, &input);
-            let expected = format!("{connection}\nrest\n");
-            assert_eq!(output.stdout, expected, "{}", test.shell_name());
-        }
     }
 
     #[tokio::test]

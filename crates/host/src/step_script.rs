@@ -99,6 +99,7 @@ fn write_step_call(
             let (before, after) = (quote(before), quote(after));
             format!("set_sysctl {} {before} {after}", quote(key))
         }
+        Step::SudoersRule { path, rule } => format!("put_sudoers {} {}", quote(path), quote(rule)),
         Step::Package { .. } => write_package_call(state_paths, n, step, functions),
         Step::Distribution {
             package,

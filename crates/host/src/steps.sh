@@ -123,6 +123,19 @@ set_sysctl() { # key before after
   printf '%s\n' "$3" >"$setting"
 }
 
+# A mistake in one file can break sudo for everybody. sudo ignores the new file while its name has a dot.
+put_sudoers() { # path rule
+  if [ -e "$1" ]; then
+    [ "$(cat "$1")" != "$2" ] || return 100
+    echo "$1 exists already, with other rules" >&2
+    return 1
+  fi
+  printf '%s\n' "$2" >"$1.sdtd-new" && chmod 0440 "$1.sdtd-new" && visudo -c -f "$1.sdtd-new" >&2 &&
+    sync "$1.sdtd-new" && mv "$1.sdtd-new" "$1" && return 0
+  rm -f "$1.sdtd-new"
+  return 1
+}
+
 make_link() { # path to before: where it led, or nothing
   now=$(readlink "$1")
   if { [ "$now" != "$2" ] && [ "$now" != "$3" ]; } || { [ -z "$now" ] && [ -e "$1" ]; }; then

@@ -13,7 +13,7 @@ pub enum FailureKind {
     Failed,
     /// Wrong use, or a wrong inventory.
     Usage,
-    /// A host could not be reached.
+    /// A host could not be reached, or refused the login or sudo.
     Unreachable,
     /// What was built does not do what it should.
     Unverified,
@@ -46,7 +46,7 @@ impl FailureKind {
         match self {
             Self::Failed => "something failed",
             Self::Usage => "wrong use, or a mistake in the inventory",
-            Self::Unreachable => "a host could not be reached",
+            Self::Unreachable => "a host could not be reached, or refused the login or sudo",
             Self::Unverified => "the cluster does not work as it should",
             Self::Locked => "another run holds the cluster's lock",
             Self::Refused => "refused, because it would not be safe",

@@ -300,8 +300,8 @@ error_codes! {
 
     SudoDenied "SDTD-HOST-01" {
         title: "The login user may not use sudo",
-        cause: "sdtd needs root rights on the hosts, and sudo asked for a password or refused.",
-        remedy: "Allow sudo without a password for this user, or give the password with `--ask-become-pass`.",
+        cause: "sdtd needs root rights on the hosts, and sudo refused them or is not installed.",
+        remedy: "As root, install sudo and add the user to the group `sudo`. Or log in as another user, with `ssh: { user: … }`.",
     }
     HostStorageFailed "SDTD-HOST-02" {
         title: "A host can't store data",
@@ -327,6 +327,16 @@ error_codes! {
         title: "A host did not come back after maintenance",
         cause: "The host rebooted or lost its connection during `sdtd maintain`, and did not answer in time.",
         remedy: "Bring it up, then run the same command again: its services are started first.",
+    }
+    SudoNeedsPassword "SDTD-HOST-07" {
+        title: "sudo needs a password",
+        cause: "sudo on a host asks for the password of the login user. sdtd asks for it only at a terminal, when a command begins.",
+        remedy: "Store it with `sdtd secret --store-sudo-password`, set `SDTD_SUDO_PASSWORD`, or let `sdtd check --apply` allow sudo without a password.",
+    }
+    SudoPasswordWrong "SDTD-HOST-08" {
+        title: "sudo did not accept the password",
+        cause: "The password is wrong for this host, or the account is locked after failed attempts. sdtd tries a password only once on a host, and on no other host until one has accepted it.",
+        remedy: "Store the right one with `sdtd secret --store-sudo-password`, or correct `SDTD_SUDO_PASSWORD`. As root, `faillock --user NAME --reset` unlocks an account.",
     }
 
     MemoryTooSmall "SDTD-CHECK-01" {

@@ -17,6 +17,8 @@ pub(crate) const BUSY_CPU_FRACTION: f64 = 0.85;
 pub enum AlertKind {
     /// A host does not answer.
     HostDown,
+    /// A host answers, but refuses the login or sudo.
+    HostRefuses,
     /// An instance has no process.
     InstanceDown,
     /// A process of an instance is stopped by a signal.
@@ -54,8 +56,9 @@ pub struct AlertDefinition {
 
 impl AlertKind {
     /// All kinds, causes first.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::HostDown,
+        Self::HostRefuses,
         Self::InstanceDown,
         Self::InstanceFrozen,
         Self::InstanceUnhealthy,
@@ -77,6 +80,11 @@ impl AlertKind {
                 60,
                 "Host {subject} does not answer",
                 "Check its power and network. If it is dead, run `sdtd replace {subject}`.",
+            ),
+            Self::HostRefuses => (
+                60,
+                "Host {subject} refuses the login or sudo",
+                "sdtd can't watch it. `sdtd check` says what to do.",
             ),
             Self::InstanceDown => (
                 60,

@@ -329,9 +329,15 @@ fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
         let cause = snapshot.find_silence_cause(host.name.as_str());
         if cause.is_some() || host.usage_age > SILENCE {
             dead_hosts.push(&host.name);
+            let mut missing = snapshot.missing.iter();
+            let refuses = missing.any(|one| one.is_refusal && one.source == host.name.as_str());
+            let kind = match refuses {
+                true => AlertKind::HostRefuses,
+                false => AlertKind::HostDown,
+            };
             alerts.push(Alert {
                 cause: cause.unwrap_or_default().to_owned(),
-                ..host_alert(AlertKind::HostDown, host, 0.0)
+                ..host_alert(kind, host, 0.0)
             });
         }
     }

@@ -162,10 +162,11 @@ impl Collector {
         for (name, host) in &session.cluster.hosts {
             let sampler = Arc::new(HostSampler::new(name, &paths[name].state, view, &metrics));
             if let Some((_, error)) = session.missing.iter().find(|(missing, _)| missing == name) {
-                sampler.history.record_result(Err(error.to_string()));
+                sampler.history.record_host_error(error);
             }
             self.hosts.push(Arc::clone(&sampler));
             let connection = connect_prober_to_host(
+                Arc::clone(&sampler),
                 prober.clone(),
                 host.clone(),
                 session.host_connector.clone(),

@@ -86,9 +86,10 @@ impl HostSampler {
         let usage = async {
             loop {
                 let Err(error) = self.sample_until_failure(remote).await;
-                self.history.record_result(Err(error.to_string()));
+                self.history.record_host_error(&error);
                 tokio::time::sleep(FAST_INTERVAL).await;
-                if remote.run_script(":", DEADLINE, &mut |_| {}).await.is_err() {
+                let answer = remote.run_script(":", DEADLINE, &mut |_| {}).await;
+                if answer.is_err_and(|error| error.is_out_of_reach()) {
                     let _ = remote.reconnect().await;
                 }
             }
@@ -148,13 +149,17 @@ impl HostSampler {
 
 /// Tries every 5 seconds to connect to a host, and returns a prober for it alone; `prober` if that is connected.
 pub(crate) async fn connect_prober_to_host(
+    sampler: Arc<HostSampler>,
     mut prober: Prober,
     host: Host,
     connector: HostConnector,
 ) -> Prober {
     while !prober.connected_hosts.contains_key(&host.name) {
         tokio::time::sleep(SLOW_INTERVAL).await;
-        let (connected, _) = connector.connect(vec![host.clone()]).await;
+        let (connected, failed) = connector.connect(vec![host.clone()]).await;
+        for (_, error) in &failed {
+            sampler.history.record_host_error(error);
+        }
         let secrets = prober.credentials.secrets.clone();
         prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, secrets)
             .with_patience(prober.patience);

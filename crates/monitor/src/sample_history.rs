@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Interval, MissedTickBehavior};
 
+use sdtd_host::HostError;
+
 /// How often hosts and end offsets are sampled.
 pub(crate) const FAST_INTERVAL: Duration = Duration::from_secs(1);
 /// How often groups, sizes and the metrics of services are sampled. Most consumers commit every 5 seconds.
@@ -29,12 +31,16 @@ pub struct MissingSource {
     pub cause: String,
     /// The seconds since its last answer; `None` if it never answered.
     pub silent_for_s: Option<u64>,
+    /// Whether it is a host that answers, but refuses the login or sudo.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_refusal: bool,
 }
 
 impl fmt::Display for MissingSource {
     /// Writes a sentence with the source, the time since its last answer, and the cause.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.silent_for_s {
+            _ if self.is_refusal => write!(f, "{}: {}", self.source, self.cause),
             Some(seconds) => write!(
                 f,
                 "{} has not answered for {seconds} s: {}",
@@ -66,6 +72,7 @@ impl<T> SampleWindow<T> {
 struct HistoryContent<T> {
     samples: VecDeque<(Instant, Arc<T>)>,
     error: Option<String>,
+    is_refusal: bool,
 }
 
 /// A ring buffer with the last samples of a source, which one task fills while others read it.
@@ -82,6 +89,7 @@ impl<T> SampleHistory<T> {
             content: Mutex::new(HistoryContent {
                 samples: VecDeque::new(),
                 error: None,
+                is_refusal: false,
             }),
         }
     }
@@ -90,12 +98,20 @@ impl<T> SampleHistory<T> {
     pub fn record_result(&self, result: Result<T, String>) {
         let mut content = self.lock();
         content.error = result.as_ref().err().cloned();
+        content.is_refusal = false;
         content
             .samples
             .extend(result.map(|sample| (Instant::now(), Arc::new(sample))));
         if content.samples.len() > self.capacity {
             content.samples.pop_front();
         }
+    }
+
+    /// Marks a host as failing until its next sample.
+    pub fn record_host_error(&self, error: &HostError) {
+        let mut content = self.lock();
+        content.error = Some(error.to_string());
+        content.is_refusal = !error.is_out_of_reach();
     }
 
     /// Returns the oldest and the newest sample; `None` if there is none or the source is failing.
@@ -137,6 +153,7 @@ impl<T> SampleHistory<T> {
             cause: content.error.clone()?,
             source: name.to_string(),
             silent_for_s: content.samples.back().map(|(at, _)| at.elapsed().as_secs()),
+            is_refusal: content.is_refusal,
         })
     }
 

@@ -235,6 +235,7 @@ fn the_timeline_has_restarts_elections_and_gaps_in_fixed_memory() {
             source: broker.instance.to_string(),
             cause: String::new(),
             silent_for_s: None,
+            is_refusal: false,
         }));
     timeline.add_snapshot(&snapshot, 1000);
     let kinds = Vec::from_iter(

@@ -301,6 +301,14 @@ pub enum Step {
         /// Its value after.
         after: String,
     },
+    /// A rule for sudo in a file of its own, which is put in place only if `visudo` accepts it.
+    /// The ledger does not list it: other clusters, and the run that destroys this one, need it too.
+    SudoersRule {
+        /// Where.
+        path: String,
+        /// The file's only line.
+        rule: String,
+    },
     /// A package: sent if it is not there, checked, unpacked aside, renamed into the store.
     Package {
         /// Name of the service it belongs to.
@@ -475,6 +483,7 @@ impl fmt::Display for Step {
                 format_rough_duration(spec.life)
             ),
             Self::Sysctl { key, after, .. } => write!(f, "kernel setting {key}={after}"),
+            Self::SudoersRule { path, .. } => write!(f, "rule for sudo in {path}"),
             Self::Package { name, version, .. } => write!(f, "package {name} {version}"),
             Self::Distribution { package, quiet, .. } => {
                 write!(f, "distribution package {package}")?;

@@ -7,6 +7,7 @@ use crate::cluster_view::cluster_view;
 use crate::plan_input::PlanInput;
 use crate::preflight_fixes::PreflightFix;
 use crate::start_stop::plan_in_sequence;
+use crate::sudoers::{SudoUsers, sudoers_batch};
 
 /// Plans to fix all problems that the checks found and that sdtd can fix, on all hosts at once. Nothing restarts.
 #[must_use]
@@ -24,8 +25,22 @@ pub fn plan_fixes(input: PlanInput<'_>, checks: &[HostCheck]) -> Plan {
             });
         }
     }
+    plan_one_wave(input, "fix hosts", batches)
+}
+
+/// Plans to let these users run sudo without a password, on the hosts that answer.
+#[must_use]
+pub fn plan_sudoers_rules(input: PlanInput<'_>, users: &SudoUsers) -> Plan {
+    let batches = users
+        .iter()
+        .filter(|(host, _)| input.facts.contains_key(*host))
+        .filter_map(|(host, user)| sudoers_batch(host, user));
+    plan_one_wave(input, "allow sudo without a password", batches.collect())
+}
+
+fn plan_one_wave(input: PlanInput<'_>, title: &str, batches: Vec<Batch>) -> Plan {
     let wave = Wave {
-        title: "fix hosts".to_owned(),
+        title: title.to_owned(),
         batches,
         ..Wave::default()
     };

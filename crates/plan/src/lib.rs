@@ -71,6 +71,7 @@ mod shared_values;
 mod shell_profile;
 mod stage_planner;
 pub mod start_stop;
+pub mod sudoers;
 mod template_values;
 mod unlisted_topics;
 pub mod versions;

@@ -270,6 +270,7 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
         Step::Sysctl { key, before, after } => {
             let _ = writeln!(out, "~ {step}\n  - {key}={before}\n  + {key}={after}");
         }
+        Step::SudoersRule { rule, .. } => _ = writeln!(out, "+ {step}\n  + {rule}"),
         Step::Package { size, sha256, .. } => {
             let from = match sha256.get(..12) {
                 Some(hash) => format!("{}, sha256 {hash}…", format_mebibytes(*size)),

@@ -123,7 +123,7 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             host.dirs.insert(path.clone(), DirFact { mode, owner });
         }
         Step::RemoveUser { name } => _ = host.users.remove(name),
-        Step::Unit { .. } | Step::Sysctl { .. } => {}
+        Step::Unit { .. } | Step::Sysctl { .. } | Step::SudoersRule { .. } => {}
         Step::Distribution { package, .. } => {
             host.markers.extend(dpkg_marker_files(package, host.arch))
         }

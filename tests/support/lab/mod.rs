@@ -173,6 +173,17 @@ impl Lab {
         up.assert_success();
     }
 
+    /// Replaces the hosts by new ones that also have these packages, separated by commas.
+    pub fn recreate_hosts_with_packages(&mut self, packages: &str) {
+        self.run(&["down"]);
+        std::fs::create_dir_all(directory().join("hosts")).unwrap();
+        File::create(tests_marker()).unwrap();
+
+        let mut up = Command::new(project_path("lab/lab"));
+        up.arg("up").env("SDTD_LAB_WITH", packages);
+        run_with_timeout(up.stdin(Stdio::null()), 3600).assert_success();
+    }
+
     /// Runs a command of `lab/lab`, which must succeed.
     #[track_caller]
     pub fn run(&mut self, arguments: &[&str]) {

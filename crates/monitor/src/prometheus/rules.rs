@@ -118,6 +118,8 @@ fn format_promql_condition(
             ),
             "host",
         ),
-        AlertKind::ClusterDrifted | AlertKind::BackupFailed => return None,
+        AlertKind::HostRefuses | AlertKind::ClusterDrifted | AlertKind::BackupFailed => {
+            return None;
+        }
     })
 }

@@ -21,6 +21,7 @@ pub use connections::{
 pub use foreign_things::OWNERSHIP;
 pub use marked_blocks::damaged_block_checks;
 use serde::Serialize;
+pub use system::{SUDO, sudo_password_check};
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;

@@ -3,13 +3,17 @@
 use sdtd_facts::{HostFacts, UnitFact};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
 use crate::preflight_fixes::PreflightFix;
 use crate::render_context::RenderContext;
+use crate::sudoers::sudoers_rule;
 
 use super::HostCheck;
 
+/// The name of the check for sudo's password.
+pub const SUDO: &str = "sudo";
 /// The free space in MiB below which the disk check fails, and below which it warns.
 const DISK_MB: (u64, u64) = (500, 2048);
 /// The free space in MiB below which a disk is full. An instance that keeps crashing there may crash because of that.
@@ -41,6 +45,18 @@ pub(super) fn system_checks(
         all.extend(disk_checks(host, facts, least_free_mb(units)));
     }
     all
+}
+
+/// Returns the warning that sudo asks for a password that is not stored, so that no timer can run sdtd.
+#[must_use]
+pub fn sudo_password_check(host: &HostName, user: &str) -> HostCheck {
+    let mut help =
+        "to be asked no more, store it with `sdtd secret --store-sudo-password`".to_owned();
+    if let Some(rule) = sudoers_rule(user) {
+        help += &format!(", or let `sdtd check --apply` add `{rule}` to sudoers");
+    }
+    let found = format!("sudo asks for the password of {user}");
+    HostCheck::pass(SUDO, host, found).warn(ErrorCode::SudoNeedsPassword, help)
 }
 
 /// Checks that systemd runs on a host; fails if it does not.

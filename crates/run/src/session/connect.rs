@@ -17,13 +17,11 @@ use sdtd_model::id::HostName;
 
 use super::leaving_hosts::ConnectResult;
 
-/// Options for connecting to hosts: sudo password, unknown host keys, socket folders, and how many connect at once.
+/// Options for connecting to hosts: unknown host keys, socket folders, and how many connect at once.
 #[derive(Clone)]
 pub struct ConnectOptions {
     /// Whether the keys of unknown hosts are accepted and saved.
     pub accept_new: bool,
-    /// The password for sudo, if it needs one.
-    pub password: Option<String>,
     /// The folder for this run's control sockets; its path must be short.
     pub sockets: PathBuf,
     /// The folder for the sockets of persistent connections; its path must be short.
@@ -43,6 +41,8 @@ impl ConnectOptions {
 }
 
 /// Connects to all hosts, several at once. Returns the connections, and the errors of the other hosts.
+///
+/// Commands run as the login user, until [`super::sudo`] has got root's rights for them.
 pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectResult {
     let forks = Arc::new(Semaphore::new(access.forks.max(1)));
     let mut tasks = JoinSet::new();
@@ -66,19 +66,15 @@ pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectRe
     (connected, failed)
 }
 
-/// Connects to a host over SSH, set up to use sudo; for a local host, returns a shell on this machine without sudo.
+/// Connects to a host over SSH; for a local host, returns a shell on this machine.
 async fn connect_host(host: &Host, access: &ConnectOptions) -> Result<RemoteHost, HostError> {
-    let (channel, rights) = match ssh_options(host, access.accept_new) {
-        None => (CommandChannel::Local(LocalMachine), PrivilegeMethod::No),
+    let channel = match ssh_options(host, access.accept_new) {
+        None => CommandChannel::Local(LocalMachine),
         Some(options) => {
-            let ssh = SshConnection::connect(&options, access.socket_paths()).await?;
-            let password = access.password.clone();
-            (
-                CommandChannel::Ssh(ssh),
-                password.map_or(PrivilegeMethod::Sudo, PrivilegeMethod::Password),
-            )
+            CommandChannel::Ssh(SshConnection::connect(&options, access.socket_paths()).await?)
         }
     };
+    let rights = PrivilegeMethod::No;
     Ok(RemoteHost::Shell(ShellHost { channel, rights }))
 }
 

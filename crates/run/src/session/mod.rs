@@ -26,6 +26,7 @@ mod request;
 mod request_planner;
 mod resources;
 mod security;
+pub mod sudo;
 
 pub use connect::{ConnectOptions, accept_host_keys, connect_hosts, ssh_options};
 pub use failure_rollback::ReplacedFiles;
@@ -49,8 +50,8 @@ use sdtd_driver::DriverRegistry;
 use sdtd_facts::FactsError;
 use sdtd_host::ConnectedHosts;
 use sdtd_host::HostError;
-use sdtd_host::host_problems;
 use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{host_problem, host_problems};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -231,10 +232,10 @@ impl Session {
     #[must_use]
     pub fn report_unreachable_hosts(&self, failed: &[(HostName, HostError)]) -> CommandFailure {
         let problems = host_problems(failed);
-        for ((host, _), error) in failed.iter().zip(&problems) {
+        for (host, error) in failed {
             self.events.emit(EventKind::HostFailed {
                 host: host.clone(),
-                error: error.clone(),
+                error: host_problem(host, error),
             });
         }
         let newer = |(_, error): &(HostName, HostError)| {

@@ -7,6 +7,7 @@ use sdtd_plan::PlanOptions;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::roll_options::RollOptions;
 use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan::sudoers::SudoUsers;
 use sdtd_plan_model::job_model::JobAction;
 
 pub use sdtd_plan::start_stop::DataRemoval;
@@ -67,6 +68,8 @@ pub enum RequestedAction {
     Destroy(DataRemoval),
     /// Apply the fixes that `sdtd check` proposes.
     FixHosts,
+    /// Let these users run sudo without a password.
+    AddSudoersRules(SudoUsers),
     /// Start or stop one job, or write a savepoint of it.
     ChangeJob {
         /// The service that runs the job.

@@ -13,7 +13,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_plan::check::{CheckVerdict, damaged_block_checks, problems_with_verdict};
 use sdtd_plan::cluster_view::cluster_view;
-use sdtd_plan::fix_planner::plan_fixes;
+use sdtd_plan::fix_planner::{plan_fixes, plan_sudoers_rules};
 use sdtd_plan::job_planner::plan_job_action;
 use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::placement::Placement;
@@ -87,6 +87,14 @@ impl Session {
             }
             RequestedAction::Destroy(removal) => self.prepare_destruction(request, *removal).await,
             RequestedAction::FixHosts => self.prepare_fixes(request).await,
+            RequestedAction::AddSudoersRules(users) => {
+                let (facts, missing) = self.fetch_facts_within_reach().await?;
+                let plan = plan_sudoers_rules(self.plan_input(&facts), users);
+                Ok(PreparedPlan {
+                    missing,
+                    ..PreparedPlan::without_packages(request.clone(), plan, facts)
+                })
+            }
             RequestedAction::ChangeJob {
                 engine,
                 job,

@@ -27,6 +27,7 @@ use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 use crate::verify::Prober;
 
 use super::request_planner::RequestPlanner;
+use super::sudo::is_password_variable;
 use super::{Facts, Session, plan_failure};
 
 /// How long the questions to services for [`Session::security_notes`] may take.
@@ -35,7 +36,12 @@ const NOTES_WITHIN: Duration = Duration::from_secs(10);
 impl Session {
     /// Copies into the cluster the secret variables' values, and the recorded security state that all instances accept.
     pub(super) fn adopt_recorded_security(&mut self, facts: &Facts) {
-        self.cluster.security.secret_values = self.secrets.variables.values().cloned().collect();
+        // sudo's password is in no file. If it is a word such as `server`, storing it must not change a plan.
+        let variables = self.secrets.variables.iter();
+        self.cluster.security.secret_values = variables
+            .filter(|(name, _)| !is_password_variable(name))
+            .map(|(_, value)| value.clone())
+            .collect();
         if let Some(record) = recorded_security(&self.cluster, facts) {
             self.cluster.security.state = record.common_state().clone();
         }

@@ -1,0 +1,240 @@
+//! Runs commands as root through sudo, with or without a password.
+//!
+//! 1. The password goes to sudo's standard input, and only after sudo has asked for it. It is
+//!    never part of a command line.
+//! 2. Nothing else is sent until the command runs. sudo would take a script's lines for further
+//!    attempts, and sudo-rs reads beyond the end of the password.
+//! 3. A password that a host has refused is not sent there again, since failed attempts can lock
+//!    the account (`pam_faillock`).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
+
+use sdtd_model::format::shell::quote;
+
+use super::host_error::HostError;
+use super::running_command::RunningCommand;
+
+/// Runs what follows as root: by sudo, unless the login is root's own (then there may be no sudo).
+pub(super) const AS_ROOT: &str = r#"sh -c 'while read -r k _ v _; do [ "$k" = Uid: ] && break; done </proc/self/status; [ "$v" = 0 ] && exec "$@"; exec sudo -n -- "$@"' sh"#;
+
+/// Prints the login user's name, and exits with 0 if [`AS_ROOT`] works. With `-k`, a password that
+/// the user has just typed in another session does not count: it would expire during the run.
+pub(super) const PROBE: &str =
+    "id -un; [ \"$(id -u)\" = 0 ] || LC_ALL=C sudo -k -n -- true </dev/null\n";
+
+/// sudo's prompt, by which its question is recognized in any language.
+const PROMPT: &str = "@sdtd-password";
+/// The line with which a command says that sudo has started it.
+const STARTED: &str = "@sdtd-root";
+/// Words by which sudo says that the password is right, but the user may not become root.
+const DENIALS: [&str; 3] = ["sudoers", "not allowed", "can't do that"];
+/// The most bytes that a login and sudo may print before that.
+const PREAMBLE_LIMIT: usize = 1 << 20;
+
+/// The password of a host's login user. It has no `Debug`, so that nothing prints it by mistake.
+#[derive(Clone)]
+pub struct SudoPassword {
+    user: String,
+    text: String,
+    was_refused: Arc<AtomicBool>,
+}
+
+impl SudoPassword {
+    /// Creates the password for one host. `user` is for messages.
+    #[must_use]
+    pub fn new(user: &str, text: &str) -> Self {
+        Self {
+            user: user.to_owned(),
+            text: text.to_owned(),
+            was_refused: Arc::default(),
+        }
+    }
+
+    /// Wraps a command in a sudo that [`Self::answer_prompt`] can talk to.
+    ///
+    /// # Errors
+    /// When the host has refused this password before.
+    pub(super) fn wrap_command(&self, command: &str) -> Result<String, HostError> {
+        if self.was_refused.load(Ordering::Relaxed) {
+            return Err(self.note_refusal());
+        }
+        // sudo removes `SSH_CONNECTION` from the environment, and interactive scripts need it.
+        let script = format!("SSH_CONNECTION=$1; echo {STARTED}; exec {command}");
+        let script = quote(&script);
+        Ok(format!(
+            "sudo -k -S -p {PROMPT} -- sh -c {script} sh \"$SSH_CONNECTION\""
+        ))
+    }
+
+    /// Gives sudo the password if it asks, and returns the command once it runs as root.
+    ///
+    /// # Errors
+    /// When sudo refuses the password or the command, or the connection is lost.
+    pub(super) async fn answer_prompt(
+        &self,
+        process: RunningCommand,
+    ) -> Result<RunningCommand, HostError> {
+        let RunningCommand {
+            mut stdin,
+            stdout,
+            stderr,
+            end,
+        } = process;
+        let mut stdout = BufReader::new(stdout);
+        let mut stderr = BufReader::new(stderr);
+        let mut printed = Vec::new();
+        let mut said = Vec::new();
+        let mut has_answered = false;
+
+        // Byte by byte, since what follows the marks is the command's own output.
+        while printed.len() + said.len() < PREAMBLE_LIMIT {
+            tokio::select! {
+                Ok(byte) = stdout.read_u8() => printed.push(byte),
+                Ok(byte) = stderr.read_u8() => said.push(byte),
+                else => break,
+            }
+            let ended_line = printed.strip_suffix(b"\n");
+            if ended_line.is_some_and(|line| line.ends_with(STARTED.as_bytes())) {
+                return Ok(RunningCommand {
+                    stdin,
+                    stdout: Box::pin(stdout),
+                    stderr: Box::pin(stderr),
+                    end,
+                });
+            }
+            if said.ends_with(PROMPT.as_bytes()) {
+                if has_answered {
+                    return Err(self.note_refusal());
+                }
+                has_answered = true;
+                said.clear();
+                let line = format!("{}\n", self.text);
+                let sent = stdin.write_all(line.as_bytes()).await;
+                sent.and(stdin.flush().await)
+                    .map_err(|error| HostError::Lost(error.to_string()))?;
+            }
+        }
+
+        drop((stdin, stdout, stderr));
+        let code = end.await?;
+        let said = String::from_utf8_lossy(&said);
+        // sudo-rs prints text of its own after the prompt.
+        let said = said.trim_start_matches("] Password:").trim();
+        if code != Some(1) || said.is_empty() {
+            // This is not sudo's answer: the host may be shutting down.
+            return Err(HostError::Lost(format!(
+                "exit {}: {said}",
+                code.unwrap_or(-1)
+            )));
+        }
+        // sudo may end after one wrong password, in many words. In doubt it was wrong, so that no
+        // other host gets it.
+        if has_answered && !DENIALS.iter().any(|words| said.contains(words)) {
+            return Err(self.note_refusal());
+        }
+        Err(HostError::Sudo(said.replace('\n', "; ")))
+    }
+
+    fn note_refusal(&self) -> HostError {
+        self.was_refused.store(true, Ordering::Relaxed);
+        HostError::SudoPasswordWrong {
+            user: self.user.clone(),
+        }
+    }
+}
+
+/// Whether the error output of `sudo -n`, in English, says that it needs a password.
+pub(super) fn asks_for_password(said: &str) -> bool {
+    // The words of sudo, those of sudo-rs, and those of sudo-rs with `pam_faillock`.
+    [
+        "password is required",
+        "authentication is required",
+        "PAM error",
+    ]
+    .iter()
+    .any(|words| said.contains(words))
+}
+
+#[cfg(test)]
+mod tests {
+    use sdtd_shell_testing::ShellTest;
+
+    use super::*;
+    use crate::LocalMachine;
+    use crate::interactive_script::{GO, READER};
+
+    /// Asks as sudo does, and notes each attempt.
+    const ASKING_SUDO: &str = r#"prompt=$4; shift 5; unset SSH_CONNECTION
+        for try in 1 2 3; do
+          printf 'a lecture\n%s' "$prompt" >&2; IFS= read -r typed || exit 1
+          echo "$typed" >>"${0%/*}/attempts"
+          [ "$typed" != ' open sesame' ] || exec "$@"
+        done; exit 1"#;
+
+    /// Runs a script that prints its SSH connection and its input, through a stand-in for sudo.
+    async fn run_script(
+        test: &ShellTest,
+        sudo: &str,
+        password: &SudoPassword,
+    ) -> Result<String, HostError> {
+        let program = test.write_program("sudo", sudo);
+        let login = format!(
+            "echo a greeting; PATH={}:$PATH; export SSH_CONNECTION='from here'; {}",
+            program.parent().unwrap().display(),
+            password.wrap_command(READER)?
+        );
+        let process = LocalMachine.spawn_command(&login)?;
+        let mut process = password.answer_prompt(process).await?;
+
+        let input = format!("echo \"$1\"; cat\n{GO}\nrest\n");
+        process.stdin.write_all(input.as_bytes()).await.unwrap();
+        drop(process.stdin);
+        let mut output = String::new();
+        process.stdout.read_to_string(&mut output).await.unwrap();
+        Ok(output)
+    }
+
+    #[tokio::test]
+    async fn a_script_gets_its_input_and_never_the_password() {
+        for sudo in [ASKING_SUDO, "shift 5; exec \"$@\""] {
+            let password = SudoPassword::new("pi", " open sesame");
+            let output = run_script(&ShellTest::new(&["sh"]), sudo, &password).await;
+            assert_eq!(output.unwrap(), "from here\nrest\n");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_wrong_password_is_sent_once() {
+        let test = ShellTest::new(&["sh"]);
+        let password = SudoPassword::new("pi", "wrong");
+        for _ in 0..2 {
+            let error = run_script(&test, ASKING_SUDO, &password).await.unwrap_err();
+            assert!(matches!(error, HostError::SudoPasswordWrong { .. }));
+        }
+        let attempts = test.write_program("sudo", "").with_file_name("attempts");
+        assert_eq!(std::fs::read_to_string(attempts).unwrap(), "wrong\n");
+    }
+
+    #[tokio::test]
+    async fn a_sudo_that_is_killed_has_not_refused_the_password() {
+        let test = ShellTest::new(&["sh"]);
+        let password = SudoPassword::new("pi", " open sesame");
+        let killed = "printf %s \"$4\" >&2; read -r _; kill $$";
+        let error = run_script(&test, killed, &password).await.unwrap_err();
+        assert!(error.is_out_of_reach(), "{error}");
+        run_script(&test, ASKING_SUDO, &password).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn a_user_who_may_not_use_sudo_is_told_so() {
+        let sudo =
+            "printf %s \"$4\" >&2; read -r _; echo 'pi is not in the sudoers file.' >&2; exit 1";
+        let password = SudoPassword::new("pi", "right");
+        let result = run_script(&ShellTest::new(&["sh"]), sudo, &password).await;
+        let expected = HostError::Sudo("pi is not in the sudoers file.".to_owned());
+        assert_eq!(result, Err(expected));
+    }
+}
