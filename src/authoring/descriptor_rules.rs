@@ -109,9 +109,9 @@ fn allowed_names<'a>(
         }
         "RoleFileSpec.template" => ("file", check.folder.template_paths().collect()),
         "RoleFileSpec.dynamic_keys" | "ConfigKeys.known_keys" => ("file", files.collect()),
-        "Probe.any_of_role.role" | "SettingConflict.on_different_hosts" => {
-            ("role", roles.collect())
-        }
+        "Probe.any_of_role.role"
+        | "SettingConflict.on_different_hosts"
+        | "JobCapacitySpec.role" => ("role", roles.collect()),
         "RoleSpec.never_with" => (
             "other role",
             roles.filter(|role| *role != own_role).collect(),

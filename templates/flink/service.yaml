@@ -32,7 +32,14 @@ config:
     env.java.opts*: use `jvm:` in the inventory
 settings:
   slots: { type: integer, help: the slots of each TaskManager; a job needs as many as its parallelism, default: 2 }
-jobs: { agent: hooks/agent.sh, files: { sql: {}, jar: {} } }
+jobs:
+  agent: hooks/agent.sh
+  files: { sql: {}, jar: {} }
+  capacity:
+    role: taskmanager
+    offers: { slots: "{{ service.slots }}" }
+    processes: { task: { count: "{{ job.parallelism }}", takes: { slots: "1" } } }
+    help: raise `taskmanagers:` or `slots:` of flink, or lower a job's `parallelism`
 tools:
   - { name: flink, command: "sh '{{ paths.config }}/tools/run.sh' org.apache.flink.client.cli.CliFrontend" }
 profile:

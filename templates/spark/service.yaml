@@ -39,7 +39,25 @@ ignored_env:
   SPARK_WORKER_MEMORY: "write `heap: 2G`"
   SPARK_WORKER_CORES: "write `cores: 4`"
   SPARK_DAEMON_*: "write Java options under `jvm:`"
-jobs: { agent: hooks/agent.sh, files: { sql: {}, jar: {}, py: { python: true } } }
+jobs:
+  agent: hooks/agent.sh
+  files: { sql: {}, jar: {}, py: { python: true } }
+  # The same figures as in main.options.j2 and spark-defaults.conf.j2. A job runs once it has one executor.
+  capacity:
+    role: worker
+    offers: { memory: "{{ instance.heap_mb * 2 // 3 }}", cores: "{{ service.cores or [host.cpus, 2] | max }}" }
+    processes:
+      driver:
+        takes:
+          memory: "{{ job.config['spark.driver.memory'] | default('512m') }}"
+          cores: "{{ job.config['spark.driver.cores'] | default(1) }}"
+      executor:
+        takes:
+          memory: "{{ job.config['spark.executor.memory'] | default('512m') }}"
+          cores: "{{ job.config['spark.executor.cores'] | default(1) }}"
+    help: >-
+      add a worker, or raise `heap:` or `cores:` of spark. A worker offers two thirds of its heap, so a job with the defaults
+      needs `heap: 1536M` on one worker, or `768M` on two
 references:
   master: "spark://{{ services.spark.master | map(attribute='client') | join(',') }}"
   # The command `spark-submit`, which knows the masters and HDFS. Only hosts with an instance of Spark have it.

@@ -8,6 +8,7 @@ mod folder_packages;
 mod formats;
 mod heaps;
 mod hooks;
+mod job_capacity;
 mod safe_settings;
 mod scripts;
 mod service_names;

@@ -334,6 +334,50 @@ pub struct JobEngineSpec {
     pub agent: String,
     /// The extensions of the files that it can run, such as `sql`, each with the settings that this needs.
     pub files: IndexMap<String, SettingCondition>,
+    /// What its workers offer and what a job takes. A plan with a job that does not fit is refused.
+    #[serde(default)]
+    pub capacity: Option<JobCapacitySpec>,
+}
+
+/// What the workers of a job engine offer, and what the processes of a job take of that.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JobCapacitySpec {
+    /// The role whose instances run jobs.
+    pub role: String,
+    /// What each of these instances offers.
+    pub offers: JobResourcesSpec,
+    /// The processes without which a job can't run, by a name such as `driver`. Each needs room on one instance.
+    pub processes: IndexMap<String, JobProcessSpec>,
+    /// What the user can change if a job does not fit.
+    pub help: String,
+}
+
+/// A kind of process of a job. Its templates also have `job.parallelism`, and `job.config`: the service's `config`
+/// with the job's own on top.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JobProcessSpec {
+    /// How many of them a job has (*template*), for processes of which it needs more than one.
+    #[serde(default)]
+    pub count: Option<String>,
+    /// What each of them takes.
+    pub takes: JobResourcesSpec,
+}
+
+/// Amounts of memory, cores and slots. One that is not given is 0.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JobResourcesSpec {
+    /// MiB, or a size such as `2g` (*template*), for services that share memory out among jobs.
+    #[serde(default)]
+    pub memory: Option<String>,
+    /// The number of cores (*template*), for services that share them out among jobs.
+    #[serde(default)]
+    pub cores: Option<String>,
+    /// The number of slots (*template*), for services whose workers have a place for each task.
+    #[serde(default)]
+    pub slots: Option<String>,
 }
 
 /// The package of a service: its link on the hosts, its file names, its sources, and the setting that chooses one.

@@ -826,6 +826,11 @@ error_codes! {
         cause: "The inventory has no job of this name, or it was never deployed.",
         remedy: "`sdtd jobs list` shows all jobs.",
     }
+    JobDoesNotFit "SDTD-JOB-05" {
+        title: "The workers have no room for a job",
+        cause: "A job needs more memory, cores or slots than the workers of its engine offer. It is only a warning if each job fits, but not all at once, since a job may end before the next one starts.",
+        remedy: "Add workers, let each offer more, or let the job take less.",
+    }
 
     StoreFailed "SDTD-BACKUP-01" {
         title: "A store could not be dumped, restored or counted",

@@ -282,10 +282,9 @@ fn add_phase(
 /// When a template can't be rendered.
 pub fn host_checks(input: PlanInput<'_>) -> Result<Vec<HostCheck>, PlanError> {
     with_final_phase(input, |input, context| {
-        Ok(check::all_checks(
-            context,
-            &desired_instances(input, context)?,
-        ))
+        let mut checks = check::all_checks(context, &desired_instances(input, context)?);
+        checks.extend(check::job_capacity_checks(context)?);
+        Ok(checks)
     })
 }
 

@@ -184,7 +184,11 @@ pub(super) fn plan_stage(
     if !refused.is_empty() {
         return Err(PlanError::Refused(refused));
     }
-    let checks = check::all_checks(context, &desired);
+    let mut checks = check::all_checks(context, &desired);
+    // Jobs start after the last stage, and a rollback leaves them alone.
+    if stage.is_final() && !input.options.is_rollback {
+        checks.extend(check::job_capacity_checks(context)?);
+    }
     let foreign = check::foreign_thing_problems(&checks);
     if !foreign.is_empty() {
         return Err(PlanError::Refused(foreign));

@@ -7,6 +7,7 @@ mod clocks_and_copies;
 mod connections;
 mod exposed_secrets;
 mod foreign_things;
+mod job_capacity;
 mod marked_blocks;
 mod name_resolution;
 mod outside_access;
@@ -19,6 +20,7 @@ pub use connections::{
     required_connections,
 };
 pub use foreign_things::OWNERSHIP;
+pub use job_capacity::{JOBS, job_capacity_checks};
 pub use marked_blocks::damaged_block_checks;
 use serde::Serialize;
 pub use system::{SUDO, sudo_password_check};
