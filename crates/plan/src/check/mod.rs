@@ -8,6 +8,7 @@ mod connections;
 mod distribution_packages;
 mod exposed_secrets;
 mod foreign_things;
+mod job_capacity;
 mod marked_blocks;
 mod name_resolution;
 mod outside_access;
@@ -21,8 +22,10 @@ pub use connections::{
 };
 pub use distribution_packages::{MissingAptPackages, apt_package_check, missing_apt_packages};
 pub use foreign_things::OWNERSHIP;
+pub use job_capacity::{JOBS, job_capacity_checks};
 pub use marked_blocks::damaged_block_checks;
 use serde::Serialize;
+pub use system::{SUDO, sudo_password_check};
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;

@@ -2,7 +2,7 @@
 
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::Problem;
-use sdtd_plan::check::{CheckVerdict, missing_apt_packages, problems_with_verdict};
+use sdtd_plan::check::{CheckVerdict, JOBS, missing_apt_packages, problems_with_verdict};
 use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::{PlanError, PlanInput, planner};
 
@@ -56,7 +56,7 @@ impl Session {
     }
 }
 
-/// Fails if a host does not pass the preflight checks; for a deployed cluster, only the memory check counts.
+/// Fails if a host does not pass the preflight checks; for a deployed cluster, only those of memory and jobs count.
 ///
 /// Whatever else is in the way there may belong to the cluster, and be removed by the plan.
 ///
@@ -68,7 +68,7 @@ pub(super) fn check_hosts_before_downloads(input: PlanInput<'_>) -> Result<(), C
         return Ok(());
     };
     if input.facts.values().any(|facts| facts.record.is_some()) {
-        checks.retain(|check| check.what == "memory");
+        checks.retain(|check| check.what == "memory" || check.what == JOBS);
     }
     let blocked = problems_with_verdict(&checks, CheckVerdict::Fail);
     if blocked.is_empty() {
