@@ -100,6 +100,7 @@ fn allowed_names<'a>(
         | "InitStepSpec.hook"
         | "JobEngineSpec.agent"
         | "BackupSpec.hook"
+        | "ServiceDescriptor.delete_hook"
         | "MigrationUndoHook.hook"
         | "ServiceSecuritySpec.after_phase"
         | "DrainHooks.before_stop"
@@ -147,6 +148,14 @@ fn allowed_names<'a>(
             (
                 "other service",
                 services.map(|(name, _)| name.as_str()).collect(),
+            )
+        }
+        "ExternalStateSpec.in" => {
+            let services = check.catalog.iter();
+            let stores = services.filter(|(_, folder)| folder.descriptor.delete_hook.is_some());
+            (
+                "service with a `delete_hook`",
+                stores.map(|(name, _)| name.as_str()).collect(),
             )
         }
         "MinimumMembersSpec.key" => {

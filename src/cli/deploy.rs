@@ -52,6 +52,10 @@ pub struct DeployArgs {
     /// tell that the other instances lack some of them.
     #[arg(long, alias = "anew", value_name = "INSTANCE")]
     reinitialize: Vec<InstanceId>,
+    /// Delete the data of a service that is no longer in the inventory (may be repeated). Without
+    /// this, a removed service keeps its data.
+    #[arg(long, value_name = "SERVICE")]
+    delete_data: Vec<ServiceName>,
     /// Compare every file of the installed packages with the original, and send damaged packages again.
     #[arg(long)]
     deep: bool,
@@ -78,6 +82,7 @@ pub(crate) async fn run_deploy_command(
     let run = setup::begin_run(global, opened, "deploy", UnreachablePolicy::OutOfReach).await?;
     let request = args.roll.request(RequestedAction::Deploy(DeployOptions {
         instances_to_reinitialize: args.reinitialize.iter().cloned().collect(),
+        data_to_delete: args.delete_data.iter().cloned().collect(),
         verifies_packages: args.deep,
     }));
     let Some(saved) = saved else {

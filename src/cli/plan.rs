@@ -14,7 +14,7 @@ use sdtd_inventory::FindingSeverity;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::InstanceId;
+use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan::plan_of_facts;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, memory_text, plan_text};
 use sdtd_plan::planner::assumed_facts;
@@ -48,6 +48,9 @@ pub struct PlanArgs {
         conflicts_with = "offline"
     )]
     reinitialize: Vec<InstanceId>,
+    /// Delete the data of a service that is no longer in the inventory (may be repeated).
+    #[arg(long, value_name = "SERVICE", conflicts_with = "offline")]
+    delete_data: Vec<ServiceName>,
     /// Compare every file of the installed packages with the original.
     #[arg(long)]
     deep: bool,
@@ -141,6 +144,7 @@ pub(crate) async fn run_plan_command(
     let mut run = setup::begin_run(global, opened, "plan", UnreachablePolicy::OutOfReach).await?;
     let request = Request::from(RequestedAction::Deploy(DeployOptions {
         instances_to_reinitialize: args.reinitialize.iter().cloned().collect(),
+        data_to_delete: args.delete_data.iter().cloned().collect(),
         verifies_packages: args.deep,
     }));
     let package_policy = match args.out {

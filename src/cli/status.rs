@@ -10,6 +10,7 @@ use sdtd_facts::UnitFact;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{InstanceSummary, Problem};
 use sdtd_model::text_for_people::describe_version;
+use sdtd_plan::removed_services::removed_service_notes;
 use sdtd_plan::{migrations, versions};
 use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::session::Facts;
@@ -67,6 +68,9 @@ struct StatusDocument<'a> {
     /// Services with an upgrade or migration that is not finalized.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unfinished: Vec<String>,
+    /// Notes on services that the inventory no longer lists, and on their kept data.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    removed: Vec<String>,
     /// Notes on security: waiting steps, certificates, logins, and plaintext or refused clients.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     security: Vec<Problem>,
@@ -116,6 +120,7 @@ async fn print_status(
     let input = run.session.plan_input(&facts);
     let mut unfinished = versions::recorded_finalization_notes(input);
     unfinished.extend(migrations::recorded_migration_notes(input));
+    let removed = removed_service_notes(input);
     let healthy =
         rows.iter().all(|row| row.healthy || row.leaving) && jobs.iter().all(|job| job.healthy);
     let mut out = standard_output();
@@ -129,6 +134,7 @@ async fn print_status(
             security,
             unreachable: failed.iter().map(|(host, _)| host.to_string()).collect(),
             leaving: leaving.into_iter().map(|note| note.cause).collect(),
+            removed: removed.into_iter().map(|note| note.cause).collect(),
             unfinished: unfinished.into_iter().map(|note| note.cause).collect(),
         };
         out.write_json(&document).map_err(output_error)?;
@@ -145,7 +151,12 @@ async fn print_status(
             out.write_line("").map_err(output_error)?;
             write_job_table(&mut out, &jobs).map_err(output_error)?;
         }
-        for note in leaving.into_iter().chain(unfinished).chain(security) {
+        for note in leaving
+            .into_iter()
+            .chain(removed)
+            .chain(unfinished)
+            .chain(security)
+        {
             out.write_note(&note).map_err(output_error)?;
         }
     }

@@ -52,6 +52,7 @@ references:
     {{ "https" if security.uses_tls else "http" }}://{{ load_balancer }}:{{ web.listen_port }}
   user: admin
   password: "{{ services.airflow.settings.password }}"
+external_state: [{ in: postgresql, paths: [airflow], is_data: true }]
 roles:
   api:
     count: { key: { name: apis, default: 2 } }

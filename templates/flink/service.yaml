@@ -38,6 +38,11 @@ tools:
 profile:
   env: { FLINK_HOME: "{{ paths.link }}", FLINK_CONF_DIR: "{{ paths.config }}/tools" }
   path: ["{{ paths.link }}/bin"]
+external_state:
+  - { in: zookeeper, paths: ["/flink/{{ cluster.name }}/leader"] }
+  # The other nodes lead to the last checkpoint of each job.
+  - { in: zookeeper, paths: ["/flink/{{ cluster.name }}"], is_data: true }
+  - { in: hdfs, paths: [/flink], is_data: true }
 roles:
   jobmanager:
     count: { key: { name: jobmanagers, default: 2 } }

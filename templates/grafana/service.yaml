@@ -51,6 +51,9 @@ settings:
   password: { type: secret, help: "the first password of the user `admin`; can't change", fixed: true }
   secret_key: { type: secret, help: "the key with which Grafana encrypts the passwords in its database; can't change", fixed: true }
   database_password: { type: secret, help: "the password of the user `grafana` in PostgreSQL; can't change", fixed: true }
+external_state:
+  - { in: postgresql, paths: [grafana_reader] }
+  - { in: postgresql, paths: [grafana], is_data: true }
 roles:
   server:
     count: { key: { name: servers, default: 2 } }

@@ -92,6 +92,11 @@ ignored_env:
   HBASE_JMX_*: *options
   SERVER_GC_OPTS: *options
 has_remote_data: true
+external_state:
+  # A master does not find the tables again without its nodes.
+  - { in: zookeeper, paths: ["{{ service.znode }}"], is_data: true }
+  - { in: hdfs, paths: [/hbase], is_data: true, when: { storage: hdfs } }
+  - { paths: ["{{ paths.data }}/root"], is_data: true, when: { storage: local } }
 roles:
   master:
     count: { key: { name: masters, default: 2 } }

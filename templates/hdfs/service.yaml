@@ -96,6 +96,8 @@ ignored_env:
   HADOOP_JAAS_DEBUG: *options
   HDFS_*: *options
 backup: { hook: hooks/backup.sh, dump_first: true }
+delete_hook: hooks/delete.sh
+external_state: [{ in: zookeeper, paths: ["/hadoop-ha/{{ cluster.name }}"], when: { pair: true } }]
 roles:
   journalnode:
     when: { pair: true }

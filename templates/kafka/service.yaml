@@ -264,6 +264,16 @@ security:
      ssl.client.auth, ssl.key*, ssl.truststore.*, sasl.*, listener.name.*, zookeeper.ssl.*, zookeeper.set.acl]
   users: kafka/users
   after_phase: hooks/znode-acls.sh
+# Brokers can't use their folders without the metadata.
+external_state:
+  - { in: zookeeper, paths: ["{{ service.chroot }}"], is_data: true, when: { mode: *zookeeper } }
+  - in: zookeeper
+    paths:
+      [/admin, /brokers, /cluster, /config, /consumers, /controller, /controller_epoch, /delegation_token, /feature,
+       /isr_change_notification, /kafka-acl, /kafka-acl-changes, /kafka-acl-extended, /kafka-acl-extended-changes,
+       /latest_producer_id_block, /log_dir_event_notification, /migration]
+    is_data: true
+    when: { mode: *zookeeper, chroot: ["/", ""] }
 roles:
   controller:
     when: { mode: *controllers, combined: false }

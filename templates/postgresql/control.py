@@ -5,6 +5,7 @@
 control.py run               becomes Patroni
 control.py reload            applies changed settings that need no restart
 control.py create-databases  creates the missing databases of databases.json and their owners, on the primary
+control.py drop-users        drops the users in $SDTD_PATHS and their databases, on the primary
 control.py hand-over         makes a standby the primary, if this server is the primary
 control.py check             writes a row to the primary, reads it from a standby, and checks that a standby could take over
 """
@@ -183,6 +184,25 @@ def create_user(primary, name, password):
         primary.execute(with_names("alter role {0} password %s", name), (hashed,))
 
 
+def drop_users(server):
+    """Drops the users in $SDTD_PATHS, each with the database of its name. Users that somebody else created stay."""
+    import psycopg2  # it comes with Patroni
+
+    try:
+        primary = connect(server, "primary")
+        for name in os.environ["SDTD_PATHS"].splitlines():
+            primary.execute("select shobj_description(oid, 'pg_authid') from pg_roles where rolname = %s", (name,))
+            if primary.fetchone() != (MANAGED_USER,):
+                continue
+            primary.execute(with_names("drop database if exists {0} with (force)", name))
+            # A reader has rights in the database for applications, and a user with rights can't be dropped.
+            with open(os.path.join(SETTINGS, "databases.json"), encoding="utf-8") as file:
+                application = connect(server, "primary", json.load(file)["application"])
+            application.execute(with_names("drop owned by {0}; drop role {0}", name))
+    except psycopg2.Error as error:
+        sys.exit("the users could not be dropped: " + " ".join(str(error).split()))
+
+
 def allow_reading(database, owner, reader):
     """Lets a user read the tables in the schema `public` of a database, and all that its owner creates later."""
     statements = """
@@ -259,6 +279,7 @@ COMMANDS = {
     "run": start_patroni,
     "reload": reload_settings,
     "create-databases": create_databases,
+    "drop-users": drop_users,
     "hand-over": hand_over_primary,
     "check": check_replication,
 }

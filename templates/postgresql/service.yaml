@@ -129,6 +129,13 @@ profile:
   env: { PATRONICTL_CONFIG_FILE: "{{ paths.config }}/patroni" }
 security: { reserved_keys: [ssl, ssl_cert_file, ssl_key_file, ssl_ca_file] }
 backup: { hook: hooks/backup.sh }
+# Its paths are the names of users. Each takes the database of its name along.
+delete_hook: hooks/delete.sh
+external_state:
+  - in: zookeeper
+    paths: ["/patroni/{{ cluster.name }}/leader", "/patroni/{{ cluster.name }}/members", "/patroni/{{ cluster.name }}/failover"]
+  # The other keys say which servers have all commits. Without them, a standby that lags could become the primary on its return.
+  - { in: zookeeper, paths: ["/patroni/{{ cluster.name }}"], is_data: true }
 roles:
   server:
     count: { key: { name: servers, default: 3 } }

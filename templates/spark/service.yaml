@@ -49,6 +49,10 @@ tools:
 profile:
   env: { SPARK_HOME: "{{ paths.link }}", SPARK_CONF_DIR: "{{ paths.config }}/tools" }
   path: ["{{ paths.link }}/bin"]
+external_state:
+  # The masters' list of workers and drivers. Jobs go on from their checkpoints in HDFS.
+  - { in: zookeeper, paths: [/spark] }
+  - { in: hdfs, paths: [/spark], is_data: true }
 roles:
   master:
     count: { key: { name: masters, default: 2 } }

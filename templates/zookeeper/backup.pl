@@ -1,6 +1,7 @@
 #!/usr/bin/perl
 # Written by sdtd; it is overwritten by the next deploy. Dumps, restores or counts the users' nodes:
 #   backup.pl dump|restore|count ADDRESS:PORT SKIPPED-PATH…
+# `backup.pl delete ADDRESS:PORT` deletes the nodes in $SDTD_PATHS instead.
 # It leaves out ephemeral nodes, and everything at the skipped paths. With $KEY_FILE and $TRUST_FILE it uses TLS.
 # The dump has the path, data and ACL of each node, parents first, and ends with an empty record.
 # ZooKeeper's own client can't print binary data, and its package has no compiler. The protocol: zookeeper.jute in its sources.
@@ -110,14 +111,37 @@ sub restore_nodes {
     request('set_acl', $_->[0], $_->[1] . pack('l>', -1)) for @acls;
 }
 
+# Deletes a node with all below it, and returns whether it existed.
+sub delete_tree {
+    my ($path) = @_;
+    my ($is_gone, $names) = request('get_children', $path, "\0", $NO_NODE);
+    return 0 if $is_gone;
+    delete_tree("$path/$_") for unpack 'N/(N/a)', $names;
+    request('delete', $path, pack('l>', -1), $NO_NODE);
+    return 1;
+}
+
+# Deletes a service's node, and its parents as far as they have neither data nor other children.
+sub delete_service_node {
+    my ($path) = @_;
+    return if !delete_tree($path);
+    while ($path =~ s{(?<=.)/[^/]+\z}{}) {
+        my ($error, $answer) = request('get_data', $path, "\0", $NO_NODE, $NO_AUTH);
+        return if $error || unpack('l>', $answer) > 0;
+        return if (request('delete', $path, pack('l>', -1), $NO_NODE, $NO_AUTH, $NOT_EMPTY))[0];
+    }
+}
+
 END { kill 'TERM', $tls_process if $tls_process }
 $SIG{ALRM} = sub { die "ZooKeeper does not answer\n" };
 $SIG{PIPE} = sub { die "the connection to ZooKeeper or to sdtd was closed\n" };
-die "backups need a `chroot` for Kafka, whose nodes are among the users' otherwise\n" if grep { $_ eq '/' } @skipped;
+die "backups need a `chroot` for Kafka, whose nodes are among the users' otherwise\n" if $action ne 'delete' && grep { $_ eq '/' } @skipped;
 open_session();
 request('sync', '/', '');
 if ($action eq 'restore') {
     restore_nodes();
+} elsif ($action eq 'delete') {
+    delete_service_node(s{/+\z}{}r) for split /\n/, $ENV{SDTD_PATHS};
 } elsif ($action eq 'dump') {
     visit_nodes('', \&dump_node);
     print pack 'N', 0;

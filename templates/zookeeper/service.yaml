@@ -71,6 +71,7 @@ security:
   unsupported_versions: ["3.6.2"]
   reserved_keys: [ssl*, portUnification, client.portUnification, secureClientPort, serverCnxnFactory, authProvider.*, enforce.auth.*, skipACL, admin.*]
 backup: { hook: hooks/backup.sh, dump_first: true }
+delete_hook: hooks/delete.sh
 roles:
   server:
     count: { key: { name: servers, default: 3, odd: true } }

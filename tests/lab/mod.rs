@@ -35,6 +35,7 @@ mod persistent_connections;
 mod postgresql;
 mod readme;
 mod reassignment;
+mod removal;
 mod removed_host;
 mod replace;
 mod replace_with;
@@ -67,6 +68,9 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     custom_service::a_users_service_is_deployed_changed_and_removed,
     floating_address::the_address_moves_when_its_host_fails,
     postgresql::no_commit_is_lost_through_failover_roll_and_scale,
+    removal::postgresql_and_haproxy_come_and_go_while_kafka_loses_nothing,
+    removal::hbase_finds_its_tables_in_hdfs_again_until_they_are_deleted,
+    removal::a_secured_kafka_is_deleted_with_its_nodes_and_begins_anew,
     bench::bench_names_each_prepared_bottleneck,
     package_relay::a_package_is_sent_once_despite_faults,
     kraft::a_kraft_cluster_is_rolled_and_survives_a_lost_host,

@@ -8,5 +8,6 @@ mod interruptions;
 mod invariants;
 mod malformed_input;
 mod outdated_plans;
+mod removal;
 mod replace_with;
 mod security;

@@ -14,6 +14,7 @@ pub use super::backup_spec::BackupSpec;
 pub use super::client_address::ClientAddressSpec;
 pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey};
 pub use super::data_folder::DataFolderSpec;
+pub use super::external_state::ExternalStateSpec;
 pub use super::lifecycle::{
     AfterRestartAction, DynamicQuorumSpec, Lifecycle, QuorumStateSpec, StaticQuorumSpec,
 };
@@ -128,6 +129,14 @@ pub struct ServiceDescriptor {
     /// For services that keep their data in another service.
     #[serde(default)]
     pub has_remote_data: bool,
+    /// What it stores outside the data folders of its roles, such as in a service that it needs.
+    /// When the service is removed, this is deleted or kept with its data.
+    #[serde(default)]
+    pub external_state: Vec<ExternalStateSpec>,
+    /// The hook that deletes the paths in `$SDTD_PATHS`, for services in which others have
+    /// `external_state`. It runs on the first reachable instance. A missing path is no error.
+    #[serde(default)]
+    pub delete_hook: Option<String>,
     /// What `security: on` needs of the service as a whole.
     #[serde(default)]
     pub security: ServiceSecuritySpec,
@@ -277,6 +286,8 @@ impl ServiceDescriptor {
             let migrations = setting.migrations.iter().filter(is_idle);
             migrations.flat_map(SettingMigration::hooks)
         }));
+        // A removal brings this one along.
+        let idle = idle.chain(self.delete_hook.as_deref());
         idle.filter(|hook| !used.contains(hook)).collect()
     }
 

@@ -59,6 +59,10 @@ hook_variables! {
     SECURITY = "SDTD_SECURITY", set: "only for `after_phase`";
     /// The security phase before.
     SECURITY_BEFORE = "SDTD_SECURITY_BEFORE", set: "only for `after_phase`";
+    /// The paths to delete, one on each line.
+    PATHS = "SDTD_PATHS", set: "only for `delete_hook`";
+    /// A file with a key and a certificate in the name of the service whose paths are deleted.
+    OWNER_KEY = "SDTD_OWNER_KEY", set: "only for `delete_hook`, if the instance has a certificate";
     /// `1` if other members have data already.
     JOINS = "SDTD_JOINS", set: "only then, and only for `init` steps before the first start";
     /// `1` if an earlier run of the same hook was interrupted.

@@ -8,6 +8,7 @@ mod data_folder;
 pub mod descriptor;
 mod dynamic_keys;
 mod earlier_keys;
+mod external_state;
 mod filters;
 pub mod hook_environment;
 mod lifecycle;

@@ -2,11 +2,13 @@
 
 #[cfg(test)]
 mod facts_script_tests;
+mod footprint;
 mod ledger;
 mod model;
 mod parse;
 mod request;
 
+pub use footprint::{ExternalPath, RoleFootprint, ServiceFootprint};
 pub use ledger::{Ledger, NeighborCluster, PathClaim};
 pub use model::{
     DirFact, DiskSpace, FINALIZED_FORMAT, Facts, FileFact, HostAccess, HostFacts, HostRecord,

@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::OutsideAddress;
 use sdtd_model::id::CpuArchitecture;
-use sdtd_model::id::{HostName, InstanceId};
+use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_model::security::SecurityRecord;
 
+use super::footprint::ServiceFootprint;
 use super::ledger::{Ledger, NeighborCluster};
 
 /// The facts of the reachable hosts, by name.
@@ -283,6 +284,18 @@ pub struct HostRecord {
     /// The topics of the inventory, so that a plan can say when one of them has left it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub topics: BTreeSet<String>,
+    /// What each service occupies on this host. Missing in records of earlier versions.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub services: BTreeMap<ServiceName, ServiceFootprint>,
+}
+
+impl HostRecord {
+    /// Whether the record has a service, and not only the data that were kept when it was removed.
+    #[must_use]
+    pub fn has_deployed(&self, service: &str) -> bool {
+        let footprint = self.services.get(service);
+        self.versions.contains_key(service) && footprint.is_none_or(|one| !one.is_removed)
+    }
 }
 
 /// Whether a record lists no hosts, so that its field is omitted in JSON.

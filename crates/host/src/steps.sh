@@ -271,7 +271,7 @@ systemd_unit() {
     reload) systemctl daemon-reload && systemctl reload "$2.service" && settled "$2" ;;
     adopt) settled "$2" ;;
     enable) systemctl enable --quiet "$2.service" ;;
-    disable) { stop_systemd_unit "$2" "$3"; systemctl disable --quiet "$2.service"; } 2>/dev/null; return 0 ;;
+    disable) { stop_systemd_unit "$2" "$3"; systemctl disable --quiet "$2.service"; systemctl reset-failed "$2.service"; } 2>/dev/null; return 0 ;;
   esac
 }
 

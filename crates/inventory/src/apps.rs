@@ -8,18 +8,17 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use sdtd_catalog::Catalog;
 use sdtd_catalog::app_definition::{AppDefinition, AppRoute, AppRunMode, secret_setting_name};
-use sdtd_catalog::{Catalog, CatalogError};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ServiceName;
 
 use super::finding::Finding;
 use super::inventory_keys::{APP, ROUTE, RUNS, SECRET_FILE, TOP};
-use super::model::{Cluster, RolePlacement};
+use super::model::Cluster;
 use super::nearest::{did_you_mean, quote_for_message, quote_list};
 use super::process_options::{ExtraFile, FileSource, check_variable_name};
 use super::reader::{InventoryReader, describe_value};
-use super::service::default_service;
 use super::setting_values::read_texts;
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue, parse_yaml};
 
@@ -124,35 +123,6 @@ impl InventoryApps {
         }
         reached.contains(name)
     }
-}
-
-/// Adds an app without instances to a cluster and a catalog, so that a plan removes the instances that hosts have.
-///
-/// # Errors
-/// When the catalog can't make the app's service.
-pub fn add_removed_app(
-    name: &ServiceName,
-    cluster: &mut Cluster,
-    catalog: &mut Catalog,
-) -> Result<(), CatalogError> {
-    // The unit on the host still has the app's own limit.
-    let app = AppDefinition {
-        stop_within: LONGEST_STOP,
-        is_removed: true,
-        ..AppDefinition::default()
-    };
-    let mut removed = BTreeMap::from([(name.clone(), app)]);
-    catalog.add_apps(&removed)?;
-    cluster.apps.append(&mut removed);
-    if let Some(folder) = catalog.service_folder(name) {
-        let mut service = default_service(name, folder);
-        service.needs.clear();
-        for role in folder.descriptor.roles.keys() {
-            service.roles.insert(role.clone(), RolePlacement::Count(0));
-        }
-        cluster.services.insert(name.clone(), service);
-    }
-    Ok(())
 }
 
 /// Reads `apps:`, and reports its errors. An app without a valid name or without `from` is left out.

@@ -54,7 +54,6 @@ pub mod yaml_tree;
 #[cfg(test)]
 mod tests;
 
-pub use apps::add_removed_app;
 pub use draft::{DraftHosts, InventoryDraft};
 pub use finding::{Finding, FindingSeverity, FindingStyle, Findings};
 pub use host_list::parse_host_list;

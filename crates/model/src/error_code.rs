@@ -458,9 +458,9 @@ error_codes! {
         remedy: "Write the hosts or the number as they were.",
     }
     RemovedWhileRunning "SDTD-PLAN-09" {
-        title: "The inventory no longer names something that runs",
-        cause: "A host or a service was removed from the inventory, and its instances can't be removed from the running cluster.",
-        remedy: "Put it back. `sdtd replace` replaces a dead host by another one; `sdtd destroy` removes the whole cluster.",
+        title: "The inventory no longer names something that can't be removed now",
+        cause: "The instances of a host can't leave the running cluster, a migration still needs a service, or data would be lost that nobody named.",
+        remedy: "Put it back, or do what the message says. `sdtd replace` replaces a dead host by another one.",
     }
     PlacementConflict "SDTD-PLAN-10" {
         title: "Roles must share a host",
@@ -491,6 +491,11 @@ error_codes! {
         title: "No host has a secret of a service",
         cause: "The service is not deployed yet, or the hosts have lost `/var/lib/sdtd/CLUSTER/secrets.json`.",
         remedy: "Deploy the service. If it is deployed, copy the value from its configuration files into the inventory. After a typo in it, delete that file on all hosts and deploy again.",
+    }
+    ServiceRemoved "SDTD-PLAN-16" {
+        title: "Hosts have a service, or its data, that has left the inventory",
+        cause: "A deploy removes such a service, but keeps its data with its hosts, numbers, version and fixed settings.",
+        remedy: "Put the service back to use the data again, or delete them with `sdtd deploy --delete-data SERVICE`.",
     }
 
     DataMissing "SDTD-DATA-01" {

@@ -163,6 +163,7 @@ mod tests {
             versions: BTreeMap::new(),
             fixed: Arc::new(BTreeMap::from([("log.id".to_owned(), id.to_owned())])),
             has_ledger: true,
+            services: BTreeMap::new(),
             owns: [].into(),
             data: [].into(),
             units: [].into(),

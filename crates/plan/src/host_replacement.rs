@@ -108,6 +108,7 @@ pub fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<Insta
     let instances_with_data = instances_with_data(cluster, facts);
     let after = |id: &InstanceId| current_instance(cluster, id);
     let taken = instances_with_data.iter().map(|id| (id, after(id)));
+    let taken = taken.filter(|(id, _)| cluster.services.contains_key(&id.service));
     let taken = taken.filter(|(id, after)| *id != after && !instances_with_data.contains(after));
     taken.map(|(_, after)| after).collect()
 }
@@ -215,7 +216,8 @@ fn doubled_instance_refusals(input: PlanInput<'_>) -> Vec<Problem> {
                     && role.data.is_none()
                     && role.id.is_none()
             });
-            if &after == id || spare || !record.placement.contains_key(&after) {
+            let is_removed = !input.cluster.services.contains_key(&id.service);
+            if &after == id || spare || is_removed || !record.placement.contains_key(&after) {
                 continue;
             }
             let cause = format!("{after} exists already, so its host can't take over {id}");

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Cluster;
-use sdtd_model::id::{HostName, InstanceId};
+use sdtd_model::id::{HostName, InstanceId, ServiceName};
 
 use crate::current_instances;
 use crate::desired::DesiredInstance;
@@ -109,6 +109,12 @@ impl InitializedData {
         self.0.contains(&guard.list_line)
     }
 
+    /// Whether this folder of an instance is known to have had data.
+    #[must_use]
+    pub fn has_folder_of(&self, id: &InstanceId, folder: &str) -> bool {
+        self.0.contains(&format!("{id} {folder}"))
+    }
+
     /// Returns a copy of the list in which these instances' entries are replaced by their present guarded data folders.
     #[must_use]
     pub fn after_start<'a>(&self, desired: impl Iterator<Item = &'a DesiredInstance>) -> Self {
@@ -131,6 +137,14 @@ impl InitializedData {
     #[must_use]
     pub fn without_instance(&self, id: &InstanceId) -> Self {
         let prefix = format!("{id} ");
+        let lines = self.0.iter().filter(|line| !line.starts_with(&prefix));
+        Self(lines.cloned().collect())
+    }
+
+    /// Returns the list without the folders of a service.
+    #[must_use]
+    pub fn without_service(&self, service: &ServiceName) -> Self {
+        let prefix = format!("{service}.");
         let lines = self.0.iter().filter(|line| !line.starts_with(&prefix));
         Self(lines.cloned().collect())
     }

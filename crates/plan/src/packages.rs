@@ -181,19 +181,34 @@ pub fn cluster_packages_in_store<'a>(
     facts: &'a HostFacts,
 ) -> impl Iterator<Item = &'a String> {
     let is_own_package = move |tree: &&String| {
-        let begins = |service: &&ServiceName| {
-            let rest = tree.strip_prefix(service.as_str());
-            rest.is_some_and(|rest| rest.starts_with('-'))
-        };
-        // One name may begin with another.
-        let known = catalog.service_names().filter(begins);
-        let of = known.max_by_key(|name| name.as_str().len());
-        of.is_some_and(|name| cluster.services.contains_key(name))
+        service_of_package(catalog, facts, tree).is_some_and(|name| {
+            cluster.services.contains_key(name)
+                || facts.record.iter().any(|record| record.has_deployed(name))
+        })
     };
     let unused = facts.store.difference(&facts.used);
     unused
         .filter(|tree| is_package_name(tree))
         .filter(is_own_package)
+}
+
+/// Returns the service, of the catalog or of the host's record, to which a package in the host's
+/// store belongs by its name.
+pub(super) fn service_of_package<'a>(
+    catalog: &'a Catalog,
+    facts: &'a HostFacts,
+    tree: &str,
+) -> Option<&'a str> {
+    let recorded = facts.record.iter().flat_map(|one| one.versions.keys());
+    let known = catalog.service_names().map(ServiceName::as_str);
+    let names = known.chain(recorded.map(String::as_str));
+    // One name may begin with another.
+    names
+        .filter(|name| {
+            tree.strip_prefix(name)
+                .is_some_and(|rest| rest.starts_with('-'))
+        })
+        .max_by_key(|name| name.len())
 }
 
 /// Whether a name in a host's package store has sdtd's format.

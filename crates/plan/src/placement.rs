@@ -105,6 +105,8 @@ pub fn place_instances(
             *known = (*known).max(*highest);
         }
     }
+    // Services that have left the inventory are removed as a whole (`service_removal.rs`).
+    recorded.retain(|id, _| cluster.services.contains_key(&id.service));
     let mut placer = InstancePlacer {
         cluster,
         catalog,
@@ -134,7 +136,6 @@ pub fn place_instances(
     placer.mark_obsolete_roles_leaving();
     placer.refuse_shared_hosts();
     placer.refuse_removed_hosts();
-    placer.refuse_removed_services();
     placer.done
 }
 
@@ -451,19 +452,6 @@ impl InstancePlacer<'_> {
                 "{what}, which can't be removed from the running cluster now: put it back; `sdtd replace OLD --with NEW` \
                  replaces a dead host, `sdtd destroy` removes the whole cluster"
             )));
-        }
-    }
-
-    /// Adds a refusal to the placement for each recorded instance whose service is no longer in the inventory.
-    fn refuse_removed_services(&mut self) {
-        for id in self.recorded.keys() {
-            if !self.cluster.services.contains_key(&id.service) {
-                self.done.refused.push(Problem::new(ErrorCode::RemovedWhileRunning, format!(
-                    "{id} still exists, but {} is no longer in the inventory: put it back, or remove the whole \
-                     cluster with `sdtd destroy`",
-                    id.service
-                )));
-            }
         }
     }
 }

@@ -35,6 +35,9 @@ pub(super) fn plan_basis(input: PlanInput<'_>) -> String {
     add_to_hash(serde_json::to_vec(&input.options.upgrades_to_finalize));
     add_to_hash(serde_json::to_vec(&input.options.migrations_to_finalize));
     add_to_hash(serde_json::to_vec(&input.options.roll_options));
+    for service in &input.options.data_to_delete {
+        add_to_hash(serde_json::to_vec(service));
+    }
     // Without drift, the hash equals that of earlier sdtd versions, which did not look for drift.
     let live: Vec<_> = input.live.iter().collect();
     if !live.is_empty() {

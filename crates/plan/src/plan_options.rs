@@ -12,6 +12,8 @@ use crate::roll_options::RollOptions;
 pub struct PlanOptions {
     /// Instances that lost their data and are to start empty.
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
+    /// Services that have left the inventory and whose data are to be deleted.
+    pub data_to_delete: BTreeSet<ServiceName>,
     /// Whether hosts return to their state before the last change, whatever the inventory says now.
     pub is_rollback: bool,
     /// The only instances that a rollback changes; if empty, it changes all.
@@ -46,6 +48,7 @@ impl PlanOptions {
     /// The options of a plan that only follows the inventory.
     pub const FOLLOW_INVENTORY: &'static Self = &Self {
         instances_to_reinitialize: BTreeSet::new(),
+        data_to_delete: BTreeSet::new(),
         is_rollback: false,
         instances_to_roll_back: BTreeSet::new(),
         upgrades_to_finalize: BTreeSet::new(),

@@ -8,6 +8,7 @@ use std::fmt::Write as _;
 
 use indexmap::{IndexMap, IndexSet};
 
+use sdtd_catalog::hook_environment;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{count_noun, describe_version};
 use sdtd_plan_model::service_change::{
@@ -161,7 +162,8 @@ fn instance_changes(plan: &Plan) -> Vec<InstanceChange<'_>> {
                 format!("{role} {}", describe_version(&instance.version))
             }
             Some(instance) => RoleRef::of_instance(&instance.id).to_string(),
-            None => unit.clone(),
+            // A service that has left the inventory is not in the view.
+            None => (wave.role.as_ref()).map_or_else(|| unit.clone(), RoleRef::to_string),
         };
         changes.push(InstanceChange {
             action,
@@ -238,10 +240,15 @@ pub(crate) fn describe_width(width: Option<u16>) -> String {
 
 fn deletion_lines(plan: &Plan) -> Vec<String> {
     let mut hosts_by_loss = HostsBy::default();
+    let mut external = Vec::new();
     for (_, host, step) in steps_of(plan) {
         let loss = match step {
             Step::Remove { path, data: true } => format!("the data in {path}"),
             Step::GiveBack { path, .. } => format!("everything in {path}"),
+            Step::Once { name, env, .. } if env.contains_key(hook_environment::PATHS) => {
+                external.push(name.trim_start_matches("delete ").to_owned());
+                continue;
+            }
             _ => continue,
         };
         hosts_by_loss.insert(without_root(plan, host, &loss), host);
@@ -249,6 +256,7 @@ fn deletion_lines(plan: &Plan) -> Vec<String> {
     let losses = hosts_by_loss.into_lists();
     losses
         .map(|(loss, hosts)| format!("{loss} on {hosts}"))
+        .chain(external)
         .collect()
 }
 

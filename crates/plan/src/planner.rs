@@ -11,7 +11,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::{CpuArchitecture, InstanceId, ServiceName};
 use sdtd_plan_model::dynamic_config::DriftByInstance;
 use sdtd_plan_model::move_records::MovesByRole;
-use sdtd_plan_model::{FORMAT, Plan, ResourceChange};
+use sdtd_plan_model::{FORMAT, Plan, ResourceChange, Wave};
 
 use crate::check;
 use crate::check::{CheckVerdict, HostCheck};
@@ -37,12 +37,14 @@ use crate::planning_context::{
 };
 use crate::predicted_facts::facts_after_waves;
 use crate::records::fixed_value_refusals;
+use crate::removed_services;
 use crate::renamed_hosts;
 use crate::roll_options;
 use crate::scaling_stages::scaling_stages;
 use crate::secret_settings::fixed_secret_refusals;
 use crate::security_notes::{open_port_warning, pending_security_notes};
 use crate::security_steps::{security_change_refusal, with_security_steps};
+use crate::service_removal;
 use crate::stage_planner::{
     StageSources, append_waves, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
@@ -54,15 +56,40 @@ use crate::versions;
 /// # Errors
 /// When a template can't be rendered, a change is not safe, or something on a host stands in the way.
 pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
-    let refused = migrations::migration_refusals(input);
+    let mut result = plan_changes(input);
+    // The inventory doesn't show that a new service has kept data, and so is bound to them.
+    if let Err(PlanError::Refused(problems)) = &mut result {
+        for name in removed_services::returning_services(input) {
+            let is_about_it = |problem: &Problem| {
+                problem.code != Some(ErrorCode::InvalidArgument)
+                    && problem.cause.contains(name.as_str())
+            };
+            if problems.iter().any(is_about_it) {
+                problems.push(removed_services::kept_data_conflict(name));
+            }
+        }
+    }
+    result
+}
+
+fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
+    let mut refused = migrations::migration_refusals(input);
+    refused.extend(removal_refusals(input));
     if !refused.is_empty() {
         return Err(PlanError::Refused(refused));
     }
     let phases = with_security_steps(input, migrations::migration_phases(input))
         .map_err(|problem| PlanError::Refused(vec![problem]))?;
+    let removed = service_removal::services_to_remove(input)?;
     let mut plan = empty_plan(&phases, input);
     append_waves(&mut plan.waves, job_stop_waves(input)?);
     let mut facts = Cow::Borrowed(input.facts);
+    if !removed.is_empty() {
+        let (waves, then) = service_removal::first_waves(input, &removed);
+        append_in_sequence(&mut plan, waves);
+        facts = Cow::Owned(then);
+    }
+
     let mut warnings = Vec::new();
     let (none, nobody) = (MovesByRole::new(), DriftByInstance::new());
     for (n, phase) in phases.iter().enumerate() {
@@ -80,7 +107,7 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
             },
             ..input
         };
-        let position = if last {
+        let position = if last && removed.is_empty() {
             PhasePosition::Last
         } else {
             PhasePosition::Earlier
@@ -91,7 +118,20 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
             facts = Cow::Owned(then);
         }
     }
+
+    if !removed.is_empty() {
+        let then = PlanInput {
+            facts: &facts,
+            ..input
+        };
+        let waves = service_removal::last_waves(then, &plan.view, &removed)?;
+        append_in_sequence(&mut plan, waves);
+        let kept = removed.iter().filter(|service| service.keeps_data());
+        (plan.left).extend(kept.map(|service| service.kept_data_note(input.facts)));
+    }
+    append_in_sequence(&mut plan, service_removal::rollback_end_wave(input));
     append_waves(&mut plan.waves, job_start_waves(input));
+
     warnings.retain(|check| is_worth_a_warning(check, input, &plan));
     plan.warnings
         .extend(check::problems_with_verdict(&warnings, CheckVerdict::Warn));
@@ -106,6 +146,37 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
         return Err(PlanError::Refused(refused));
     }
     Ok(plan)
+}
+
+/// Refuses unsafe removals of services, deletions of their data, and returns to kept data.
+///
+/// It needs neither packages nor running services, and renders nothing: the templates of a service
+/// would fail without one that it needs.
+#[must_use]
+pub fn removal_refusals(input: PlanInput<'_>) -> Vec<Problem> {
+    let removed = removed_services::find_removed_services(input);
+    let mut refused = removed_services::removal_refusals(input, &removed);
+    refused.extend(service_removal::missing_member_refusals(input));
+    if removed.is_empty() {
+        return refused;
+    }
+
+    // The inventory's check has seen to the needs of the inventory's own settings.
+    let phases = migrations::migration_phases(input);
+    let mut clusters = phases.iter().flat_map(|phase| {
+        let before = phase.transition.iter().map(|one| &one.cluster_before);
+        before.chain([phase.cluster.as_ref()])
+    });
+    refused
+        .extend(clusters.find_map(|one| removed_services::needed_service_refusal(one, &removed)));
+    refused
+}
+
+/// Appends waves of which each follows all before it.
+fn append_in_sequence(plan: &mut Plan, waves: impl IntoIterator<Item = Wave>) {
+    for wave in waves {
+        append_waves(&mut plan.waves, vec![wave]);
+    }
 }
 
 /// Whether a plan shows the warning of a check.
@@ -192,7 +263,9 @@ fn unrecorded_instances(input: PlanInput<'_>, placement: &Placement) -> BTreeSet
         .map(|(id, _)| id.clone())
         .collect();
     for record in valid_records(input.cluster, input.facts) {
-        instances.retain(|id| !record.placement.contains_key(id));
+        instances.retain(|id| {
+            !record.placement.contains_key(id) || !record.has_deployed(id.service.as_str())
+        });
     }
     instances
 }
@@ -200,7 +273,7 @@ fn unrecorded_instances(input: PlanInput<'_>, placement: &Placement) -> BTreeSet
 /// Whether a phase is the last of its plan, or an earlier one after which the hosts' facts must be predicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PhasePosition {
-    /// Another phase follows, which needs the predicted facts.
+    /// Another phase, or the end of a removal, follows, which needs the predicted facts.
     Earlier,
     /// It is the last one.
     Last,

@@ -2,10 +2,13 @@
 //!
 //! Only what changed is kept: the earlier files of services, and the packages at which links pointed. If a run
 //! continues an interrupted change, it adds to the saved state; the next change replaces it.
+//! It also names the services that the change added, which a rollback removes.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_facts::HostFacts;
+use sdtd_facts::{Facts, HostFacts};
+use sdtd_inventory::Cluster;
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -18,7 +21,8 @@ use crate::finalization::pinned_keys;
 use crate::host_paths::HostPaths;
 use crate::initialized_data::InitializedData;
 use crate::packages;
-use crate::plan_input::PackageTrees;
+use crate::plan_input::{PackageTrees, PlanInput};
+use crate::removed_services::is_deployed;
 use crate::render_context::RenderContext;
 
 /// The first line of the file.
@@ -36,6 +40,8 @@ pub struct PreviousHostState {
     files: BTreeMap<String, String>,
     /// The earlier targets of changed links, by path.
     links: BTreeMap<String, String>,
+    /// The services that the change added, each with the hash of the state to which it led on all hosts.
+    added: BTreeMap<ServiceName, String>,
 }
 
 impl PreviousHostState {
@@ -62,6 +68,12 @@ impl PreviousHostState {
                         read.links.insert(path.to_owned(), format!("/{to}"));
                     }
                 }
+                Some(("added", both)) => {
+                    let (name, hash) = both.split_once(' ').unwrap_or_default();
+                    if let Ok(name) = name.parse() {
+                        read.added.insert(name, hash.to_owned());
+                    }
+                }
                 Some(("file", path)) => {
                     read.files.insert(path.to_owned(), String::new());
                     file = Some(path.to_owned());
@@ -77,6 +89,9 @@ impl PreviousHostState {
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = format!("{HEAD}target {}\n", self.target);
+        for (name, hash) in &self.added {
+            text += &format!("added {name} {hash}\n");
+        }
         for (path, to) in &self.links {
             text += &format!("link {path} {to}\n");
         }
@@ -93,7 +108,13 @@ impl PreviousHostState {
     /// Whether the last change left all files and links as they were, so that there is nothing to roll back.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.files.is_empty() && self.links.is_empty()
+        self.files.is_empty() && self.links.is_empty() && self.added.is_empty()
+    }
+
+    /// Whether the last change added services.
+    #[must_use]
+    pub fn adds_services(&self) -> bool {
+        !self.added.is_empty()
     }
 
     /// Whether a rollback needs an unpacked package, given by its folder.
@@ -129,11 +150,30 @@ pub fn states_to_keep(
     desired: &[DesiredInstance],
     trees: &PackageTrees,
 ) -> BTreeMap<HostName, PreviousHostState> {
+    let (cluster, all_facts) = (context.cluster, context.facts);
+    let cluster_target = LazyCell::new(|| {
+        let targets = context.asked_hosts().map(|(name, paths, _)| {
+            let links = package_links(context, &paths, name, trees);
+            hash_target(&restorable_texts(desired, name), &links)
+        });
+        sha256_hex(&targets.collect::<String>())[..16].to_owned()
+    });
+    let mut added = BTreeMap::new();
+    for (_, paths, facts) in context.asked_hosts() {
+        added.extend(read_previous_state(&paths, facts).unwrap_or_default().added);
+    }
+    // After a later change, even of other hosts only, these services are no longer the last one.
+    added.retain(|_, target| *target == *cluster_target);
+    // A first deploy has no state before it.
+    if all_facts.values().any(|facts| facts.record.is_some()) {
+        let services = cluster.services.keys();
+        let new = services.filter(|name| !is_deployed(cluster, all_facts, name));
+        added.extend(new.map(|name| (name.clone(), cluster_target.clone())));
+    }
+
     let mut all = BTreeMap::new();
     for (name, paths, facts) in context.asked_hosts() {
-        let files: BTreeMap<&str, &str> = restorable_files_of_host(desired, name)
-            .map(|file| (file.path.as_str(), file.text.as_str()))
-            .collect();
+        let files = restorable_texts(desired, name);
         let links = package_links(context, &paths, name, trees);
         let here = desired.iter().filter(|one| &one.member.id.host == name);
         let taken = here.flat_map(|one| obsolete_extra_files(context.catalog, &paths, one, facts));
@@ -149,18 +189,65 @@ pub fn states_to_keep(
             target: String::new(),
             files: files.iter().filter_map(old).collect(),
             links: links.iter().filter_map(moved).collect(),
+            added: added.clone(),
         };
         now.files
             .extend(taken.map(|(path, text)| (path.clone(), text.clone())));
-        let earlier = read_previous_state(&paths, facts).unwrap_or_default();
+
+        let mut earlier = read_previous_state(&paths, facts).unwrap_or_default();
+        let had_state = !earlier.is_empty();
+        earlier.added.clear();
         if now.is_empty() {
-            all.extend((!earlier.is_empty()).then(|| (name.clone(), earlier)));
+            all.extend(had_state.then(|| (name.clone(), earlier)));
         } else {
-            sha256_hex(&format!("{files:?} {links:?}"))[..16].clone_into(&mut now.target);
+            now.target = hash_target(&files, &links);
             all.insert(name.clone(), now.merge_if_same_change(&earlier));
         }
     }
     all
+}
+
+fn hash_target(files: &BTreeMap<&str, &str>, links: &BTreeMap<String, String>) -> String {
+    sha256_hex(&format!("{files:?} {links:?}"))[..16].to_owned()
+}
+
+/// Returns the services that the last change added, as far as any host has saved that.
+pub(super) fn added_services(cluster: &Cluster, facts: &Facts) -> BTreeSet<ServiceName> {
+    let states = cluster.listed_hosts().filter_map(|(name, host)| {
+        read_previous_state(&HostPaths::new(cluster, host), facts.get(name)?)
+    });
+    states.flat_map(|state| state.added.into_keys()).collect()
+}
+
+/// Returns the cluster to which a rollback returns: without the services that the last change added,
+/// and without those that were never deployed.
+///
+/// # Errors
+/// When a service that stays needs one of these, so that its files can't be rendered without it.
+pub fn cluster_before_last_change(input: PlanInput<'_>) -> Result<Cluster, Problem> {
+    let added = added_services(input.cluster, input.facts);
+    let mut cluster = input.cluster.clone();
+
+    // Each service comes after those that it needs.
+    let mut needed_by: BTreeMap<&ServiceName, &ServiceName> = BTreeMap::new();
+    for (name, service) in input.cluster.services.iter().rev() {
+        let is_new = added.contains(name) || !is_deployed(input.cluster, input.facts, name);
+        match needed_by.get(name) {
+            None if is_new => {
+                cluster.services.shift_remove(name);
+                cluster.apps.remove(name);
+                continue;
+            }
+            Some(other) if is_new && !service.roles.is_empty() => {
+                let cause = format!("a rollback would be without {name}, which {other} needs");
+                let help = "write the earlier inventory again, and run `sdtd deploy`";
+                return Err(Problem::new(ErrorCode::RollbackRefused, cause).with_help(help));
+            }
+            _ => {}
+        }
+        needed_by.extend(service.needs.iter().map(|need| (need, name)));
+    }
+    Ok(cluster)
 }
 
 /// Resets the desired files to their texts before the last change, else to their present ones, for a rollback.
@@ -296,17 +383,20 @@ pub fn previous_package_tree(paths: &HostPaths, facts: &HostFacts, link: &str) -
         .or_else(|| facts.links.get(link).cloned())
 }
 
-/// Returns the files and unit files of a host's instances, except internal ones and those only for a first start.
-fn restorable_files_of_host<'a>(
+/// Returns the texts of the files and unit files of a host's instances by path, except internal ones and
+/// those only for a first start.
+fn restorable_texts<'a>(
     desired: &'a [DesiredInstance],
-    host: &'a HostName,
-) -> impl Iterator<Item = &'a DesiredFile> {
+    host: &HostName,
+) -> BTreeMap<&'a str, &'a str> {
     let here = desired
         .iter()
         .filter(move |one| &one.member.id.host == host);
     // The internal files describe a certificate, whose earlier key is gone.
     here.flat_map(|one| one.files.iter().chain([&one.unit]))
         .filter(|file| !file.first_start_only && !file.is_internal)
+        .map(|file| (file.path.as_str(), file.text.as_str()))
+        .collect()
 }
 
 /// Returns a host's package links, as a map from the link's path to the package folder that it should point to.
@@ -332,6 +422,7 @@ mod tests {
             target: target.to_owned(),
             files: BTreeMap::from([("/etc/a".to_owned(), file.to_owned())]),
             links: BTreeMap::from([("/opt/a".to_owned(), "/store/a-1-x".to_owned())]),
+            added: BTreeMap::new(),
         }
     }
 

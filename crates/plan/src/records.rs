@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sdtd_catalog::{TemplateRenderer, hook_environment};
+use sdtd_catalog::{RenderError, TemplateRenderer, hook_environment};
 use sdtd_facts::{FINALIZED_FORMAT, HostAccess, HostRecord, PLAINTEXT_FORMAT, RECORD_FORMAT};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
@@ -13,6 +13,7 @@ use sdtd_model::id::HostName;
 use crate::addresses::ChangedAddress;
 use crate::desired::DesiredInstance;
 use crate::finalization::versions_not_finalized;
+use crate::footprints::FootprintSource;
 use crate::generated_values::fixed_values;
 use crate::heaps::HeapSizes;
 use crate::host_replacement;
@@ -20,6 +21,7 @@ use crate::initialized_data::InitializedData;
 use crate::migrations::earlier_value_key;
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
+use crate::removed_services::{carry_over, find_removed_services};
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 use crate::security_steps::security_record_during;
@@ -175,11 +177,15 @@ pub(super) struct RecordContents<'a> {
 }
 
 /// Builds the record (`record.json`) that each host in the inventory gets at the start or at the end of a stage.
+/// It keeps what the host's present record says of services that have left the inventory.
+///
+/// # Errors
+/// When a path of a service's `external_state` can't be rendered.
 pub(super) fn new_records(
     input: PlanInput<'_>,
     contents: &RecordContents<'_>,
     boundary: StageBoundary,
-) -> BTreeMap<HostName, HostRecord> {
+) -> Result<BTreeMap<HostName, HostRecord>, RenderError> {
     let (placement, desired) = (contents.placement, contents.desired);
     let hosts_with_addresses = contents.hosts.iter().copied();
     let is_stage_end = boundary == StageBoundary::End;
@@ -214,20 +220,30 @@ pub(super) fn new_records(
     // The same on every host, and as large as the cluster.
     let (hosts, fixed) = (Arc::new(hosts), Arc::new(fixed));
     let placed = Arc::new(there.cloned().collect());
-    let versions = versions_to_record(input, placement);
+    let services = input.cluster.services.iter();
+    let versions: BTreeMap<String, String> = services
+        .map(|(name, service)| (name.to_string(), service.version.clone()))
+        .collect();
+    let removed = find_removed_services(input);
     let topics = topics_to_record(input);
     let mut on: BTreeMap<&HostName, Vec<&DesiredInstance>> = BTreeMap::new();
     for one in desired {
         on.entry(&one.member.id.host).or_default().push(one);
     }
-    for (host, _) in input.cluster.listed_hosts() {
+    for (host, host_spec) in input.cluster.listed_hosts() {
         let here = || on.get(host).into_iter().flatten();
         let mut owns: BTreeSet<String> = here()
             .flat_map(|d| d.files.iter().filter(|f| !f.first_start_only))
             .map(|f| f.path.clone())
             .collect();
         owns.extend(here().map(|d| d.unit.path.clone()));
-        let record = HostRecord {
+        let source = FootprintSource {
+            cluster: input.cluster,
+            catalog: input.catalog,
+            host: host_spec,
+        };
+        let services = source.desired_footprints(on.get(host).map_or(&[], Vec::as_slice))?;
+        let mut record = HostRecord {
             format,
             cluster: input.cluster.name.to_string(),
             host: host.clone(),
@@ -239,7 +255,7 @@ pub(super) fn new_records(
             security: security.clone(),
             has_ledger: true,
             owns,
-            data: here().flat_map(|d| d.data.iter().cloned()).collect(),
+            data: services.values().flat_map(|one| one.data.clone()).collect(),
             units: here().map(|d| d.member.unit.clone()).collect(),
             ports: here()
                 .flat_map(|d| d.member.ports.values().copied())
@@ -249,22 +265,16 @@ pub(super) fn new_records(
             replaced: replaced.clone(),
             renamed: input.cluster.renamed.clone(),
             topics: topics.clone(),
+            services,
         };
+        if let Some(old) = input.facts.get(host).and_then(|one| one.record.as_ref()) {
+            for service in &removed {
+                carry_over(service, input.cluster, old, &mut record);
+            }
+        }
         records.insert(host.clone(), record);
     }
-    records
-}
-
-/// Returns the version of each service, except of apps whose last instance is gone.
-fn versions_to_record(input: PlanInput<'_>, placement: &Placement) -> BTreeMap<String, String> {
-    let mut versions = BTreeMap::new();
-    for (name, service) in &input.cluster.services {
-        let mut instances = placement.instances.iter().chain(&placement.leaving);
-        if !service.is_app() || instances.any(|(id, _)| &id.service == name) {
-            versions.insert(name.to_string(), service.version.clone());
-        }
-    }
-    versions
+    Ok(records)
 }
 
 /// Returns how a host is reached, as records keep it.

@@ -216,6 +216,7 @@ mod tests {
                     ("db.mode".to_owned(), "x".to_owned()),
                 ])),
                 has_ledger: true,
+                services: BTreeMap::new(),
                 owns: BTreeSet::new(),
                 data: BTreeSet::new(),
                 ports: BTreeSet::new(),

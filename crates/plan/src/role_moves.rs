@@ -48,6 +48,9 @@ pub fn interrupted_moves(
             .into_iter()
             .flat_map(|file| parse_move_records(&file.text))
         {
+            if !cluster.services.contains_key(&line.role.service) {
+                continue;
+            }
             let known = moves_by_role.entry(line.role).or_default();
             let now = line
                 .reinitialized

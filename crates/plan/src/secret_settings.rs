@@ -137,6 +137,17 @@ pub(super) fn secrets_file_text(
     Some(serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
 }
 
+/// Returns a host's `secrets.json` without the keys that `is_dropped` selects; `None` if none stays.
+pub(super) fn secrets_file_text_without(
+    paths: &HostPaths,
+    facts: &HostFacts,
+    is_dropped: impl Fn(&str) -> bool,
+) -> Option<String> {
+    let mut stored = read_stored_secrets(paths, facts);
+    stored.retain(|key, _| !is_dropped(key));
+    (!stored.is_empty()).then(|| serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
+}
+
 /// Sets each secret to its latest stored value that occurs in the restored files' `texts`, or to `None` if none does.
 pub(super) fn restore_secret_values<'a>(
     secrets: &mut [SecretSetting<'a>],

@@ -38,6 +38,7 @@ use crate::plan_input::{PackageTrees, PlanError, PlanInput};
 use crate::planning_context::desired_instances;
 use crate::previous_state;
 use crate::records::{RecordContents, StageBoundary, new_records};
+use crate::removed_services::find_removed_services;
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 use crate::scaling_stages::ScalingStage;
@@ -232,11 +233,15 @@ fn stage_waves(
         desired: &everybody,
         hosts: &known,
     };
-    let records = record_texts(&new_records(input, &contents, StageBoundary::Start));
+    let records = record_texts(&new_records(input, &contents, StageBoundary::Start)?);
     push_host_preparation(stage, &records, &mut found)?;
     push_replaced_host_shutdown(stage, &mut found);
     let mut previous = BTreeMap::new();
-    if allows_rollback(stage) {
+    if input.options.is_rollback
+        && !previous_state::added_services(input.cluster, input.facts).is_empty()
+    {
+        // The saved state stays until the added services are gone (`service_removal.rs`).
+    } else if allows_rollback(stage) {
         previous = previous_state::states_to_keep(context, stage.desired, stage.trees);
         push_rollback_state_saving(stage, &previous, &mut found);
     } else {
@@ -282,7 +287,7 @@ fn stage_waves(
             desired: &staying,
             hosts: &known,
         };
-        let last_records = new_records(input.after_transition(), &contents, StageBoundary::End);
+        let last_records = new_records(input.after_transition(), &contents, StageBoundary::End)?;
         let last_records = record_texts(&last_records);
         let update = FinalRecordUpdate {
             title,
@@ -321,7 +326,8 @@ fn resource_change_operation(input: PlanInput<'_>) -> Operation {
     Operation::new(OperationKind::ChangeResources, wave).after([Dependency::AllServices])
 }
 
-/// Whether a rollback stays possible after a stage: members, migrated settings and the security state don't change.
+/// Whether a rollback stays possible after a stage: members, migrated settings and the security state don't change,
+/// and no service is removed.
 fn allows_rollback(stage: &StageContext<'_>) -> bool {
     let (input, placement) = (stage.input, stage.context.placement);
     stage.stage.is_final()
@@ -331,6 +337,7 @@ fn allows_rollback(stage: &StageContext<'_>) -> bool {
         && placement.joining.is_empty()
         && host_replacement::hosts_being_replaced(input.cluster, input.facts).is_empty()
         && placement.leaving.is_empty()
+        && (find_removed_services(input).iter()).all(|one| one.is_package() || !one.is_installed())
 }
 
 /// Returns the title of the stage's last record update; `None` unless members or hosts go, or a transition ends.

@@ -17,6 +17,8 @@ use crate::packages;
 use crate::plan_basis;
 use crate::plan_input::PlanInput;
 use crate::planning_context::catalog_role_spec;
+use crate::removed_services::find_removed_services;
+use crate::service_removal::{self, UNIT_STATE_FILES};
 
 /// Seconds in which an instance has to stop if its data are deleted right after.
 const END_WITHIN: u64 = 30;
@@ -169,7 +171,8 @@ pub fn plan_destroy(input: PlanInput<'_>, removal: DataRemoval) -> Plan {
             role.stop_within = role.stop_within.min(END_WITHIN);
         }
     }
-    let waves = stop_waves(input, &all, &InstanceSelection::default());
+    let mut waves = service_removal::stop_waves(input, &find_removed_services(input));
+    waves.extend(stop_waves(input, &all, &InstanceSelection::default()));
     let mut plan = plan_in_sequence(input, view, waves);
     // Only the records of the inventory's hosts tell of the others: those are cleaned first, so that a run that
     // was cut off can be done again.
@@ -353,7 +356,7 @@ fn cluster_state_removals(paths: &HostPaths, facts: &HostFacts, keep_data: bool)
                 .markers
                 .iter()
                 .any(|m| m.starts_with(&format!("{dir}/")));
-        let inside = ["ctl", "wanted", "running", "pid"].map(|name| format!("{dir}/{name}"));
+        let inside = UNIT_STATE_FILES.map(|name| format!("{dir}/{name}"));
         let paths = if once { inside.to_vec() } else { vec![dir] };
         steps.extend(
             paths

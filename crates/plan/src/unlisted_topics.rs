@@ -14,6 +14,15 @@ use crate::plan_input::PlanInput;
 
 /// Returns a warning for each recorded topic that the inventory no longer has.
 pub(super) fn unlisted_topic_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut folders = input
+        .catalog
+        .folders_of(input.cluster.services.keys())
+        .into_iter();
+    if folders.all(|(_, folder)| folder.descriptor.topics.is_none()) {
+        // The topics are among the data of a removed service.
+        return Vec::new();
+    }
+
     let mut warnings = Vec::new();
     for topic in recorded_topics(input) {
         if !input.cluster.topics.contains_key(&topic) {

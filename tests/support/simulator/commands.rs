@@ -9,6 +9,7 @@ use sdtd_model::event::Problem;
 use sdtd_plan::check::CheckVerdict;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, plan_text};
 use sdtd_plan::planner;
+use sdtd_plan::removed_services::removed_service_notes;
 use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan_model::{Plan, Step, UnitChange};
 use sdtd_run::session::{DataRemoval, PackagePolicy, RequestedAction};
@@ -59,6 +60,9 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
             simulator.reinitialize.clear();
             return output;
         }
+        [command @ ("deploy" | "plan"), "--delete-data", service] => {
+            return delete_data(simulator, command, service).await;
+        }
         ["deploy", "--replace", host] => {
             simulator.replace = Some(host.parse().unwrap());
             let output = deploy(simulator).await;
@@ -96,6 +100,7 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         ["steps", host] => return steps(simulator, host),
         ["received"] => return received(simulator),
         ["leaving"] => return describe_leaving(simulator).await,
+        ["removed"] => return describe_removed_services(simulator).await,
         ["numbers"] => return numbers(simulator),
         ["topics"] => return topics(simulator),
         ["given"] => return dynamic_config::given(simulator),
@@ -410,6 +415,28 @@ async fn deploy(simulator: &mut Simulator) -> String {
     match simulator.deploy().await {
         Ok(result) => summary(&result),
         Err(failure) => format_failure(&failure),
+    }
+}
+
+/// Runs `deploy` or `plan` with `--delete-data`.
+async fn delete_data(simulator: &mut Simulator, command: &str, service: &str) -> String {
+    simulator.data_to_delete.insert(service.parse().unwrap());
+    let output = match command {
+        "plan" => plan(simulator, PlanDetail::Usual).await,
+        _ => deploy(simulator).await,
+    };
+    simulator.data_to_delete.clear();
+    output
+}
+
+/// Returns what `status` says of services that have left the inventory.
+async fn describe_removed_services(simulator: &Simulator) -> String {
+    let (mut session, _collected) = simulator.create_session();
+    let (facts, _) = session.fetch_reachable_facts().await;
+    let notes = removed_service_notes(session.plan_input(&facts));
+    match notes.is_empty() {
+        true => "none".to_owned(),
+        false => notes.iter().map(problem_text).collect(),
     }
 }
 

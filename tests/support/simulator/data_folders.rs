@@ -27,6 +27,7 @@ pub fn starter(cluster: &Cluster, catalog: &Catalog) -> UnitStarter {
                     continue;
                 };
 
+                let marker = marker.replace("{{ cluster.name }}", cluster.name.as_str());
                 if !mounts.is_empty() {
                     for folder in &mounts {
                         write_marker(state, format!("{folder}/{marker}"));

@@ -69,6 +69,20 @@ impl ClusterSnapshot {
         };
         Self(world.hosts.iter().map(capture_host).collect())
     }
+
+    /// Asserts that two snapshots are equal, and shows only the lines that differ.
+    #[track_caller]
+    pub fn assert_same(&self, expected: &Self, context: &str) {
+        for (host, text) in &self.0 {
+            let [ours, theirs] = [text, &expected.0[host]].map(|text| text.replace("\\n", "\n"));
+            let diff = similar::TextDiff::from_lines(&theirs, &ours);
+            assert!(
+                ours == theirs,
+                "{context}: {host}:\n{}",
+                diff.unified_diff()
+            );
+        }
+    }
 }
 
 /// Whether a line of the step log is a unit step. Summaries show those in order.

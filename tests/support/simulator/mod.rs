@@ -77,6 +77,8 @@ pub struct Simulator {
     pub done: Vec<String>,
     /// The instances given to `--reinitialize`.
     pub reinitialize: BTreeSet<InstanceId>,
+    /// The services given to `--delete-data`.
+    pub data_to_delete: BTreeSet<ServiceName>,
     /// The host given to `--replace`, whose instances may start empty.
     pub replace: Option<HostName>,
     /// A dead host and its replacement (`--replace … --with …`).
@@ -97,7 +99,8 @@ pub struct Simulator {
     pub security: Option<SecurityAction>,
     /// The operator's secrets.
     pub secrets: ClusterSecrets,
-    pub(super) catalog: Catalog,
+    /// The services that sdtd knows.
+    pub catalog: Catalog,
     cache_folder: tempfile::TempDir,
     packages: tempfile::TempDir,
 }
@@ -125,6 +128,7 @@ impl Simulator {
             events: Vec::new(),
             done: Vec::new(),
             reinitialize: BTreeSet::new(),
+            data_to_delete: BTreeSet::new(),
             replace: None,
             replacement: None,
             finalize: None,
@@ -247,6 +251,7 @@ impl Simulator {
         } else {
             RequestedAction::Deploy(DeployOptions {
                 instances_to_reinitialize: self.reinitialize.clone(),
+                data_to_delete: self.data_to_delete.clone(),
                 verifies_packages: self.verifies_packages,
             })
         };
@@ -367,6 +372,11 @@ impl Simulator {
                 |m: &&sdtd_plan_model::InstanceView| planned.plan.view.role_view(&m.id).is_none();
             let gone = planned.plan.view.leaving.iter().filter(is_retired);
             services.retired = gone.map(|m| m.unit.clone()).collect();
+            let view = &planned.plan.view;
+            let of_removed = batches()
+                .filter_map(|batch| batch.instance.as_ref())
+                .filter(|id| view.instances_of_service(&id.service).next().is_none());
+            services.removed = of_removed.map(InstanceId::unit_name).collect();
             if services.voters.is_empty() {
                 let members = planned.plan.view.members.iter();
                 let voters = members.filter(|m| m.ports.contains_key("controller"));
@@ -443,7 +453,7 @@ impl Simulator {
             .map(|m| m.id.clone())
             .collect();
         assert!(
-            holders.is_empty() || holders == brokers,
+            holders.is_empty() || brokers.is_empty() || holders == brokers,
             "{holders:?} hold the data of {brokers:?}"
         );
 
@@ -466,6 +476,12 @@ impl Simulator {
         services.rename(&old, &by);
         drop(services);
         self.replacement = Some((old, by));
+    }
+
+    /// Adds a tiny package, such as `db-1.0`, to those of the operator.
+    pub fn add_package(&self, stem: &str) {
+        let archive = packages::tar(&format!("{stem}/share/about"), stem);
+        std::fs::write(self.packages.path().join(format!("{stem}.tar")), archive).unwrap();
     }
 
     /// Switches to another operator's machine, which has an empty package cache.

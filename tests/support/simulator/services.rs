@@ -68,6 +68,8 @@ pub struct SimulatedServices {
     pub replaced_hosts: BTreeSet<HostName>,
     /// The units of removed roles, which may all stop at once.
     pub retired: BTreeSet<String>,
+    /// The units of removed services.
+    pub removed: BTreeSet<String>,
     /// The members that were formatted together at first. Each is a voter as soon as it starts.
     pub first_voters: BTreeSet<InstanceId>,
     /// The topics that were created.

@@ -161,6 +161,9 @@ impl StepObserver {
         host: &HostName,
         unit: &str,
     ) {
+        if services.removed.contains(unit) {
+            return;
+        }
         if services.retired.contains(unit) {
             services.voters.retain(|id| &id.host != host);
             services.first_voters.retain(|id| &id.host != host);

@@ -21,7 +21,7 @@ use crate::secret_settings::{
 };
 
 use super::stage_context::StageContext;
-use super::{FoundOperations, Operation, OperationKind};
+use super::{Dependency, FoundOperations, Operation, OperationKind};
 
 /// The text of each host's `record.json`, in which it keeps what the cluster consists of.
 pub type RecordTexts = BTreeMap<HostName, String>;
@@ -59,7 +59,8 @@ pub fn push_host_preparation(
         batches.extend(found.batch_on(&host.name, steps?));
     }
     let kind = OperationKind::PrepareHosts;
-    found.push(Operation::on_hosts(kind, "prepare hosts", batches));
+    let operation = Operation::on_hosts(kind, "prepare hosts", batches);
+    found.push(operation.after_on_host([Dependency::HostPreparation]));
     Ok(())
 }
 
@@ -179,10 +180,14 @@ fn services_on(stage: &StageContext<'_>, host: &HostName) -> BTreeSet<ServiceNam
 pub fn record_texts(records: &BTreeMap<HostName, HostRecord>) -> RecordTexts {
     let all: Vec<_> = records.iter().collect();
     let texts = parallel::parallel_map(&all, |(name, record)| {
-        let json = serde_json::to_string_pretty(record).unwrap_or_default();
-        ((*name).clone(), json + "\n")
+        ((*name).clone(), record_text(record))
     });
     texts.into_iter().collect()
+}
+
+/// Returns a record as JSON text.
+pub(crate) fn record_text(record: &HostRecord) -> String {
+    serde_json::to_string_pretty(record).unwrap_or_default() + "\n"
 }
 
 /// Describes a folder that only sdtd itself uses on a host.
@@ -195,7 +200,7 @@ pub(super) fn sdtd_folder(path: String) -> DesiredFolder {
 }
 
 /// Describes a file that only sdtd itself uses on a host, such as a record.
-pub(super) fn sdtd_file(path: String, text: String) -> DesiredFile {
+pub(crate) fn sdtd_file(path: String, text: String) -> DesiredFile {
     DesiredFile {
         path,
         template: None,
@@ -211,7 +216,7 @@ pub(super) fn sdtd_file(path: String, text: String) -> DesiredFile {
 }
 
 /// Returns the owner of files that belong to no service: root on a real host, `None` (sdtd's own user) on a local one.
-pub(super) fn system_file_owner(paths: &HostPaths) -> Option<String> {
+pub(crate) fn system_file_owner(paths: &HostPaths) -> Option<String> {
     paths.root.is_empty().then(|| "root".to_owned())
 }
 

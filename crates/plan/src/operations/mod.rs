@@ -39,6 +39,9 @@ use crate::compare::StepCollector;
 /// Those between [`Self::TidyInstances`] and [`Self::RecordDataFolders`] are repeated for each role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OperationKind {
+    /// Save the state to which a rollback returns, if the change adds services. Once the records
+    /// name these, an interrupted run could no longer tell that they are new.
+    SaveAddedServices,
     /// Create users, folders, records and hooks.
     PrepareHosts,
     /// Keep replaced hosts from running what their replacement runs.
@@ -130,9 +133,10 @@ impl OperationKind {
     /// Returns the section of a plan to which operations of this kind belong.
     pub fn section(self) -> PlanSection {
         match self {
-            Self::PrepareHosts | Self::SwitchOffReplacedHosts | Self::UpdateRollbackState => {
-                PlanSection::Hosts
-            }
+            Self::SaveAddedServices
+            | Self::PrepareHosts
+            | Self::SwitchOffReplacedHosts
+            | Self::UpdateRollbackState => PlanSection::Hosts,
             Self::InstallPackage => PlanSection::Packages,
             Self::RemoveObsoleteRole | Self::UndoMigration => PlanSection::ObsoleteRoles,
             Self::RemoveVoters => PlanSection::Voters,

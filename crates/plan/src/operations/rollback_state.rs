@@ -30,10 +30,19 @@ pub fn push_rollback_state_saving(
             ..sdtd_file(paths.previous_state_file(), state.to_text())
         };
         let mut steps = StepCollector::default();
-        steps.add_file(facts, &file, system_file_owner(&paths).as_ref());
+        if state.is_empty() {
+            let path = file.path;
+            steps.steps.push(Step::Remove { path, data: false });
+        } else {
+            steps.add_file(facts, &file, system_file_owner(&paths).as_ref());
+        }
         batches.extend(found.batch_on(name, steps));
     }
-    push_rollback_state_update("save the state for a rollback", batches, found);
+    let kind = match previous.values().any(PreviousHostState::adds_services) {
+        true => OperationKind::SaveAddedServices,
+        false => OperationKind::UpdateRollbackState,
+    };
+    push_rollback_state_update(kind, "save the state for a rollback", batches, found);
 }
 
 /// Adds the operation that deletes the hosts' saved rollback states, for a change that can't be rolled back.
@@ -48,6 +57,7 @@ pub fn push_rollback_state_removal(stage: &StageContext<'_>, found: &mut FoundOp
         batches.extend(found.batch_on(name, steps));
     }
     push_rollback_state_update(
+        OperationKind::UpdateRollbackState,
         "remove the saved state: this change can't be rolled back",
         batches,
         found,
@@ -55,7 +65,12 @@ pub fn push_rollback_state_removal(stage: &StageContext<'_>, found: &mut FoundOp
 }
 
 /// Adds the operation that saves or removes the states for a rollback.
-fn push_rollback_state_update(title: &str, batches: Vec<Batch>, found: &mut FoundOperations) {
-    let operation = Operation::on_hosts(OperationKind::UpdateRollbackState, title, batches);
+fn push_rollback_state_update(
+    kind: OperationKind,
+    title: &str,
+    batches: Vec<Batch>,
+    found: &mut FoundOperations,
+) {
+    let operation = Operation::on_hosts(kind, title, batches);
     found.push(operation.after_on_host([Dependency::HostPreparation]));
 }

@@ -89,5 +89,5 @@ impl Session {
 /// Whether the record of any host lists a service.
 fn is_recorded(facts: &Facts, service: &ServiceName) -> bool {
     let mut records = facts.values().filter_map(|host| host.record.as_ref());
-    records.any(|record| record.versions.contains_key(service.as_str()))
+    records.any(|record| record.has_deployed(service.as_str()))
 }

@@ -12,6 +12,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan::extra_files::removed_extra_files;
+use sdtd_plan::removed_services::removed_units;
 use sdtd_plan::{facts_requests, migrations};
 
 use super::{Facts, Session};
@@ -20,9 +21,10 @@ use super::{Facts, Session};
 pub(super) type FactsRequests = BTreeMap<HostName, FactsRequest>;
 
 impl Session {
-    /// Replaces `facts` by fuller ones if settings migrate or extra files left the inventory; adds errors to `failed`.
+    /// Replaces `facts` by fuller ones if settings migrate, or extra files or services left the inventory;
+    /// adds errors to `failed`.
     ///
-    /// The first request did not ask about the intermediate values, or about these files.
+    /// The first request did not ask about the intermediate values, or about these files and units.
     pub(super) async fn fetch_migration_facts(
         &self,
         facts: &mut Facts,
@@ -30,8 +32,9 @@ impl Session {
     ) {
         let variants = migrations::clusters_to_ask_about(&self.cluster, &self.catalog, facts);
         let no_longer_added = removed_extra_files(&self.cluster, &self.catalog, facts);
+        let units = removed_units(self.plan_input(facts));
         // The usual case: return before the requests are computed again.
-        if variants.is_empty() && no_longer_added.is_empty() {
+        if variants.is_empty() && no_longer_added.is_empty() && units.is_empty() {
             return;
         }
         let first = facts_requests::facts_requests(&self.cluster, &self.catalog);
@@ -43,6 +46,9 @@ impl Session {
         }
         for (host, paths) in no_longer_added {
             all.entry(host).or_default().paths.extend(paths);
+        }
+        for (host, units) in units {
+            all.entry(host).or_default().units.extend(units);
         }
         if all == first {
             return;

@@ -20,7 +20,6 @@ mod plaintext_clients;
 mod preflight;
 mod recheck;
 mod reinitialization;
-mod removed_apps;
 mod renamed_hosts;
 mod request;
 mod request_planner;
@@ -121,14 +120,11 @@ impl Session {
         }
     }
 
-    /// Returns reachable hosts' facts and the others' errors; updates the cluster from records (hosts, apps, security).
+    /// Returns reachable hosts' facts and the others' errors; updates the cluster from records (hosts, security).
     ///
-    /// It also adds removed apps, host replacements and the security state. The errors are only those of listed hosts.
+    /// It also adds host replacements and the security state. The errors are only those of listed hosts.
     pub async fn fetch_reachable_facts(&mut self) -> (Facts, Vec<(HostName, HostError)>) {
         let (mut facts, mut failed) = self.fetch_facts_of(|_| true).await;
-        if self.add_removed_apps(&facts) {
-            (facts, failed) = self.without_events().fetch_facts_of(|_| true).await;
-        }
         failed.retain(|(host, error)| {
             let stays = self.cluster.is_listed(host);
             if !stays {

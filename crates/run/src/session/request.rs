@@ -78,11 +78,13 @@ pub enum RequestedAction {
     },
 }
 
-/// Options of [`RequestedAction::Deploy`]: instances that start empty, and whether packages are verified.
+/// Options of [`RequestedAction::Deploy`]: instances that start empty, data to delete, and whether packages are verified.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeployOptions {
     /// Instances that lost their data and must start empty.
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
+    /// Services that have left the inventory and whose data are to be deleted.
+    pub data_to_delete: BTreeSet<ServiceName>,
     /// Whether every file of the packages on the hosts is compared with the archives.
     pub verifies_packages: bool,
 }
@@ -143,9 +145,12 @@ impl Request {
             ..PlanOptions::default()
         };
         match &self.action {
-            RequestedAction::Deploy(deploy) => options
-                .instances_to_reinitialize
-                .clone_from(&deploy.instances_to_reinitialize),
+            RequestedAction::Deploy(deploy) => {
+                options
+                    .instances_to_reinitialize
+                    .clone_from(&deploy.instances_to_reinitialize);
+                options.data_to_delete.clone_from(&deploy.data_to_delete);
+            }
             RequestedAction::FinalizeUpgrade(service) => {
                 options.upgrades_to_finalize.insert(service.clone());
             }

@@ -116,6 +116,10 @@ impl Session {
         }
         let read_at = SystemTime::now();
         let (mut facts, missing) = self.fetch_facts_within_reach().await?;
+        let refused = planner::removal_refusals(RequestPlanner::new(self, request, &facts).input());
+        if !refused.is_empty() {
+            return Err(plan_failure(PlanError::Refused(refused)));
+        }
         let security = self.prepare_security(request.plan_options().security, &facts)?;
         self.discover_unrecorded_values(&facts).await?;
         if matches!(&request.action, RequestedAction::Deploy(options) if options.verifies_packages)
@@ -137,7 +141,7 @@ impl Session {
 
     /// Collects facts, and plans to restore the previous state that each host has kept; fails if no host has one.
     ///
-    /// The inventory is not used: it may have changed since.
+    /// The inventory is not used: it may have changed since. Services that the last change added are removed.
     async fn prepare_rollback(
         &mut self,
         request: &Request,
@@ -147,7 +151,15 @@ impl Session {
             return Err(no_previous_state("the cluster is not deployed"));
         }
         self.prepare_security(request.plan_options().security, &facts)?;
-        let planner = RequestPlanner::new(self, request, &facts);
+
+        // A copy, so that this session still asks for the same facts when the plan is checked again.
+        let cluster = sdtd_plan::cluster_before_last_change(self.plan_input(&facts))
+            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+        let session = Self {
+            cluster,
+            ..self.clone()
+        };
+        let planner = RequestPlanner::new(&session, request, &facts);
         let live = planner.find_dynamic_drift().await?;
         let plan = sdtd_plan::plan(PlanInput {
             live: &live,

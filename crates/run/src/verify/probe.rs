@@ -21,6 +21,8 @@ use sdtd_security::{ClusterSecrets, Credentials};
 const WITHIN: Duration = Duration::from_secs(5);
 /// The most bytes of an answer that are read.
 const ANSWER_LIMIT: u64 = 1 << 20;
+/// The most bytes of an HTTP body that are shown as the reason of a failed probe.
+const LONGEST_REASON: usize = 500;
 
 /// Checks instances and services with probes, through the connected hosts.
 #[derive(Clone)]
@@ -428,13 +430,15 @@ fn check_http_response(text: &str, status: u16, pattern: Option<&str>) -> ProbeA
         .split(' ')
         .nth(1)
         .and_then(|code| code.parse::<u16>().ok());
+    let (head, body) = text.split_once("\r\n\r\n").unwrap_or((text, ""));
     if code != Some(status) {
-        return ProbeAnswer::NotYet(format!("it answers `{first}`"));
+        // One line of plain text is the service's own reason, which says more than the status.
+        let is_reason = head.to_lowercase().contains("content-type: text/plain")
+            && body.lines().count() == 1
+            && body.len() <= LONGEST_REASON;
+        let answer = if is_reason { body.trim() } else { first };
+        return ProbeAnswer::NotYet(format!("it answers `{answer}`"));
     }
-    let body = text
-        .split_once("\r\n\r\n")
-        .map(|(_, body)| body)
-        .unwrap_or_default();
     match pattern {
         None => ProbeAnswer::Yes(None),
         Some(pattern) => {
@@ -549,6 +553,19 @@ mod tests {
             );
         }
         assert!(!is_complete_http_response(b"HTTP/1.0 200 OK\r\n\r\nok"));
+    }
+
+    #[test]
+    fn a_line_of_plain_text_is_the_reason_of_a_wrong_status() {
+        for (kind, body, shown) in [
+            ("plain", "no server\n", "no server"),
+            ("plain", "a\nb\n", "HTTP/1.1 503 Down"),
+            ("html", "<p>no server</p>", "HTTP/1.1 503 Down"),
+        ] {
+            let text = format!("HTTP/1.1 503 Down\r\nContent-Type: text/{kind}\r\n\r\n{body}");
+            let expected = ProbeAnswer::NotYet(format!("it answers `{shown}`"));
+            assert_eq!(check_http_response(&text, 200, None), expected);
+        }
     }
 
     #[test]
