@@ -22,7 +22,6 @@ mod plaintext_clients;
 mod preflight;
 mod recheck;
 mod reinitialization;
-mod removed_apps;
 mod renamed_hosts;
 mod request;
 mod request_planner;
@@ -125,17 +124,18 @@ impl Session {
         }
     }
 
-    /// Returns reachable hosts' facts and the others' errors; updates the cluster from records (hosts, apps, security).
+    /// Returns reachable hosts' facts and the others' errors; updates the cluster from records (hosts, security).
     ///
-    /// It also adds kept versions, removed apps, host replacements and the security state. The errors are only those of listed hosts.
+    /// It also adds versions, host replacements and the security state. The errors are only those of listed hosts.
     pub async fn fetch_reachable_facts(&mut self) -> (Facts, Vec<(HostName, HostError)>) {
         let asked = facts_requests::facts_requests(&self.cluster, &self.catalog);
         let (mut facts, mut failed) = self.send_facts_requests(asked.clone()).await;
-        let has_other_versions = choose_versions(&mut self.cluster, &self.catalog, &facts)
-            && !self.has_asked_enough(asked);
-        if self.add_removed_apps(&facts) || has_other_versions {
+        if choose_versions(&mut self.cluster, &self.catalog, &facts)
+            && !self.has_asked_enough(asked)
+        {
             (facts, failed) = self.without_events().fetch_facts_of(|_| true).await;
         }
+
         failed.retain(|(host, error)| {
             let stays = self.cluster.is_listed(host);
             if !stays {
