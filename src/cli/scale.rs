@@ -374,14 +374,20 @@ fn set_count(text: &str, service: &str, key: &str, count: u16) -> Result<String,
             let example = unused[..new].join(",");
             format!("say where the new members go, for example with `--on {example}`")
         }
-        Some(new) => format!(
-            "add {} more under `hosts:`, then run the same command again",
-            new - unused.len()
-        ),
+        Some(new) => {
+            let hosts = members.len() + unused.len();
+            let cause = format!("{count} members need {count} hosts, but there are {hosts}");
+            let help = format!(
+                "add {} more under `hosts:`, then run the same command again",
+                new - unused.len()
+            );
+            let problem = Problem::new(ErrorCode::InvalidArgument, cause).with_help(help);
+            return Err(CommandFailure::new(FailureKind::Usage, problem));
+        }
         None => "remove hosts from that list, then run `sdtd deploy`".to_owned(),
     };
     let cause = format!(
-        "`{}` lists its hosts, and sdtd does not choose which {count} it should have",
+        "`{}` lists its hosts, and sdtd does not choose them for you",
         path.join(".")
     );
     let problem = Problem::new(ErrorCode::InventoryNotEditable, cause).with_help(help);

@@ -35,7 +35,8 @@ fn a_kernel_setting_is_compared_before_it_is_written() {
 #[test]
 fn check_apply_starts_no_run_if_there_is_nothing_to_fix() {
     let home = tempfile::tempdir().unwrap();
-    let inventory = "cluster: c\nhosts: { n1: { connection: local, memory: 1G } }\n\
+    // The usual address may have the ports of a person's quick start.
+    let inventory = "cluster: c\nhosts: { n1: { connection: local, address: 127.0.99.1, memory: 1G } }\n\
                      services: { zookeeper: { servers: 1 } }\n";
     std::fs::write(home.path().join("inventory.yaml"), inventory).unwrap();
 

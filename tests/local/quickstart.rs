@@ -53,6 +53,9 @@ pub fn the_cluster_is_deployed_scaled_drilled_and_read_by_kcat() {
 
     // Running it again must not take the two new brokers away.
     checkout.run("./quickstart").assert_contains(&["no change"]);
+
+    // The inventory may be edited, and must not hide the cluster then.
+    checkout.run("sed -i 's/^cluster: local/cluster: renamed/' quickstart.yaml");
     checkout.run(down);
     assert!(!checkout.cli.path("local/local/n5/var").exists());
     assert!(!checkout.cli.path("quickstart.yaml").exists());
