@@ -18,7 +18,7 @@ package:
             sums: "https://archive.apache.org/dist/flink/flink-{{ version }}/flink-{{ version }}-bin-scala_2.12.tgz.sha512"
             take: ["lib/*.jar"]
             into: lib
-          # The client of HDFS. With the default version of `hdfs` this archive is downloaded anyway.
+          # The client of HDFS.
           - url: "https://archive.apache.org/dist/hadoop/common/hadoop-3.4.3/hadoop-3.4.3.tar.gz"
             sums: "https://archive.apache.org/dist/hadoop/common/hadoop-3.4.3/hadoop-3.4.3.tar.gz.sha512"
             take:

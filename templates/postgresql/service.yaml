@@ -6,15 +6,10 @@ needs: [zookeeper]
 # before, so this service has others: the folders `sdtd-postgresql` and the user `postgresql`.
 folder_name: sdtd-postgresql
 versions:
-  "17": &version
+  "17":
     releases: [trixie]
-    no_upgrade_from:
-      "14": &major "a major version can't read the data of another: make a backup, and restore it into a new cluster"
-      "15": *major
-      "16": *major
-      "17": *major
-      "18": *major
-    values:
+    no_upgrade_from: { "15": &major "a major version can't read the data of another: make a backup, and restore it into a new cluster" }
+    values: &values
       # The keys of `config:` that some version reads only when it starts: `postmaster` in `postgres --describe-config`.
       start_keys: >-
         archive_mode autovacuum_freeze_max_age autovacuum_max_workers autovacuum_multixact_freeze_max_age
@@ -25,11 +20,11 @@ versions:
         reserved_connections serializable_buffers shared_preload_libraries subtransaction_buffers
         superuser_reserved_connections track_activity_query_size track_commit_timestamp transaction_buffers wal_buffers
         wal_level
-  "15": { <<: *version, releases: [bookworm] }
+  "15": { releases: [bookworm], no_upgrade_from: { "17": *major }, values: *values }
   # Those of Ubuntu 22.04, 24.04 and 26.04. No test runs them.
-  "14": { <<: *version, releases: [jammy] }
-  "16": { <<: *version, releases: [noble] }
-  "18": { <<: *version, releases: [resolute] }
+  "14": { releases: [jammy], values: *values }
+  "16": { releases: [noble], values: *values }
+  "18": { releases: [resolute], values: *values }
 package:
   link: /opt/postgresql
   sources:

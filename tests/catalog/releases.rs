@@ -3,10 +3,9 @@
 use std::collections::BTreeMap;
 
 use sdtd_catalog::Catalog;
-use sdtd_facts::{Facts, FileFact};
+use sdtd_facts::Facts;
 use sdtd_inventory::Cluster;
-use sdtd_model::error_code::ErrorCode;
-use sdtd_plan::host_releases::choose_versions;
+use sdtd_plan::host_releases::{choose_versions, release_change_warnings};
 use sdtd_plan::{PlanInput, check, plan_of_facts};
 use sdtd_plan_model::{Plan, Step};
 
@@ -75,27 +74,12 @@ impl Hosts {
         text.unwrap()
     }
 
-    /// Gives the hosts the records, secrets and links of a first deploy, then upgrades all to Debian 13.
+    /// Gives the hosts the records and links of a first deploy, then upgrades all to Debian 13.
     fn deploy_and_upgrade_hosts(&mut self, services: &str) {
         let mut facts = self.facts.clone();
         for (name, host) in &mut facts {
             let record = self.file_on(name.as_str(), "record.json");
             host.record = Some(serde_json::from_str(&record).unwrap());
-            for step in self.steps_on(name.as_str()) {
-                if let Step::File { path, after, .. } = step
-                    && path.ends_with("secrets.json")
-                {
-                    let (mode, owner) = ("0600".to_owned(), "root".to_owned());
-                    host.files.insert(
-                        path,
-                        FileFact {
-                            text: after,
-                            mode,
-                            owner,
-                        },
-                    );
-                }
-            }
             host.links = self.links_on(name.as_str());
             host.release = "trixie".to_owned();
         }
@@ -145,16 +129,19 @@ fn an_upgrade_of_the_hosts_changes_no_version_and_is_reported() {
 
     assert_eq!(hosts.version_of("postgresql"), "15");
     assert_eq!(hosts.version_of("java"), "17");
-    let warnings = hosts.plan().warnings;
+    let warnings = release_change_warnings(PlanInput::of_facts(
+        &hosts.cluster,
+        &hosts.catalog,
+        &hosts.facts,
+    ));
     let changed: Vec<&str> = warnings
         .iter()
-        .filter(|warning| warning.code == Some(ErrorCode::VersionChanged))
         .map(|warning| warning.cause.as_str())
         .collect();
     assert_eq!(
         changed,
         [
-            "a has changed from bookworm to trixie, and with it the packages of postgresql, haproxy",
+            "a has changed from bookworm to trixie, and with it the packages of haproxy, postgresql",
             "b has changed from bookworm to trixie, and with it the packages of postgresql",
         ]
     );

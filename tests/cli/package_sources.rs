@@ -126,10 +126,7 @@ fn a_package_of_the_distribution_for_a_new_host_replaces_none_on_the_others() {
     let output = add_host_from_other_machine(&machine);
 
     assert!(has_jar(&machine, "n1", "wick-1.jar"), "{output}");
-    assert!(
-        output.contains("n2 will get another package of candle 1"),
-        "{output}"
-    );
+    assert!(!has_jar(&machine, "n2", "wick-1.jar"), "{output}");
 }
 
 #[test]

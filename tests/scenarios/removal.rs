@@ -107,6 +107,10 @@ async fn run_request(simulator: &mut Simulator, request: &Request) -> RunResult 
     let planned = session.prepare_plan(request, PackagePolicy::Fetch).await;
     let mut planned = planned.unwrap_or_else(|error| panic!("{error}\n{}", simulator.inventory));
     for wave in &mut planned.plan.waves {
+        // Topics and elections need brokers that are ready, which the simulator does answer.
+        if wave.title.contains("start kafka.") || wave.title.contains("start zookeeper.") {
+            continue;
+        }
         wave.before.clear();
         wave.ready.clear();
         wave.restarted_last = None;
@@ -197,13 +201,17 @@ fn assert_only_data_left(before: &FakeHostState, now: &FakeHostState, service: &
     let left: Vec<_> = new_paths.iter().filter(|path| !is_kept(path)).collect();
     assert!(left.is_empty(), "{service} left {left:#?}");
 
+    // An interrupted deploy may not have come as far as the user.
     let mut users = before.users.clone();
-    users.extend(
-        footprint
-            .user
-            .clone()
-            .filter(|_| !footprint.data.is_empty()),
-    );
+    let owner = footprint
+        .user
+        .clone()
+        .filter(|_| !footprint.data.is_empty());
+    let has_data = footprint
+        .data
+        .iter()
+        .any(|folder| now.dirs.contains_key(folder));
+    users.extend(owner.filter(|owner| has_data || now.users.contains(owner)));
     assert_eq!(
         (&now.users, &now.store),
         (&users, &before.store),

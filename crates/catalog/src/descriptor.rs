@@ -21,6 +21,7 @@ pub use super::lifecycle::{
 pub use super::load_balancing::{BackendSelection, LoadBalancedEndpoint, LoadBalancerMode};
 pub use super::outside_listener::OutsideListener;
 pub use super::probe::{DriverAction, HttpMethod, Probe};
+use super::release_line::{names_version, release_line, version_numbers};
 pub use super::role_spec::{
     CountRule, DrainHooks, FileChangeAction, InitStepScope, InitStepSpec, InstanceNumberRule,
     MemorySizeRule, MemorySpec, MetricsSpec, MonitorSpec, ProcessSpec, RestartSpec, RoleFileSpec,
@@ -161,6 +162,42 @@ impl ServiceDescriptor {
     #[must_use]
     pub fn default_version(&self) -> Option<&str> {
         self.versions.keys().next().map(String::as_str)
+    }
+
+    /// Returns the newest listed version that `name` stands for: itself, or a patch of this line.
+    #[must_use]
+    pub fn newest_version_named(&self, name: &str) -> Option<&str> {
+        if let Some((listed, _)) = self.versions.get_key_value(name) {
+            return Some(listed);
+        }
+        self.versions
+            .keys()
+            .map(String::as_str)
+            .filter(|version| names_version(name, version))
+            .max_by_key(|version| version_numbers(version))
+    }
+
+    /// Returns what is known of a version: its own entry, or that of the newest patch of its line.
+    /// `None` if neither is listed.
+    #[must_use]
+    pub fn version_spec(&self, version: &str) -> Option<&VersionSpec> {
+        self.versions.get(version).or_else(|| {
+            let newest = self.newest_version_named(release_line(version)?)?;
+            self.versions.get(newest)
+        })
+    }
+
+    /// Whether a source can supply this version. For a patch that is not listed, there is no lock
+    /// file and no checksum, so the source must get its checksums from upstream.
+    #[must_use]
+    pub fn can_fetch_version(&self, source: &PackageSourceSpec, version: &str) -> bool {
+        self.versions.contains_key(version)
+            || matches!(
+                source,
+                PackageSourceSpec::Archive { sums: Some(_), .. }
+                    | PackageSourceSpec::Archives { .. }
+                    | PackageSourceSpec::Go { .. }
+            )
     }
 
     /// Returns the first version that a release of Linux has, by its code name; `None` if none says so.
@@ -669,4 +706,24 @@ pub struct ShellProfile {
     /// Folders to append to `PATH` (*templates*).
     #[serde(default)]
     pub path: Vec<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unlisted_patch_is_treated_as_the_newest_of_its_line() {
+        let descriptor: ServiceDescriptor = serde_yaml::from_str(
+            "{ title: Mill, versions: { '1.2.9': { values: { is: old } }, \
+             '1.2.10': { values: { is: new } }, '1.20.0': {} } }",
+        )
+        .unwrap();
+        let value = |version| Some(descriptor.version_spec(version)?.values["is"].as_str());
+
+        assert_eq!(descriptor.newest_version_named("1.2"), Some("1.2.10"));
+        assert_eq!(value("1.2.9"), Some("old"));
+        assert_eq!(value("1.2.0"), Some("new"));
+        assert_eq!(value("1.3.0"), None);
+    }
 }

@@ -4,8 +4,6 @@
 //! 2. A patch that a descriptor does not list is treated as the newest listed one of its line.
 //! 3. A running service can change between the patches of a line, and has nothing to finalize then.
 
-use super::descriptor::{PackageSourceSpec, ServiceDescriptor, VersionSpec};
-
 /// Returns the numbers of a version, by which versions are compared: 3 and 9 for `3.9`.
 #[must_use]
 pub fn version_numbers(version: &str) -> Vec<u64> {
@@ -42,42 +40,6 @@ pub fn names_version(name: &str, version: &str) -> bool {
     name == version || release_line(version) == Some(name)
 }
 
-impl ServiceDescriptor {
-    /// Returns the newest listed version that `name` stands for: itself, or a patch of this line.
-    #[must_use]
-    pub fn newest_version_named(&self, name: &str) -> Option<&str> {
-        if let Some((listed, _)) = self.versions.get_key_value(name) {
-            return Some(listed);
-        }
-        self.versions
-            .keys()
-            .map(String::as_str)
-            .filter(|version| names_version(name, version))
-            .max_by_key(|version| version_numbers(version))
-    }
-
-    /// Returns what is known of a version: its own entry, or that of the newest patch of its line.
-    /// `None` if neither is listed.
-    #[must_use]
-    pub fn version_spec(&self, version: &str) -> Option<&VersionSpec> {
-        self.versions.get(version).or_else(|| {
-            let newest = self.newest_version_named(release_line(version)?)?;
-            self.versions.get(newest)
-        })
-    }
-
-    /// Whether a source can supply this version. For a patch that is not listed, there is no lock
-    /// file and no checksum, so the source must get its checksums from upstream.
-    #[must_use]
-    pub fn can_fetch_version(&self, source: &PackageSourceSpec, version: &str) -> bool {
-        self.versions.contains_key(version)
-            || matches!(
-                source,
-                PackageSourceSpec::Archive { sums: Some(_), .. } | PackageSourceSpec::Go { .. }
-            )
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -99,20 +61,5 @@ mod tests {
         }
         assert!(is_same_line("3.9.1", "3.9.12") && is_same_line("17", "17"));
         assert!(!is_same_line("3.1.0", "3.10.0") && !is_same_line("17", "21"));
-    }
-
-    #[test]
-    fn an_unlisted_patch_is_treated_as_the_newest_of_its_line() {
-        let descriptor: ServiceDescriptor = serde_yaml::from_str(
-            "{ title: Mill, versions: { '1.2.9': { values: { is: old } }, \
-             '1.2.10': { values: { is: new } }, '1.20.0': {} } }",
-        )
-        .unwrap();
-        let value = |version| Some(descriptor.version_spec(version)?.values["is"].as_str());
-
-        assert_eq!(descriptor.newest_version_named("1.2"), Some("1.2.10"));
-        assert_eq!(value("1.2.9"), Some("old"));
-        assert_eq!(value("1.2.0"), Some("new"));
-        assert_eq!(value("1.3.0"), None);
     }
 }

@@ -20,8 +20,8 @@ pub struct VersionSpec {
     /// The minimum versions of other services that this version needs, such as `java: "17"`.
     #[serde(default)]
     pub requires: BTreeMap<ServiceName, String>,
-    /// The newest versions of packages that this version runs with, such as `java: "17"`. If the cluster has a newer
-    /// one, the service `java17` is installed beside it, and is `services.java` in this service's templates.
+    /// The newest versions of packages that this version runs with, such as `thing: "2"`. If the cluster has a newer
+    /// one, the service `thing2` is installed beside it, and is `services.thing` in this service's templates.
     #[serde(default)]
     pub at_most: BTreeMap<ServiceName, String>,
     /// The releases of Linux that have this version, by code name, such as `trixie`. A new service without a `version:`

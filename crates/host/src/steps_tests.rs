@@ -368,7 +368,10 @@ fn a_unit_that_does_not_stop_in_time_is_killed_whatever_it_is_stopped_for() {
         for (to, wanted) in [
             (UnitChange::Stop, format!("{stopped} ")),
             (UnitChange::Restart, format!("show enable {stopped} start ")),
-            (UnitChange::Disable, format!("{stopped} disable ")),
+            (
+                UnitChange::Disable,
+                format!("{stopped} disable reset-failed "),
+            ),
         ] {
             let _ = fs::remove_file(test.path("killed"));
             let (said, answers) = change_unit(&test, to, slow);

@@ -6,12 +6,14 @@
 
 use std::collections::BTreeSet;
 
+use indexmap::IndexMap;
+
 use sdtd_catalog::release_line::is_older_version;
 use sdtd_catalog::{Catalog, ServiceFolder};
 use sdtd_model::id::ServiceName;
 
+use super::model::Service;
 use super::service::default_service;
-use super::services::{ServiceMap, sort_by_dependency};
 
 /// Adds the stand-ins that the services need with their present versions, and removes those that
 /// an earlier call added for other versions.
@@ -19,7 +21,7 @@ use super::services::{ServiceMap, sort_by_dependency};
 /// Returns the limits for which the catalog has no stand-in: the service, the package that it
 /// needs, and the newest version of that.
 pub fn assign_stand_ins(
-    services: &mut ServiceMap,
+    services: &mut IndexMap<ServiceName, Service>,
     catalog: &Catalog,
 ) -> Vec<(ServiceName, ServiceName, String)> {
     let mut former = BTreeSet::new();
@@ -53,11 +55,13 @@ pub fn assign_stand_ins(
             services[name]
                 .stand_ins
                 .insert(need.clone(), stand_in.clone());
-            let added = default_service(&stand_in, stand_in_folder);
-            services.entry(stand_in).or_insert(added);
+            if !services.contains_key(&stand_in) {
+                // Services come after those that they need.
+                let added = default_service(&stand_in, stand_in_folder);
+                services.shift_insert(0, stand_in, added);
+            }
         }
     }
-    *services = sort_by_dependency(std::mem::take(services));
     unmet
 }
 

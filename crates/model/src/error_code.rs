@@ -201,7 +201,7 @@ error_codes! {
     }
     InventoryNotEditable "SDTD-INVENTORY-17" {
         title: "sdtd can't make this change in the inventory",
-        cause: "The value comes from a variable, an alias or a merged map, so that a change could affect other entries.",
+        cause: "A list of hosts would have to change, and sdtd does not choose them. Or the value comes from a variable, an alias or a merged map, so that a change could affect other entries.",
         remedy: "Change the inventory by hand, then run `sdtd deploy`.",
     }
     InventoryExists "SDTD-INVENTORY-18" {
@@ -628,7 +628,7 @@ error_codes! {
         cause: "The server can't be reached or refused the request, or downloads are turned off for this run.",
         remedy: "Check the network and the proxy settings, or bring the packages with `sdtd bundle` and `--packages`.",
     }
-    PackageDiffers "SDTD-PACKAGE-10" {
+    PackageDiffers "SDTD-PACKAGE-06" {
         title: "A host gets another package than the others have",
         cause: "The version is the same, but this machine can't get the very package that the cluster was deployed with. The other hosts keep theirs.",
         remedy: "Nothing, as a rule. For the same files everywhere, run the command on the machine that deployed the cluster, or bring a bundle from there.",

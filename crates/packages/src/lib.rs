@@ -25,6 +25,7 @@ mod jdk;
 mod jlink;
 mod local_tools;
 mod maven;
+mod obstacle;
 mod package_cache;
 mod pip;
 mod remote_file;
@@ -41,7 +42,8 @@ pub mod wheels;
 pub use error::{FailedSource, PackageError};
 pub use file_checksums::file_checksums;
 pub use jar_lock_file::{JarLockError, JarLockFile, LockedJar, MavenCoordinate};
-pub use local_tools::{LocalTool, PackageObstacle};
+pub use local_tools::LocalTool;
+pub use obstacle::PackageObstacle;
 pub use package_cache::PackageCache;
 pub use request::{
     ArchivePart, GoProgram, PackageRequest, PackageSource, PipDistribution, WheelSet,

@@ -74,7 +74,8 @@ fn take_versions_of_releases(cluster: &mut Cluster, catalog: &Catalog, facts: &F
 
 /// Warns of each host whose release has changed since the last deploy, if services run from
 /// packages of its distribution.
-pub(super) fn release_change_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+#[must_use]
+pub fn release_change_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     let mut warnings = Vec::new();
     for (name, host) in input.cluster.listed_hosts() {
         let Some(facts) = input.facts.get(name) else {

@@ -100,8 +100,9 @@ pub fn warning_text(warning: &Problem) -> String {
     for line in &warning.log {
         let _ = writeln!(out, "    {line}");
     }
-    let help = warning.help.as_deref().unwrap_or_default();
-    let _ = writeln!(out, "    help: {help}");
+    if let Some(help) = &warning.help {
+        let _ = writeln!(out, "    help: {help}");
+    }
     out
 }
 

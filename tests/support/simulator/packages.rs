@@ -1,4 +1,5 @@
-//! A folder of tiny packages, one for each version of each service that has one.
+//! A folder of tiny packages, one for each version of each service that has one, and one for a
+//! patch that the catalog does not list.
 
 use std::path::Path;
 
@@ -19,7 +20,9 @@ pub fn write(folder: &Path, catalog: &Catalog) {
         {
             continue;
         }
-        for version in service.descriptor.versions.keys() {
+        let unlisted = (name.as_str() == "kafka").then_some("3.9.0");
+        let listed = service.descriptor.versions.keys().map(String::as_str);
+        for version in listed.chain(unlisted) {
             let stem = format!("{name}-{version}");
             let text = format!("this is {stem}\n");
             let path = folder.join(format!("{stem}.tar"));

@@ -87,7 +87,7 @@ fn fetch(test: &ShellTest, apt_get: &str, theirs: &str) -> ScriptOutput {
     let _ = fs::remove_file(test.path("asked"));
     // As its caller does: the text is an argument, and so are the words behind it.
     test.run(&format!(
-        "set -- apt-get \"$PWD/a root\" kit arm64 '{theirs}'\n{FETCH_SCRIPT}"
+        "set -- apt-get \"$PWD/a root\" kit arm64 '{theirs}' download\n{FETCH_SCRIPT}"
     ))
 }
 
@@ -126,7 +126,7 @@ fn a_failure_of_apt_get_is_told_and_names_no_file() {
     for mut test in ShellTest::in_each_shell() {
         test.hide_tools(&["apt-get"]);
         let out = test.run(&format!(
-            "set -- apt-get \"$PWD\" kit arm64 ''\n{FETCH_SCRIPT}"
+            "set -- apt-get \"$PWD\" kit arm64 '' download\n{FETCH_SCRIPT}"
         ));
         assert_eq!(out.code, Some(127), "{out:?}");
         assert_eq!(out.stderr, "E: `apt-get` is not installed here\n");

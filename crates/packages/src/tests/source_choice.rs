@@ -132,7 +132,7 @@ async fn files_of_several_archives_make_the_same_package_on_any_machine() {
     let bench = Bench::new();
     let got = bench.resolve(&wanted).await.unwrap();
     let files = file_checksums(&got).unwrap();
-    let names: Vec<_> = files.iter().map(|(name, _)| name.as_str()).collect();
+    let names: Vec<_> = files.keys().map(String::as_str).collect();
     assert_eq!(names, ["bin/mill", "lib/a.jar", "lib/b.jar"]);
 
     // The user's copy saves its download, and is completed like one.

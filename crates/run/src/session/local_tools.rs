@@ -7,13 +7,13 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_packages::{LocalTool, PackageObstacle, PackageRequest, PackageSource};
+use sdtd_plan::PlanInput;
 use sdtd_plan::check::{CheckVerdict, HostCheck};
 use sdtd_plan::packages::missing_packages;
 use sdtd_plan::packages_in_use::{hosts_lacking, remove_incomplete_sources};
-use sdtd_plan::PlanInput;
 
-use super::package_search::open_user_packages;
 use super::Session;
+use super::package_search::open_user_packages;
 
 /// The name of the check.
 const TOOLS: &str = "tools";

@@ -222,7 +222,10 @@ impl Session {
     }
 
     /// Returns the request by which a service's package is searched for.
-    pub(super) fn package_request(&self, key: &PackageKey) -> Result<PackageRequest, CommandFailure> {
+    pub(super) fn package_request(
+        &self,
+        key: &PackageKey,
+    ) -> Result<PackageRequest, CommandFailure> {
         let wanted = &self.cluster.services[&key.0];
         packages::package_request(&self.catalog, wanted, key.1.clone()).map_err(|e| {
             CommandFailure::from_cause(FailureKind::Usage, ErrorCode::CatalogInvalid, e.to_string())

@@ -375,7 +375,9 @@ impl<'s> RequestPlanner<'s> {
             }
             // Without a download, the distribution only stands in for a source that may work.
             if package_policy == PackagePolicy::Fetch {
-                session.require_fallback_packages(self.input(), &offers).await?;
+                session
+                    .require_fallback_packages(self.input(), &offers)
+                    .await?;
             }
         }
         session
