@@ -2,7 +2,11 @@ title: Apache HBase
 description: a database for very large tables, on top of HDFS
 needs: [java, zookeeper, { service: hdfs, when: { storage: hdfs } }]
 versions:
-  "2.5.10": {}
+  # An ordinary roll: masters and region servers of both lines work together.
+  # `webapps`: whether the jars have the folders of the web pages, without which no server starts.
+  "2.6.4": { upgrade_from: ["2.5"], values: { webapps: "" } }
+  "2.5.13": { no_upgrade_from: &older { "2.6": upstream does not support going back to an older release line }, values: { webapps: "" } }
+  "2.5.10": { no_upgrade_from: *older, values: { webapps: "yes" } }
 package:
   link: /opt/hbase
   checksums: packages/checksums.txt
@@ -114,6 +118,7 @@ roles:
       - { template: hbase-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hbase-site.xml" }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
       - { template: log4j.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j.properties" }
+      - { template: index.html.j2, path: "{{ '' if release.webapps else paths.config ~ '/' ~ instance.role ~ '/hbase-webapps/' ~ instance.role ~ '/index.html' }}", on_change: nothing }
       - { template: client-site.xml.j2, path: "{{ paths.config }}/tools/hbase-site.xml", on_change: nothing }
       - { template: _lib/core-site.xml.j2, path: "{{ paths.config }}/tools/core-site.xml", on_change: nothing }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }

@@ -2,8 +2,12 @@ title: Apache Hadoop HDFS
 description: Hadoop's file system, which spreads large files over hosts
 needs: [java, { service: zookeeper, when: { pair: true } }]
 versions:
-  "3.3.6": { no_upgrade_from: { "3.4": its NameNodes can't read the files of a later version } }
-  "3.4.3": { no_upgrade_from: { "3.3": "the files of its NameNodes have another format, to which sdtd can't convert them yet" } }
+  # `layout` is the format of a NameNode's files: `layoutVersion` in its `current/VERSION`.
+  "3.4.3": { upgrade_from: ["3.3"], values: { layout: "-67" } }
+  "3.3.6": { no_upgrade_from: { "3.4": its NameNodes can't read the files of a later version }, values: { layout: "-66" } }
+# Upstream's "rolling upgrade", which hooks/upgrade.sh begins and ends.
+finalize:
+  - { pins: { layoutVersion: layout } }
 package:
   link: /opt/hadoop
   checksums: packages/checksums.txt
@@ -134,6 +138,8 @@ roles:
       # A NameNode reads anew who leaves.
       reload: ["{{ '/bin/sh' if instance.role == 'namenode' }}", "{{ paths.config ~ '/namenode/reload.sh' if instance.role == 'namenode' }}"]
       command:
+        - "{{ '/bin/sh' if pinned and instance.role == 'namenode' }}"
+        - "{{ paths.config ~ '/namenode/upgraded.sh' if pinned and instance.role == 'namenode' }}"
         - "{{ services.java.home }}/bin/java"
         - "-Xms{{ instance.heap_mb }}m"
         - "-Xmx{{ instance.heap_mb }}m"
@@ -186,6 +192,7 @@ roles:
       - { template: format.sh.j2, path: "{{ paths.config }}/namenode/format.sh", on_change: nothing }
       - { template: no-wadl.properties, path: "{{ paths.config }}/com/sun/research/ws/wadl/jaxb.properties", on_change: nothing }
       - { template: reload.sh.j2, path: "{{ paths.config }}/namenode/reload.sh", on_change: nothing }
+      - { template: upgraded.sh.j2, path: "{{ paths.config }}/namenode/upgraded.sh", on_change: nothing }
       - { template: excluded.j2, path: "{{ paths.config }}/namenode/excluded", on_change: reload }
       - *site
       - *core
@@ -204,6 +211,7 @@ roles:
         # The other one must be able to take over; it leaves its safe mode once it knows where all data are.
         - others: *state
         - others: { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=FSNamesystemState", pattern: '"FSState" : "(Operational)"' } }
+      drain: { before_stop: hooks/upgrade.sh, after_start: hooks/upgrade.sh, within: 900 }
       within: 600
     lifecycle: { primary_standby: { primary: *active } }
     status:

@@ -1,6 +1,6 @@
 title: Apache Zeppelin
 description: notebooks for exploring data in a browser
-needs: [java]
+needs: [java, { service: hdfs, when: { notes: hadoop } }]
 versions:
   "0.9.0": { end_of_life: "it gets no security fixes, and its users can run any command on its hosts (CVE-2024-31866)" }
 package:
@@ -25,7 +25,7 @@ config:
 settings:
   notes:
     type: text
-    help: "how notes are stored: in a folder, in a Git repository in that folder, or in a Hadoop file system; the last two need upstream's archive"
+    help: "how notes are stored: in a folder, in a Git repository in that folder, or in the cluster's HDFS; the last two need upstream's archive"
     one_of: [folder, git, hadoop]
     default: folder
   notes_in:
@@ -73,8 +73,8 @@ roles:
       - { template: zeppelin-site.xml.j2, path: "{{ paths.config }}/zeppelin-site.xml" }
       - { template: log4j.properties.j2, path: "{{ paths.config }}/log4j.properties" }
       # How HDFS is reached where it is this cluster's: by its name, whichever NameNode is at work.
-      - { template: core-site.xml.j2, path: "{{ paths.config ~ '/core-site.xml' if service.notes == 'hadoop' and services.hdfs is defined else '' }}" }
-      - { template: hdfs-site.xml.j2, path: "{{ paths.config ~ '/hdfs-site.xml' if service.notes == 'hadoop' and services.hdfs is defined else '' }}" }
+      - { template: core-site.xml.j2, path: "{{ paths.config ~ '/core-site.xml' if service.notes == 'hadoop' else '' }}" }
+      - { template: hdfs-site.xml.j2, path: "{{ paths.config ~ '/hdfs-site.xml' if service.notes == 'hadoop' else '' }}" }
       - { template: zeppelin.sh.j2, path: "{{ paths.config }}/zeppelin.sh", mode: "0755" }
       # What people change in it on Zeppelin's own page is kept by Zeppelin.
       - { template: interpreter.json.j2, path: "{{ instance.data[0] }}/interpreter.json", mode: "0600", on_change: nothing, first_start_only: true }

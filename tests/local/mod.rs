@@ -53,6 +53,8 @@ pub const TESTS: &[(&str, fn())] = named_tests![
     upgrade::earlier_defaults_are_kept_and_then_upgraded_under_load,
     upgrade::kraft_reaches_the_newest_line_under_load,
     upgrade::kraft_goes_through_each_line,
+    upgrade::a_single_namenode_is_upgraded_and_goes_back,
+    upgrade::hdfs_and_hbase_keep_their_data_through_an_upgrade,
     upstream_archives::kafka_zookeeper_cassandra_and_zeppelin_start_from_archives,
     upstream_archives::hdfs_and_hbase_start_from_archives,
     upstream_archives::flink_runs_a_job_from_archives,

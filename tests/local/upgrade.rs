@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::support::cli::{Cli, path_str, run_with_timeout};
+use crate::support::golden::project_path;
 use crate::support::harness::report_progress;
 use crate::support::load::Load;
 
@@ -136,5 +137,85 @@ pub fn kraft_goes_through_each_line() {
         upgrade(&cli, &format!("kafka {version} --accept-unavailable"));
         assert_kafka_runs(&cli, "kafka-node", version);
         upgrade(&cli, "kafka --finalize");
+    }
+}
+
+/// Returns the format of the files of a host's NameNode, and whether it has an image to roll back to.
+fn read_namenode_format(cli: &Cli, host: &str) -> (String, bool) {
+    let folder = format!("local/tried/{host}/var/lib/hdfs");
+    let script = format!("cd {folder}/namenode/current && grep layoutVersion VERSION && ls");
+    let output = run_with_timeout(&mut cli.shell(&script), 10).assert_success();
+    let layout = output.stdout.lines().next().unwrap().to_owned();
+    (layout, output.stdout.contains("fsimage_rollback"))
+}
+
+pub fn a_single_namenode_is_upgraded_and_goes_back() {
+    let cli = Cli::new();
+    let _cluster = deploy_and_take_over(
+        &cli,
+        "  hdfs: { version: 3.3.6, namenodes: [n1], datanodes: [n1], heap: 128M, jvm: *quick }\n",
+    );
+    run_tool(&cli, "echo before | hdfs dfs -put - /1");
+
+    upgrade(&cli, "hdfs 3.4.3");
+    assert_eq!(
+        read_namenode_format(&cli, "n1"),
+        ("layoutVersion=-66".into(), true)
+    );
+    run_tool(&cli, "echo between | hdfs dfs -put - /2");
+
+    upgrade(&cli, "hdfs 3.3.6");
+    assert_eq!(
+        read_namenode_format(&cli, "n1"),
+        ("layoutVersion=-66".into(), false)
+    );
+
+    upgrade(&cli, "hdfs 3.4.3");
+    upgrade(&cli, "hdfs --finalize");
+    assert_eq!(
+        read_namenode_format(&cli, "n1"),
+        ("layoutVersion=-67".into(), false)
+    );
+    assert_eq!(run_tool(&cli, "hdfs dfs -cat /1 /2"), "before\nbetween\n");
+}
+
+/// Runs the lab's client of HBase with these arguments; it fails if a row is missing.
+fn run_hbase_client(cli: &Cli, arguments: &str) {
+    let source = project_path("tests/lab/hadoop/Rows.java");
+    let script = format!(
+        "export SDTD_INSTANCE=x; . local/tried/n1/etc/hbase/tools/run.sh
+         run org.eclipse.jdt.internal.compiler.batch.Main -11 -proc:none -nowarn -d \"$DATA/tools\" '{}'
+         run Rows {arguments}",
+        source.display()
+    );
+    run_with_timeout(&mut cli.shell(&script), 300).assert_success();
+}
+
+pub fn hdfs_and_hbase_keep_their_data_through_an_upgrade() {
+    let cli = Cli::new();
+    let _cluster = deploy_and_take_over(
+        &cli,
+        "  zookeeper: { version: 3.8.4, servers: 1, heap: 64M, jvm: *quick }\n  \
+         hdfs: { version: 3.3.6, namenodes: [n1, n2], journalnodes: 3, datanodes: [n1, n2], heap: 128M, jvm: *quick,\n    \
+         config: { dfs.ha.tail-edits.period: 2s } }\n  \
+         hbase: { version: 2.5.10, masters: [n1], regionservers: [n1, n2], heap: 256M, jvm: *quick }\n",
+    );
+    run_hbase_client(&cli, "put 0 200");
+
+    for arguments in [
+        "hbase 2.5.13",
+        "hbase 2.6.4",
+        "hdfs 3.4.3",
+        "hdfs --finalize",
+    ] {
+        upgrade(&cli, arguments);
+    }
+
+    run_hbase_client(&cli, "check 0 200");
+    for host in ["n1", "n2"] {
+        assert_eq!(
+            read_namenode_format(&cli, host),
+            ("layoutVersion=-67".into(), false)
+        );
     }
 }

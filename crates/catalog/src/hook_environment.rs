@@ -55,6 +55,8 @@ hook_variables! {
     HOME = "SDTD_HOME", set: "if the service has a package";
     /// The port with this name, in upper case and with `_` for `-`: `SDTD_PORT_CLIENT` is the port `client`.
     PORT = "SDTD_PORT_<NAME>", set: "for each port of the instance";
+    /// The version to which the service can still go back.
+    UPGRADED_FROM = "SDTD_UPGRADED_FROM", set: "only while an upgrade is not finalized";
     /// The security phase: `plain`, `open`, `moved` or `closed`.
     SECURITY = "SDTD_SECURITY", set: "only for `after_phase`";
     /// The security phase before.

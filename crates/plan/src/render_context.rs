@@ -188,6 +188,9 @@ impl<'a> RenderContext<'a> {
         if let Some(home) = self.homes.get(&package) {
             env.insert(hook_environment::HOME.to_owned(), home.clone());
         }
+        if let Some(earlier) = self.unfinalized.get(&id.service) {
+            env.insert(hook_environment::UPGRADED_FROM.to_owned(), earlier.clone());
+        }
         env
     }
 

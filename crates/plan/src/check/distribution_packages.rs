@@ -90,7 +90,8 @@ fn suggest_other_release(
     (available != wanted && !releases.contains(release)).then(|| {
         format!(
             "{release} has {service} {available}, not {wanted}, and all hosts of a service need the same version: \
-             place it on hosts with {}, or write `version: {available}` if it has not been deployed yet",
+             place it only on hosts with {}; or, if it has not been deployed yet, \
+             only on hosts with {release}, with `version: {available}`",
             releases.join(" or ")
         )
     })
