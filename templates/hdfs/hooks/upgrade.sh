@@ -8,13 +8,23 @@
 dfsadmin() { sh "$SDTD_CONFIG/client/run.sh" hdfs dfsadmin "$@" 2>&1; }
 has_rollback_image() { ls "${SDTD_DATA%%:*}"/current/fsimage_rollback_* >/dev/null 2>&1; }
 
-# Prints the version of the NameNode at this address; nothing if it does not answer.
-version_at() {
+# Prints a text attribute of the NameNode at an address; nothing if it does not answer.
+attribute_at() { # ADDRESS BEAN::ATTRIBUTE
     perl -MIO::Socket::INET -e '
         alarm 20;
         my $socket = IO::Socket::INET->new($ARGV[0]) or exit;
-        print $socket "GET /jmx?get=Hadoop:service=NameNode,name=NameNodeInfo::SoftwareVersion HTTP/1.0\r\n\r\n";
-        /"SoftwareVersion" : "([\d.]+)/ and print $1 while <$socket>' "$1:$SDTD_PORT_NAMES_HTTP"
+        my $name = $ARGV[1] =~ s/.*:://r;
+        print $socket "GET /jmx?get=Hadoop:service=NameNode,name=$ARGV[1] HTTP/1.0\r\n\r\n";
+        /"$name" : "([\w.]+)/ and print $1 while <$socket>' "$1:$SDTD_PORT_NAMES_HTTP" "$2"
+}
+
+# A NameNode refuses writes until 30 s after the DataNodes have reported. With a single one, the verification would
+# fail by that. The wait is limited, since DataNodes that are down may only be started by a later step.
+wait_until_writable() {
+    deadline=$(($(date +%s) + 75))
+    until [ "$(attribute_at "$SDTD_ADDRESS" FSNamesystemState::FSState)" = Operational ] || [ "$(date +%s)" -ge "$deadline" ]; do
+        sleep 1
+    done
 }
 
 begin_upgrade() {
@@ -39,7 +49,7 @@ end_upgrade() {
     has_rollback_image || return 0
     wanted=${SDTD_HOME##*/hdfs-}
     for address in $SDTD_ADDRESS $SDTD_PEERS; do
-        until version=$(version_at "$address") && [ -n "$version" ]; do sleep 2; done
+        until version=$(attribute_at "$address" NameNodeInfo::SoftwareVersion) && [ -n "$version" ]; do sleep 2; done
         [ "$version" = "${wanted%%-*}" ] || return 0
     done
 
@@ -56,4 +66,5 @@ fail() {
     exit 1
 }
 
+[ -n "$SDTD_PEERS" ] || wait_until_writable
 if [ -n "$SDTD_UPGRADED_FROM" ]; then begin_upgrade; else end_upgrade; fi
