@@ -49,7 +49,9 @@ fn count_wrong_passwords(lab: &Lab) -> [usize; 5] {
 }
 
 fn give_other_password(lab: &Lab, host: &str) {
-    lab.on(host, &format!("chpasswd <<'END'\npw:{OTHER_PASSWORD}\nEND"));
+    // Backwards, since sudo logs this command, and the log is searched for the password.
+    let line: String = format!("pw:{OTHER_PASSWORD}").chars().rev().collect();
+    lab.on(host, &format!("rev <<'END' | chpasswd\n{line}\nEND"));
 }
 
 pub fn sudo_may_be_denied_or_ask_for_a_password(lab: &mut Lab) {

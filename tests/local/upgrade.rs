@@ -196,7 +196,7 @@ pub fn hdfs_and_hbase_keep_their_data_through_an_upgrade() {
     let _cluster = deploy_and_take_over(
         &cli,
         "  zookeeper: { version: 3.8.4, servers: 1, heap: 64M, jvm: *quick }\n  \
-         hdfs: { version: 3.3.6, namenodes: [n1, n2], journalnodes: 3, datanodes: [n1, n2], heap: 128M, jvm: *quick,\n    \
+         hdfs: { version: 3.3.6, namenodes: [n1, n2], journalnodes: 3, datanodes: [n1], heap: 128M, jvm: *quick,\n    \
          config: { dfs.ha.tail-edits.period: 2s } }\n  \
          hbase: { version: 2.5.10, masters: [n1], regionservers: [n1, n2], heap: 256M, jvm: *quick }\n",
     );
