@@ -165,7 +165,9 @@ fn allowed_names<'a>(
                 .and_then(|config| check.folder.text_file(&config.known_keys));
             (
                 "known key of `config`",
-                known_keys.unwrap_or_default().lines().collect(),
+                sdtd_catalog::descriptor::parse_known_keys(known_keys.unwrap_or_default())
+                    .map(|(key, _)| key)
+                    .collect(),
             )
         }
         "ProcessSpec.jvm_options_before" => {

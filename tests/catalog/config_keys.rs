@@ -2,7 +2,7 @@
 //! has every command that probes send.
 
 use sdtd_catalog::Probe;
-use sdtd_catalog::descriptor::KeyScope;
+use sdtd_catalog::descriptor::{KeyScope, parse_known_keys};
 
 use super::descriptors::{for_each_service, probes_of_role};
 
@@ -14,7 +14,7 @@ fn rules_name_only_known_keys() {
         let topic_rules = rules().filter(|rule| rule.keys_of == KeyScope::Topics);
         let topic_keys = folder.text_file("topic-config.txt").unwrap_or_default();
         for key in topic_rules.flat_map(|rule| &rule.keys) {
-            let is_known = topic_keys.lines().any(|line| line == key);
+            let is_known = parse_known_keys(topic_keys).any(|(known, _)| known == key);
             assert!(
                 is_known,
                 "{name} has a rule for `{key}`, which no topic has"
@@ -36,9 +36,8 @@ fn rules_name_only_known_keys() {
         for key in keys {
             let matches_wildcard =
                 |line: &str| line.strip_suffix('*').is_some_and(|p| key.starts_with(p));
-            let is_known = known
-                .lines()
-                .any(|line| line == key || matches_wildcard(line));
+            let is_known =
+                parse_known_keys(known).any(|(line, _)| line == key || matches_wildcard(line));
             assert!(
                 is_known,
                 "{name} has a rule for `{key}`, which {} lacks",

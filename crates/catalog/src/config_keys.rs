@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 pub struct ConfigKeys {
     /// A file in the service's folder with the known keys, one per line, such as `config.txt`. `prefix.*` stands for
-    /// all keys with that prefix. An unknown key gives a warning.
+    /// all keys with that prefix. An unknown key gives a warning. After a space, a line may have the type of the value:
+    /// `integer`, `number`, or its words in any letter case, such as `true|false`.
     pub known_keys: String,
     /// Keys that only the templates set, each with the reason; a user who sets one gets an error with it.
     #[serde(default)]
@@ -60,6 +61,14 @@ impl ReservedKey {
             Self::Word(substitute) => Some(&substitute.instead),
         }
     }
+}
+
+/// Returns the keys in the text of a file of known keys, each with its type, which may be empty.
+pub fn parse_known_keys(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let lines = text.lines().map(str::trim);
+    lines
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .map(|line| line.split_once(' ').unwrap_or((line, "")))
 }
 
 impl ConfigKeys {

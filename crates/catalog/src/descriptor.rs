@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 pub use super::backup_spec::BackupSpec;
 pub use super::client_address::ClientAddressSpec;
-pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey};
+pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey, parse_known_keys};
 pub use super::data_folder::DataFolderSpec;
 pub use super::external_state::ExternalStateSpec;
 pub use super::lifecycle::{

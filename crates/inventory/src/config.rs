@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use sdtd_catalog::TemplateRenderer;
-use sdtd_catalog::descriptor::ReservedKey;
+use sdtd_catalog::descriptor::{ReservedKey, parse_known_keys};
 use sdtd_model::error_code::ErrorCode;
 
 use super::finding::Finding;
@@ -27,8 +27,35 @@ pub(super) struct UpstreamKeys<'a> {
 impl UpstreamKeys<'_> {
     /// Returns the known keys, and patterns such as `prefix.*`; nothing if there is no list.
     fn patterns(&self) -> impl Iterator<Item = &str> {
-        let lines = self.known.unwrap_or_default().lines().map(str::trim);
-        lines.filter(|line| !line.is_empty() && !line.starts_with('#'))
+        parse_known_keys(self.known.unwrap_or_default()).map(|(pattern, _)| pattern)
+    }
+
+    /// Says what a key takes, if its type is known and the value is of another.
+    fn describe_expected_value(&self, key: &str, value: &str) -> Option<String> {
+        let mut known = parse_known_keys(self.known.unwrap_or_default());
+        let (_, value_type) = known.find(|(name, _)| *name == key)?;
+        // A list may have spaces after its commas, and some lists may be empty.
+        let value = &value.trim().replace(", ", ",");
+        match value_type {
+            "" => None,
+            // Kafka and Hadoop replace such a reference themselves.
+            _ if value.contains("${") => None,
+            lists if lists.contains(',') && value.is_empty() => None,
+            "integer" => value
+                .parse::<i64>()
+                .is_err()
+                .then(|| "a whole number without a unit".to_owned()),
+            "number" => value
+                .parse::<f64>()
+                .is_err()
+                .then(|| "a number without a unit".to_owned()),
+            words => {
+                let is_known = words
+                    .split('|')
+                    .any(|word| word.eq_ignore_ascii_case(value));
+                (!is_known).then(|| format!("one of `{}`", words.replace('|', "`, `")))
+            }
+        }
     }
 
     /// Whether a key matches the list of known keys. Without a list, every key is known.
@@ -114,11 +141,30 @@ pub(super) fn read_config(
                 Finding::warning(ErrorCode::UnknownKey, entry.key_span, cause).with_help(help),
             );
         }
-        if let Some(value) = read_config_value(reader, &entry.node, key) {
-            config.insert(key.clone(), value);
+        let Some(value) = read_config_value(reader, &entry.node, key) else {
+            continue;
+        };
+        if let Some(expected) = keys.describe_expected_value(key, &value) {
+            let cause = format!(
+                "{} takes {expected} for {}",
+                keys.owner,
+                quote_for_message(key)
+            );
+            let finding = Finding::error(ErrorCode::InvalidValue, entry.span_to_show(), cause);
+            reader.add_finding(finding.with_help(describe_unit(key)));
         }
+        config.insert(key.clone(), value);
     }
     config
+}
+
+/// Returns advice for a wrong value. Upstream keys have their unit in their name.
+fn describe_unit(key: &str) -> &'static str {
+    match key.rsplit(['.', '_']).next() {
+        Some("ms") => "write milliseconds: an hour is 3600000, and a day 86400000",
+        Some("bytes") => "write bytes: 1 MiB is 1048576, and 1 GiB 1073741824",
+        _ => "correct the value, or remove the key",
+    }
 }
 
 /// Returns a text or comma-joined list as written; `None` for a map, or if empty, multi-line or over 80 characters.
