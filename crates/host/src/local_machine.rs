@@ -11,6 +11,20 @@ use sdtd_model::dialer::{BoxedStream, Dialer};
 use super::host_error::HostError;
 use super::running_command::RunningCommand;
 
+/// The operator's variables that a local host gets. Others, such as `PGPASSWORD` or a token, would
+/// reach every service there, which they never do over SSH.
+const INHERITED_VARIABLES: [&str; 9] = [
+    "PATH",
+    "HOME",
+    "USER",
+    "LANG",
+    "TZ",
+    "TMPDIR",
+    "http_proxy",
+    "https_proxy",
+    "no_proxy",
+];
+
 /// The machine that runs sdtd, used as a host: runs commands and opens local ports.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct LocalMachine;
@@ -21,8 +35,13 @@ impl LocalMachine {
     /// # Errors
     /// When there is no `sh`.
     pub fn spawn_command(self, command: &str) -> Result<RunningCommand, HostError> {
+        let inherited = INHERITED_VARIABLES
+            .iter()
+            .filter_map(|name| Some((name, std::env::var_os(name)?)));
         let mut child = Command::new("/bin/sh")
             .args(["-c", command])
+            .env_clear()
+            .envs(inherited)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
