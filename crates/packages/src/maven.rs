@@ -21,6 +21,10 @@ use super::{PackageError, PackageProgress, ProgressListener, archive_writer};
 /// Maven's goal, with its full name: on a dead network, Maven searches long for a short one.
 const GOAL: &str = "org.apache.maven.plugins:maven-dependency-plugin:copy";
 
+/// The same goal in the last version that reads no POMs. Later ones, as Maven 3.9 chooses them,
+/// fail if a mirror has a jar, but not the parent of its POM.
+const GOAL_WITHOUT_POMS: &str = "org.apache.maven.plugins:maven-dependency-plugin:2.8:copy";
+
 /// How long Maven may write nothing: as long as a big jar may take on a slow line.
 const SILENCE: Duration = Duration::from_secs(300);
 
@@ -61,7 +65,17 @@ impl MavenClient {
         let jars = work.join("jars");
         let pom = work.join("pom.xml");
         fs::write(&pom, render_pom(lock, &jars)).map_err(PackageError::io(&pom))?;
-        self.run_maven(lock, work, progress).await?;
+        let lacks_pom = |failure: &MavenFailure| {
+            !failure.network && failure.error.to_string().contains("artifact descriptor")
+        };
+        match self.run_maven(GOAL, lock, work, progress).await {
+            Err(failure) if lacks_pom(&failure) => {
+                self.run_maven(GOAL_WITHOUT_POMS, lock, work, progress)
+                    .await?;
+            }
+            result => result?,
+        }
+
         let (lock, into, out) = (lock.clone(), PathBuf::from(into), work.join("package"));
         let packed = super::cache_files::run_blocking(move || {
             let tree = check_jars(&lock, &jars, &into)?;
@@ -73,6 +87,7 @@ impl MavenClient {
     /// Runs Maven on the `pom.xml` that is in `work` already, and reports its progress through the jars of `lock`.
     async fn run_maven(
         &self,
+        goal: &str,
         lock: &JarLockFile,
         work: &Path,
         progress: ProgressListener<'_>,
@@ -85,7 +100,7 @@ impl MavenClient {
                 "-Daether.connector.connectTimeout=5000",
             ])
             // Maven 3.8 waits for a connection as long as the longer of the two says.
-            .args(["-Daether.connector.requestTimeout=10000", GOAL])
+            .args(["-Daether.connector.requestTimeout=10000", goal])
             // A jar that was missing yesterday may be there today; offline, what is here is used.
             .arg(if self.offline { "-o" } else { "-U" })
             .current_dir(work)
