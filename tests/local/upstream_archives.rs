@@ -27,7 +27,9 @@ fn deploy_from_archives<'a>(
     inventory: &str,
 ) -> DestroyOnDrop<'a> {
     write_inventory(cli, locked);
-    run_with_timeout(&mut cli.sdtd(&["bundle", "--out", "locked.tar"]), 1800).assert_success();
+    // The version of Python says for which release of Debian it packs.
+    let bundle = "sdtd bundle --out locked.tar --python $(/usr/bin/python3 -V | grep -o '3\\.[0-9]*' | head -n 1)";
+    run_with_timeout(&mut cli.shell(bundle), 1800).assert_success();
 
     let mut script = Command::new("bash");
     script
@@ -72,7 +74,7 @@ const KAFKA: &str = "  kafka: { brokers: 1, heap: 256M }\n";
 pub fn kafka_zookeeper_cassandra_and_zeppelin_start_from_archives() {
     let services = format!(
         "{ZOOKEEPER}{KAFKA}  cassandra: {{ servers: 1, heap: 512M }}\n  \
-         zeppelin: {{ servers: 1, heap: 256M, ports: {{ web: 8090 }} }}\n"
+         zeppelin: {{ servers: 1, heap: 256M, ports: {{ http: 8090 }} }}\n"
     );
     let cli = Cli::new();
     let _cluster = deploy_from_archives(&cli, &services, &[], &services);
