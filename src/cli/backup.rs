@@ -1,17 +1,22 @@
-//! `sdtd backup`: saves the data of the cluster's stores in a folder, or lists the backups there.
+//! `sdtd backup`: saves the data of the cluster's stores in a folder, or lists or rehearses the backups there.
 
 use clap::Args;
 use serde_json::json;
 
-use sdtd_backup::{BackupFolder, BackupLocation, BackupOptions, StoredBackup, create_backup};
-use sdtd_model::error::CommandFailure;
-use sdtd_model::event::{RunSummary, SCHEMA};
+use sdtd_backup::{
+    BackupFolder, BackupLocation, BackupOptions, Manifest, PreparedRestore, StoredBackup,
+    create_backup,
+};
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
+use sdtd_plan::unfinished_restores::find_unfinished_restores;
 use sdtd_traffic::quantities::format_local_time;
 
-use crate::report::{format_bytes, standard_output};
+use crate::report::{count_noun, format_bytes, standard_output};
 
-use super::live_cluster::{begin_silent_run, create_deployed_prober};
+use super::live_cluster::{begin_silent_run, create_store_prober};
+use super::questions::usage_error;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
@@ -21,23 +26,27 @@ pub struct BackupArgs {
     #[command(flatten)]
     inventory: InventoryArg,
     /// The folder in which the backup gets a folder of its own: on this machine, or on a host of the inventory.
-    #[arg(long, value_name = "[HOST:]DIR", required_unless_present = "list")]
+    #[arg(long, value_name = "[HOST:]DIR", required_unless_present_any = ["list", "verify"])]
     to: Option<BackupLocation>,
     /// Afterwards delete all but the newest N backups of this cluster there.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    #[arg(long, value_name = "N", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
     /// Only the data of this service (may be repeated).
     #[arg(long, value_name = "SERVICE")]
     only: Vec<ServiceName>,
+    /// Rehearse the restore, beside the live data: of the new backup, or without --to of this backup or the newest in this folder.
+    #[arg(long, value_name = "[HOST:]DIR", num_args = 0..=1)]
+    verify: Option<Option<BackupLocation>>,
     /// List the backups in this folder instead.
-    #[arg(long, value_name = "[HOST:]DIR", conflicts_with_all = ["to", "keep", "only"])]
+    #[arg(long, value_name = "[HOST:]DIR", conflicts_with_all = ["to", "keep", "only", "verify"])]
     list: Option<BackupLocation>,
 }
 
-/// Runs `sdtd backup`: writes a backup while the cluster runs, also if hosts are down; or lists backups.
+/// Runs `sdtd backup`: writes a backup while the cluster runs, also if hosts are down; or lists or
+/// rehearses backups.
 ///
 /// # Errors
-/// As the exit codes tell.
+/// When the folder or a store fails, a rehearsal fails, or another run holds the cluster's lock.
 pub(crate) async fn run_backup_command(
     global: &GlobalArgs,
     args: &BackupArgs,
@@ -49,50 +58,145 @@ pub(crate) async fn run_backup_command(
         run.close().await;
         return listed;
     }
-    let Some(location) = &args.to else {
-        return Ok(());
+    let location = match (&args.to, args.verify.as_ref().and_then(Option::as_ref)) {
+        (Some(location), None) | (None, Some(location)) => location,
+        _ => {
+            let help =
+                "write `--to DIR --verify` for a new backup, or `--verify DIR` for one that exists";
+            return Err(usage_error("`--verify` needs exactly one folder", help));
+        }
     };
     let options = BackupOptions {
         only: args.only.iter().cloned().collect(),
         keep: args.keep,
+        rehearses: args.verify.is_some(),
     };
+
     let mut run = setup::begin_run(global, opened, "backup", UnreachablePolicy::OutOfReach).await?;
-    let backup = match back_up_cluster(global, &mut run, location, &options).await {
-        Ok(backup) => backup,
-        Err(failure) => {
-            let headline = "no backup was made";
-            return Err(run.end_with_failure(Some(failure), headline).await);
+    let (done, failed_headline) = if args.to.is_some() {
+        let done = Box::pin(back_up_cluster(global, &mut run, location, &options)).await;
+        let done = done.map(|(backup, failures)| (describe_backup(&backup, location), failures));
+        (done, "no backup was made")
+    } else {
+        let done = Box::pin(rehearse_backup(global, &mut run, location, &options)).await;
+        (done, "the backup was not rehearsed")
+    };
+
+    match done {
+        Err(failure) => Err(run.end_with_failure(Some(failure), failed_headline).await),
+        Ok((headline, problems)) if problems.is_empty() => {
+            run.finish_with_summary(RunSummary {
+                headline,
+                ..RunSummary::default()
+            })
+            .await;
+            Ok(())
         }
-    };
-    let size = format_bytes(backup.manifest.size());
-    let summary = RunSummary {
-        headline: format!("backed up {size} as {} in {location}", backup.name),
-        ..RunSummary::default()
-    };
-    run.finish_with_summary(summary).await;
-    Ok(())
+        Ok((headline, problems)) => {
+            let failure = CommandFailure {
+                kind: FailureKind::Failed,
+                problems,
+            };
+            Err(run.end_with_failure(Some(failure), &headline).await)
+        }
+    }
 }
 
-/// Saves the stores' data as a new backup in `location`, using the reachable hosts; fails while another run is active.
-/// It holds no lock itself.
+/// Saves the stores' data as a new backup in `location`, using the reachable hosts. Also returns why
+/// it lacks what it should have had.
 ///
 /// # Errors
-/// When another run holds the cluster's lock, or a store or the folder fails.
+/// When another run holds the cluster's lock, or the folder or all stores fail.
 pub(super) async fn back_up_cluster(
     global: &GlobalArgs,
     run: &mut CommandRun,
     location: &BackupLocation,
     options: &BackupOptions,
-) -> Result<StoredBackup, CommandFailure> {
+) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
     let (facts, _) = run.session.fetch_facts_within_reach().await?;
     let destination = BackupFolder::open(&run.session, location)?;
-    // Holding the lock would keep repairs waiting, and silence the alerts.
-    run.acquire_lock(global).await?.release().await;
-    let prober = create_deployed_prober(run, &facts);
-    Box::pin(create_backup(&run.session, &prober, &destination, options)).await
+    let prober = create_store_prober(run, &facts);
+    let unfinished = find_unfinished_restores(run.session.plan_input(&facts));
+    let backing_up = Box::pin(create_backup(
+        &run.session,
+        &prober,
+        &destination,
+        options,
+        &unfinished,
+    ));
+
+    // The lock keeps repairs waiting, and silences the alerts. Only a rehearsal needs it, since it
+    // uses the names under which a restore stages its data.
+    let lock = run.acquire_lock(global).await?;
+    if !options.rehearses {
+        lock.release().await;
+        return backing_up.await;
+    }
+    let done = backing_up.await;
+    lock.release().await;
+    done
 }
 
-/// Prints the complete backups in a folder, oldest first: as a table, or with their manifests as JSON.
+/// Rehearses a backup that exists. Returns the headline, and the problems of the stores that fail.
+async fn rehearse_backup(
+    global: &GlobalArgs,
+    run: &mut CommandRun,
+    location: &BackupLocation,
+    options: &BackupOptions,
+) -> Result<(String, Vec<Problem>), CommandFailure> {
+    let (facts, _) = run.session.fetch_facts_within_reach().await?;
+    let source = BackupFolder::open(&run.session, location)?;
+    let prober = create_store_prober(run, &facts);
+    let restore = PreparedRestore::prepare(&run.session, prober, &source, &options.only).await?;
+
+    let lock = run.acquire_lock(global).await?;
+    let failed = restore.rehearse().await;
+    lock.release().await;
+
+    let problems: Vec<Problem> = failed?.into_iter().map(|(_, problem)| problem).collect();
+    let backup = &restore.folder.location;
+    let headline = match problems.is_empty() {
+        true => format!(
+            "{backup} can be restored{}",
+            describe_gaps(&restore.manifest)
+        ),
+        false => format!("{backup} can't be restored completely; the live data were not touched"),
+    };
+    Ok((headline, problems))
+}
+
+fn describe_backup(backup: &StoredBackup, location: &BackupLocation) -> String {
+    let manifest = &backup.manifest;
+    let done = if manifest.is_rehearsed {
+        "backed up and rehearsed"
+    } else {
+        "backed up"
+    };
+    let size = format_bytes(manifest.size());
+    format!(
+        "{done} {size} as {} in {location}{}",
+        backup.name,
+        describe_gaps(manifest)
+    )
+}
+
+/// Returns the end of a sentence about a backup that says what it lacks; empty if it lacks nothing.
+pub(super) fn describe_gaps(manifest: &Manifest) -> String {
+    let failed = Vec::from_iter(
+        manifest
+            .failed_services()
+            .iter()
+            .map(|service| service.as_str()),
+    )
+    .join(", ");
+    match manifest.gaps.len() {
+        0 => String::new(),
+        gaps if failed.is_empty() => format!(", with {}", count_noun(gaps, "named gap")),
+        _ => format!(", but it is incomplete: {failed}"),
+    }
+}
+
+/// Prints the backups in a folder, oldest first: as a table, or with their manifests as JSON.
 async fn print_backups(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -119,11 +223,21 @@ async fn print_backups(
 /// Returns the name, local time, size and stores of a backup.
 fn backup_row(backup: &StoredBackup) -> Vec<String> {
     let manifest = &backup.manifest;
-    let stores = manifest.stores.iter().map(|dump| dump.service.as_str());
+    let mut stores = Vec::from_iter(manifest.stores.iter().map(|dump| dump.service.as_str()));
+    stores.dedup();
+    let rehearsed = if manifest.is_rehearsed {
+        "; rehearsed"
+    } else {
+        ""
+    };
     vec![
         backup.name.clone(),
         format_local_time(manifest.time.cast_signed().saturating_mul(1000)),
         format_bytes(manifest.size()),
-        Vec::from_iter(stores).join(", "),
+        format!(
+            "{}{rehearsed}{}",
+            stores.join(", "),
+            describe_gaps(manifest)
+        ),
     ]
 }

@@ -1,6 +1,6 @@
 //! The backups that `sdtd watch` makes.
 //!
-//! 1. A backup is due when the folder's newest one of the whole cluster is older than the interval, whoever made it.
+//! 1. A backup is due when the folder's newest complete one of the whole cluster is older than the interval, whoever made it.
 //! 2. A failure is kept in a file, from which the checks raise the alert, until the folder has a recent backup.
 //! 3. A failed backup is tried again after 30 minutes, or after the interval if that is shorter.
 
@@ -19,7 +19,7 @@ use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
 
 use crate::report::{format_bytes, standard_output};
 
-use super::backup::back_up_cluster;
+use super::backup::{back_up_cluster, describe_gaps};
 use super::live_cluster::begin_silent_run;
 use super::setup::{self, CommandRun, OpenedInventory};
 use super::{GlobalArgs, InventoryArg, print_text};
@@ -39,6 +39,9 @@ pub struct BackupSchedule {
     /// How many backups are kept.
     #[arg(long, value_name = "N", default_value_t = 7, value_parser = clap::value_parser!(u32).range(1..), requires = "backup_to")]
     backup_keep: u32,
+    /// Rehearse the restore of each backup, as `sdtd backup --verify` does.
+    #[arg(long, requires = "backup_to")]
+    backup_verify: bool,
 }
 
 impl BackupSchedule {
@@ -109,6 +112,8 @@ impl BackupSchedule {
         Ok(backups.iter().map(|backup| &backup.manifest).any(|saved| {
             saved.cluster == run.session.cluster.name
                 && saved.only.is_empty()
+                && saved.failed_services().is_empty()
+                && (saved.is_rehearsed || !self.backup_verify)
                 && now.abs_diff(saved.time) < recent
         }))
     }
@@ -122,19 +127,30 @@ impl BackupSchedule {
     ) -> Result<(), CommandFailure> {
         let options = BackupOptions {
             keep: Some(self.backup_keep),
+            rehearses: self.backup_verify,
             ..BackupOptions::default()
         };
         if global.json {
             // The run would print its warnings as text.
             run.session = run.session.without_events();
         }
-        let backup = back_up_cluster(global, run, location, &options).await?;
+        let (backup, problems) = back_up_cluster(global, run, location, &options).await?;
+        if !problems.is_empty() {
+            return Err(CommandFailure {
+                kind: FailureKind::Failed,
+                problems,
+            });
+        }
         if global.quiet || global.json {
             return Ok(());
         }
         let (time, size) = (format_local_time(now_ms()), backup.manifest.size());
         let size = format_bytes(size);
-        print_text(&format!("{time}  backed up {size} as {}", backup.name))
+        print_text(&format!(
+            "{time}  backed up {size} as {}{}",
+            backup.name,
+            describe_gaps(&backup.manifest)
+        ))
     }
 }
 

@@ -52,8 +52,8 @@ pub struct DeployArgs {
     /// tell that the other instances lack some of them.
     #[arg(long, alias = "anew", value_name = "INSTANCE")]
     reinitialize: Vec<InstanceId>,
-    /// Delete the data of a service that is no longer in the inventory (may be repeated). Without
-    /// this, a removed service keeps its data.
+    /// Delete the data of a service or an app that is no longer in the inventory, or that leaves a
+    /// host on which it has data of its own (may be repeated). Without this, such data are never deleted.
     #[arg(long, value_name = "SERVICE")]
     delete_data: Vec<ServiceName>,
     /// Compare every file of the installed packages with the original, and send damaged packages again.
@@ -257,16 +257,24 @@ pub(crate) async fn confirm_and_apply_plan(
         }
         _ => None,
     };
-    lock.release().await;
     if !applied.is_complete() {
+        lock.release().await;
         return Err(fail_run(run, applied, skipped, rollback).await);
     }
+
+    // Still under the lock: a run that waits for it would change what is being verified.
+    let verified = match follow_up.requires_verification() {
+        true => Some(verify_despite_skipped_hosts(&run, &view, follow_up, &skipped).await),
+        false => None,
+    };
+    lock.release().await;
+
     let mut summary = RunSummary {
         hosts: host_summaries(&applied),
         ..RunSummary::default()
     };
-    if follow_up.requires_verification() {
-        match verify_despite_skipped_hosts(&run, &view, follow_up, &skipped).await {
+    if let Some(verified) = verified {
+        match verified {
             Ok(Some(instances)) => summary.instances = instances,
             Ok(None) => {
                 "changed, but not verified".clone_into(&mut summary.headline);
@@ -522,7 +530,15 @@ async fn verify_despite_skipped_hosts(
     follow_up: FollowUpAction,
     skipped: &SkippedHosts,
 ) -> Result<Option<Vec<InstanceSummary>>, (CommandFailure, &'static str)> {
-    match verify_result(run, view, follow_up).await {
+    let verified = tokio::select! {
+        verified = verify_result(run, view, follow_up) => verified,
+        () = run.session.stop.wait_until_requested() => {
+            let problem = Problem::new(ErrorCode::Interrupted, "the verification was interrupted");
+            let failure = CommandFailure::new(FailureKind::Interrupted, problem.with_help("run `sdtd verify`"));
+            Err((failure, "deployed, but not verified"))
+        }
+    };
+    match verified {
         Ok(instances) => {
             run.verification_state().clear_pending();
             Ok(Some(instances))

@@ -70,7 +70,13 @@ struct OutputLine {
 }
 
 /// The result of a script: the name for its output, its host, and its exit code (`None` if killed) or the host's error.
-type ScriptResult = (String, HostName, Result<Option<i32>, HostError>);
+type ScriptResult = (String, HostName, Result<ScriptEnd, HostError>);
+
+enum ScriptEnd {
+    Exited(i32),
+    TimedOut,
+    Killed,
+}
 
 /// A script for a host, with a name for its output, a time limit and a filter for its lines.
 struct ScriptJob {
@@ -241,9 +247,16 @@ async fn run_scripts(
                     None => send_line(&sender, &who, line),
                 }
             };
+            let began = tokio::time::Instant::now();
             let ended = remote
                 .run_script(&job.script, job.within, &mut handle_line)
                 .await;
+            // A command can also end with the exit code of `timeout` by itself.
+            let ended = ended.map(|code| match code {
+                Some(124) if began.elapsed() >= job.within => ScriptEnd::TimedOut,
+                Some(code) => ScriptEnd::Exited(code),
+                None => ScriptEnd::Killed,
+            });
             last.iter().for_each(|line| send_line(&sender, &who, line));
             Some((job.who, job.host, ended))
         });
@@ -310,13 +323,15 @@ async fn finish_run(
     let mut failed = Vec::new();
     for (who, host, result) in ended {
         match result {
-            Ok(Some(0)) => {}
+            Ok(ScriptEnd::Exited(0)) => {}
             Ok(code) => failed.push(Problem::new(
                 ErrorCode::HostCommandFailed,
                 match code {
-                    Some(124) => format!("{who}: the command took too long"),
-                    Some(code) => format!("{who}: the command ended with exit code {code}"),
-                    None => format!("{who}: the command was killed"),
+                    ScriptEnd::TimedOut => format!("{who}: the command took too long"),
+                    ScriptEnd::Exited(code) => {
+                        format!("{who}: the command ended with exit code {code}")
+                    }
+                    ScriptEnd::Killed => format!("{who}: the command was killed"),
                 },
             )),
             Err(error) => unreachable.push((host, error)),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::json;
 
-use sdtd_driver::messaging::{LogPosition, TopicPartition};
+use sdtd_driver::messaging::{LogPosition, OffsetMetadata, TopicPartition};
 use sdtd_inventory::nearest::suggest_names;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
@@ -211,7 +211,7 @@ impl GroupsContext<'_> {
             .collect();
         self.service
             .client
-            .reset_group(name, &offsets)
+            .reset_group(name, &offsets, &OffsetMetadata::new())
             .await
             .map_err(add_race_help)?;
         self.print_unless_json(&format!(

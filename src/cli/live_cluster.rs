@@ -9,6 +9,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
 use sdtd_monitor::Collector;
+use sdtd_plan_model::ClusterView;
 use sdtd_run::session::Facts;
 use sdtd_run::verify::Prober;
 
@@ -84,6 +85,13 @@ pub fn create_deployed_prober(run: &CommandRun, facts: &Facts) -> Prober {
         run.session.planned_placement(facts).joining,
     );
     view.members.retain(|member| !joining.contains(&member.id));
+    run.session.create_prober(view)
+}
+
+/// Creates a prober for the instances that have the cluster's data: also those that the inventory no longer places.
+pub fn create_store_prober(run: &CommandRun, facts: &Facts) -> Prober {
+    let mut view = ClusterView::clone(&create_deployed_prober(run, facts).view);
+    view.members.append(&mut view.leaving);
     run.session.create_prober(view)
 }
 

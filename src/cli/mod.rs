@@ -50,6 +50,7 @@ mod start_stop;
 mod status;
 mod sudo_prompt;
 mod support;
+mod termination;
 mod top;
 mod topic_lookup;
 mod topics;

@@ -48,7 +48,7 @@ pub struct PlanArgs {
         conflicts_with = "offline"
     )]
     reinitialize: Vec<InstanceId>,
-    /// Delete the data of a service that is no longer in the inventory (may be repeated).
+    /// Delete the data of a service or an app that leaves the inventory or a host (may be repeated).
     #[arg(long, value_name = "SERVICE", conflicts_with = "offline")]
     delete_data: Vec<ServiceName>,
     /// Compare every file of the installed packages with the original.

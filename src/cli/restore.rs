@@ -2,19 +2,25 @@
 
 use clap::Args;
 
-use sdtd_backup::{BackupFolder, BackupLocation, PreparedRestore, StoreClients, describe_counts};
+use sdtd_backup::{
+    BackupFolder, BackupLocation, PreparedRestore, RestoreOptions, RestoreReport, StoreClients,
+    StoreState, describe_counts,
+};
 use sdtd_host::lock::ClusterLock;
-use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{EventKind, Problem, RunSummary};
+use sdtd_model::StopSignal;
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event::{EventKind, RunSummary};
 use sdtd_model::id::ServiceName;
+use sdtd_plan::unfinished_restores::{UnfinishedRestores, find_unfinished_restores};
 use sdtd_plan_model::job_model::JobStart;
 use sdtd_traffic::quantities::format_local_time;
 
 use super::deploy::{ask_to_continue, confirm_by_name};
-use super::live_cluster::create_deployed_prober;
+use super::live_cluster::create_store_prober;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
+
+const UNCHANGED: &str = "nothing was changed";
 
 /// Arguments of `sdtd restore`: the inventory, the backup, the stores, and whether to replace data and start clients.
 #[derive(Debug, Args)]
@@ -27,7 +33,7 @@ pub struct RestoreArgs {
     /// Only the data of this service (may be repeated).
     #[arg(long, value_name = "SERVICE")]
     only: Vec<ServiceName>,
-    /// Restore into stores that have data: their databases, topics and folders that the backup has too are deleted.
+    /// Restore into stores that have data: their databases, topics and folders that the backup has too are replaced.
     #[arg(long)]
     replace: bool,
     /// Leave the apps, services and jobs that use the stores stopped, to look at the data first.
@@ -35,28 +41,37 @@ pub struct RestoreArgs {
     no_start: bool,
 }
 
-/// Runs `sdtd restore`: checks the backup, asks the user, restores it under the lock, and compares all counts.
+/// A restore to which the user has agreed.
+struct ConfirmedRestore {
+    restore: PreparedRestore,
+    clients: StoreClients,
+    unfinished: UnfinishedRestores,
+    /// The topics with messages that are older than their retention.
+    expiring: Vec<String>,
+}
+
+/// Runs `sdtd restore`: checks the backup, asks the user, and restores it under the lock.
 ///
 /// # Errors
-/// As the exit codes tell.
+/// When the backup is damaged or refused, stores have data and `--replace` is missing, a store
+/// fails, or its data differ from the backup afterwards.
 pub(crate) async fn run_restore_command(
     global: &GlobalArgs,
     args: &RestoreArgs,
 ) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let mut run = setup::begin_run(global, opened, "restore", UnreachablePolicy::Fatal).await?;
-    let (restore, clients, lock) = match Box::pin(confirm_and_lock(global, args, &mut run)).await {
+    let (confirmed, lock) = match Box::pin(confirm_and_lock(global, args, &mut run)).await {
         Ok(confirmed) => confirmed,
-        Err(failure) => {
-            let headline = "nothing was changed";
-            return Err(run.end_with_failure(Some(failure), headline).await);
-        }
+        Err(failure) => return Err(run.end_with_failure(Some(failure), UNCHANGED).await),
     };
-    let (mut result, mut summary) = Box::pin(apply_restore(args, &run, restore, &clients)).await;
+
+    let (mut result, mut summary) = Box::pin(apply_restore(args, &run, confirmed)).await;
     if let Some(problem) = lock.loss_reason() {
         run.events.emit_warning(problem);
     }
     lock.release().await;
+
     if let Err(failure) = &mut result {
         summary.exit = failure.kind.exit_code();
         summary.problems = std::mem::take(&mut failure.problems);
@@ -65,26 +80,39 @@ pub(crate) async fn run_restore_command(
     result
 }
 
-/// Prepares a restore, shows it, asks the user, and locks the cluster; also returns the stores' clients to stop.
-/// Fails if a store has data and `--replace` is not given.
+/// Prepares a restore, shows it, asks the user, and locks the cluster.
 async fn confirm_and_lock(
     global: &GlobalArgs,
     args: &RestoreArgs,
     run: &mut CommandRun,
-) -> Result<(PreparedRestore, StoreClients, ClusterLock), CommandFailure> {
+) -> Result<(ConfirmedRestore, ClusterLock), CommandFailure> {
     let facts = run.session.fetch_all_facts().await?;
+    let unfinished = find_unfinished_restores(run.session.plan_input(&facts));
+    for (store, restore) in &unfinished {
+        run.events.emit_warning(restore.to_note(store));
+    }
     let source = BackupFolder::open(&run.session, &args.from)?;
-    let prober = create_deployed_prober(run, &facts);
+    let prober = create_store_prober(run, &facts);
     let only = args.only.iter().cloned().collect();
     let restore = PreparedRestore::prepare(&run.session, prober, &source, &only).await?;
+
     run.events.emit_phase("plan");
-    let present = describe_present_data(args, &restore).await?;
+    let present = restore.find_present_data().await?;
+    if !present.is_empty() && !args.replace {
+        return Err(PreparedRestore::refuse_present_data(present));
+    }
+    let present: Vec<String> = present
+        .iter()
+        .map(|(name, counts)| format!("{name} has {}", describe_counts(counts)))
+        .collect();
+    let expiring = restore.warn_of_changes().await?;
     let clients = StoreClients::find(&run.session, &facts, &restore.manifest).await?;
     run.events.emit(EventKind::Planned {
         text: describe_restore(args, &restore, &clients, &present),
         steps: restore.manifest.stores.len(),
         unchanged: 0,
     });
+
     if present.is_empty() {
         ask_to_continue(global, run).await?;
     } else {
@@ -93,36 +121,13 @@ async fn confirm_and_lock(
         let consequence = "The backup will replace data that the cluster has now.";
         confirm_by_name(global, run, no_terminal_error, consequence).await?;
     }
-    let lock = run.acquire_lock(global).await?;
-    if !args.replace {
-        // Clients may have written while the question was open, or while this run waited for the lock.
-        let checked = describe_present_data(args, &restore).await;
-        if let Err(failure) = checked {
-            lock.release().await;
-            return Err(failure);
-        }
-    }
-    Ok((restore, clients, lock))
-}
-
-/// Queries the stores, and returns a line for each that has data; fails if any has, unless `--replace` is given.
-async fn describe_present_data(
-    args: &RestoreArgs,
-    restore: &PreparedRestore,
-) -> Result<Vec<String>, CommandFailure> {
-    let present = restore.find_present_data().await?.into_iter();
-    let lines: Vec<String> = present
-        .map(|(name, counts)| format!("{name} has {}", describe_counts(&counts)))
-        .collect();
-    if lines.is_empty() || args.replace {
-        return Ok(lines);
-    }
-    let problem = Problem::new(ErrorCode::StoreHasData, "the cluster has data already")
-        .with_log(lines)
-        .with_help(
-            "add `--replace` if they may be lost, such as those that apps have written since the deploy",
-        );
-    Err(CommandFailure::new(FailureKind::Refused, problem))
+    let confirmed = ConfirmedRestore {
+        restore,
+        clients,
+        unfinished,
+        expiring,
+    };
+    Ok((confirmed, run.acquire_lock(global).await?))
 }
 
 /// Returns the text that the user confirms: the backup, the data that are there now, and the steps.
@@ -142,8 +147,8 @@ fn describe_restore(
         lines.push(format!("  stop {names}"));
     }
     for dump in &manifest.stores {
-        let counts = describe_counts(&dump.counts);
-        lines.push(format!("  restore {} ({counts})", dump.service));
+        let counts = describe_counts(&dump.summary.counts);
+        lines.push(format!("  restore {} ({counts})", dump.name()));
     }
     if !names.is_empty() && !args.no_start {
         lines.push(format!("  start {names}"));
@@ -151,61 +156,118 @@ fn describe_restore(
     if !clients.jobs.is_empty() && clients.job_start == JobStart::Fresh {
         lines.push("  jobs start without their state, which is not in the backup".to_owned());
     }
-    lines.push(
-        "databases, topics and folders with the names of the backup's are deleted first".to_owned(),
-    );
     if !present.is_empty() {
+        lines.push(
+            "this deletes the data in the databases, topics and folders that the backup has too"
+                .to_owned(),
+        );
         lines.extend(present.iter().map(|line| format!("  {line}")));
     }
     lines.join("\n") + "\n"
 }
 
-/// Stops the clients, restores the stores, compares counts, and restarts the clients on success unless `--no-start`.
-/// Returns the result, and a summary with the headline and the next steps.
+/// Restores the stores, and starts their clients again if the data are whole. Returns the result,
+/// and a summary with the headline and the next steps.
 async fn apply_restore(
     args: &RestoreArgs,
     run: &CommandRun,
-    restore: PreparedRestore,
-    clients: &StoreClients,
+    confirmed: ConfirmedRestore,
 ) -> (Result<(), CommandFailure>, RunSummary) {
-    let mut result = clients.stop(&run.session).await;
-    if result.is_ok() {
-        result = restore.restore_and_compare().await;
-    }
-    let (headline, next) = match &result {
-        Err(failure) => {
-            let mut next = vec![format!(
-                // A scheduled backup of the partial data may be the newest one by then.
-                "run the same command again, with `--replace --from {}`",
-                restore.folder.location
-            )];
-            if failure.kind == FailureKind::Unverified {
-                let commands = start_commands(clients).into_iter();
-                next.extend(commands.map(|command| format!("or accept the data: {command}")));
-            }
-            (
-                "not restored completely; the stores' clients stay stopped",
-                next,
-            )
-        }
-        Ok(()) if args.no_start => ("restored, and all counts agree", start_commands(clients)),
-        Ok(()) => {
-            result = clients.start(&run.session).await;
-            match result {
-                Ok(()) => ("restored, and all counts agree", Vec::new()),
-                Err(_) => (
-                    "restored, and all counts agree, but not all clients have started",
-                    vec!["sdtd status".to_owned()],
-                ),
-            }
-        }
+    let ConfirmedRestore {
+        restore,
+        mut clients,
+        unfinished,
+        expiring,
+    } = confirmed;
+    let was_whole = unfinished.is_empty();
+    let options = RestoreOptions {
+        may_replace: args.replace,
+        folder_for_saved_data: &run.state_folder().join("replaced"),
+        unfinished,
     };
-    let summary = RunSummary {
-        headline: headline.to_owned(),
+    let report = restore.restore(&clients, options).await;
+
+    let mut summary = RunSummary::default();
+    let starts_clients = if report.result.is_ok() {
+        "restored, and the data agree with the backup".clone_into(&mut summary.headline);
+        if !expiring.is_empty() {
+            summary.headline += &format!(
+                ", but old messages of {} will be deleted soon",
+                expiring.join(", ")
+            );
+        }
+        !args.no_start
+    } else if report.is_unchanged() {
+        UNCHANGED.clone_into(&mut summary.headline);
+        clients.job_start = JobStart::Resume;
+        was_whole
+    } else {
+        summary = describe_incomplete_restore(&restore, &report);
+        false
+    };
+
+    let mut result = report.result;
+    if !report.has_stopped_clients {
+        return (result, summary);
+    }
+    if !starts_clients {
+        let commands = start_commands(&clients).into_iter();
+        summary.next.extend(
+            commands.map(|command| format!("to start the clients with these data: {command}")),
+        );
+        return (result, summary);
+    }
+
+    // After an interruption too: this only undoes the stop.
+    let mut session = run.session.clone();
+    if session.stop.is_requested() {
+        session.stop = StopSignal::default();
+    }
+    if let Err(failure) = clients.start(&session).await {
+        summary.headline += "; not all clients have started";
+        summary.next.push("sdtd status".to_owned());
+        match &mut result {
+            Ok(()) => result = Err(failure),
+            Err(first) => first.problems.extend(failure.problems),
+        }
+    }
+    (result, summary)
+}
+
+/// Says which data each store has after a restore that has failed on its way, and how to go on.
+fn describe_incomplete_restore(restore: &PreparedRestore, report: &RestoreReport) -> RunSummary {
+    let mut parts = vec!["not restored completely".to_owned()];
+    for (state, label) in [
+        (StoreState::Restored, "loaded from the backup"),
+        (StoreState::Unchanged, "unchanged"),
+        (StoreState::Partial, "only partly loaded"),
+    ] {
+        let stores = restore.manifest.stores.iter().zip(&report.states);
+        let names: Vec<String> = stores
+            .filter(|(_, one)| **one == state)
+            .map(|(dump, _)| dump.name())
+            .collect();
+        if !names.is_empty() {
+            parts.push(format!("{label}: {}", names.join(", ")));
+        }
+    }
+
+    // By its own folder, since a scheduled backup may be the newest one by then.
+    let mut next = vec![format!(
+        "run the same command again, with `--replace --from {}`",
+        restore.folder.location
+    )];
+    if let Some(saved) = &report.saved {
+        next.push(format!(
+            "what was overwritten is saved: `sdtd restore --replace --from {}` brings it back",
+            saved.location
+        ));
+    }
+    RunSummary {
+        headline: parts.join("; "),
         next,
         ..RunSummary::default()
-    };
-    (result, summary)
+    }
 }
 
 /// Returns the `sdtd` command lines with which the user can start the jobs and services that a restore stopped.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Once, OnceLock};
 
 use tempfile::TempDir;
 use tokio::task::{AbortHandle, JoinHandle};
@@ -40,6 +40,7 @@ use sdtd_security::SecretStore;
 use crate::report;
 use crate::report::{Output, OutputFormat, OutputOptions, Reporters, SecretMask};
 
+use super::termination::TerminationSignals;
 use super::verification_state::VerificationState;
 use super::{GlobalArgs, InventoryArg, sockets, sudo_prompt};
 
@@ -197,6 +198,8 @@ pub struct CommandRun {
     pub reporters: JoinHandle<Reporters>,
     /// The task that handles Ctrl-C.
     pub interrupts: AbortHandle,
+    /// The task that handles SIGTERM and SIGHUP, from when the run first takes the lock.
+    terminations: OnceLock<AbortHandle>,
     /// The live output, which is hidden while the user is asked.
     pub screen: report::TerminalScreen,
     /// Where the operator's secrets are kept.
@@ -419,6 +422,7 @@ pub(crate) async fn begin_run_with(
         events,
         reporters,
         interrupts,
+        terminations: OnceLock::new(),
         screen,
         path,
         dirs,
@@ -591,6 +595,17 @@ fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandl
     task.abort_handle()
 }
 
+/// Starts a task that ends the run in good order on SIGTERM or SIGHUP, as the first Ctrl-C does.
+fn handle_terminations(stop: &StopSignal) -> AbortHandle {
+    let stop = stop.clone();
+    let mut signals = TerminationSignals::listen();
+    let task = tokio::spawn(async move {
+        signals.receive().await;
+        stop.request();
+    });
+    task.abort_handle()
+}
+
 impl CommandRun {
     /// Saves the session's secrets if they changed; warns the user to back them up if they hold a new CA key.
     ///
@@ -664,6 +679,8 @@ impl CommandRun {
     ) -> Result<ClusterLock, CommandFailure> {
         let hosts = &self.session.connected_hosts;
         let paths = self.session.host_state_paths();
+        self.terminations
+            .get_or_init(|| handle_terminations(&self.session.stop));
         lock::acquire_lock(hosts, &paths, &self.id, self.lock_wait(global)).await
     }
 
@@ -702,6 +719,9 @@ impl CommandRun {
     /// Closes all connections, and waits until all output is written. Reports no summary.
     pub(crate) async fn close(self) {
         self.interrupts.abort();
+        if let Some(task) = self.terminations.get() {
+            task.abort();
+        }
         drop(self.events);
         self.session.close().await;
         let _ = self.reporters.await;

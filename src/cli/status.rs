@@ -13,6 +13,7 @@ use sdtd_model::event::{InstanceSummary, Problem};
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::describe_version;
 use sdtd_plan::removed_services::removed_service_notes;
+use sdtd_plan::unfinished_restores::find_unfinished_restores;
 use sdtd_plan::version_advice::{NewerVersion, newer_versions, support_warnings};
 use sdtd_plan::{migrations, versions};
 use sdtd_plan_model::{ClusterView, InstanceView};
@@ -132,9 +133,16 @@ async fn print_status(
     let input = run.session.plan_input(&facts);
     let mut unfinished = versions::recorded_finalization_notes(input);
     unfinished.extend(migrations::recorded_migration_notes(input));
+    let restores = find_unfinished_restores(input);
+    unfinished.extend(
+        restores
+            .iter()
+            .map(|(store, restore)| restore.to_note(store)),
+    );
     let removed = removed_service_notes(input);
-    let healthy =
-        rows.iter().all(|row| row.healthy || row.leaving) && jobs.iter().all(|job| job.healthy);
+    let healthy = restores.is_empty()
+        && rows.iter().all(|row| row.healthy || row.leaving)
+        && jobs.iter().all(|job| job.healthy);
     let mut out = standard_output();
     if global.json {
         let (unreachable, refused) = setup::split_host_errors(&failed);

@@ -6,11 +6,12 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use sdtd_driver::TopicInfo;
-use sdtd_model::DesiredTopic;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
+use sdtd_model::{DesiredTopic, TopicKeys};
+use sdtd_plan::unlisted_topics::recorded_topic_keys;
 use sdtd_plan_model::{ClusterView, ResourceChange};
 
 use crate::report::{self, standard_output};
@@ -182,8 +183,9 @@ async fn run_topic_subcommand(
     what: &TopicsCommand,
     run: &mut CommandRun,
 ) -> Result<(), CommandFailure> {
+    let facts = run.session.fetch_all_facts().await?;
     let handle =
-        ServiceHandle::find_with_action(run, |d| d.topics.as_ref(), "supports topics").await?;
+        ServiceHandle::find_with_facts(run, &facts, |d| d.topics.as_ref(), "supports topics")?;
     match what {
         TopicsCommand::List { all, .. } => {
             let mut topics = handle.list_topics().await?;
@@ -218,7 +220,14 @@ async fn run_topic_subcommand(
                     .unwrap_or_else(|| default_replication(&handle.prober.view, &handle.service)),
                 config: config.iter().cloned().collect(),
             };
-            confirm_and_change_topics(global, run, &handle, [(name.clone(), topic)].into()).await
+            confirm_and_change_topics(
+                global,
+                run,
+                &handle,
+                [(name.clone(), topic)].into(),
+                &TopicKeys::new(),
+            )
+            .await
         }
         TopicsCommand::Alter {
             name,
@@ -234,14 +243,28 @@ async fn run_topic_subcommand(
                     .unwrap_or_else(|| i16::try_from(now.replication).unwrap_or(1)),
                 config: config.iter().cloned().collect(),
             };
-            confirm_and_change_topics(global, run, &handle, [(name.clone(), topic)].into()).await
+            confirm_and_change_topics(
+                global,
+                run,
+                &handle,
+                [(name.clone(), topic)].into(),
+                &TopicKeys::new(),
+            )
+            .await
         }
         TopicsCommand::Delete { names, .. } => {
             confirm_and_delete_topics(global, run, &handle, names).await
         }
         TopicsCommand::Elect(_) | TopicsCommand::Apply { .. } => {
-            confirm_and_change_topics(global, run, &handle, run.session.cluster.topics.clone())
-                .await
+            let managed = recorded_topic_keys(run.session.plan_input(&facts));
+            confirm_and_change_topics(
+                global,
+                run,
+                &handle,
+                run.session.cluster.topics.clone(),
+                &managed,
+            )
+            .await
         }
     }
 }
@@ -331,10 +354,11 @@ async fn confirm_and_change_topics(
     run: &CommandRun,
     service: &ServiceHandle,
     wanted: BTreeMap<String, DesiredTopic>,
+    managed: &TopicKeys,
 ) -> Result<(), CommandFailure> {
     let topics = service.driver.require_topics()?;
     let changes = topics
-        .compare_topics(service.driver_request(), &wanted)
+        .compare_topics(service.driver_request(), &wanted, managed)
         .await;
     let changes: Vec<ResourceChange> =
         changes.map_err(|p| CommandFailure::new(FailureKind::Refused, p))?;
@@ -350,7 +374,7 @@ async fn confirm_and_change_topics(
     let lock = run.lock_for_service_change(global).await?;
     // The topics may have changed while the question was open, or while this run waited for the lock.
     let now = topics
-        .compare_topics(service.driver_request(), &wanted)
+        .compare_topics(service.driver_request(), &wanted, managed)
         .await;
     if let Err(problem) = check_same_changes(&changes, now) {
         lock.release().await;

@@ -27,6 +27,7 @@ use crate::report::{print_failure, standard_output};
 use super::backup_schedule::BackupSchedule;
 use super::live_cluster::{begin_silent_run, start_health_collector};
 use super::setup::{self, CommandRun};
+use super::termination::TerminationSignals;
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
 /// The longest delay of an alert for which a check waits; longer ones span several checks.
@@ -128,9 +129,12 @@ pub(crate) async fn run_watch_command(
         );
         Ok(())
     };
+    let mut signals = TerminationSignals::listen();
     tokio::select! {
         result = watching => result,
         _ = tokio::signal::ctrl_c() => Ok(()),
+        // Once a backup has taken the lock, these signals no longer end the process by themselves.
+        () = signals.receive() => Ok(()),
     }
 }
 
@@ -170,17 +174,24 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     // A plan would also start what is down, so it shows drift only in a cluster without outages.
     let can_plan =
         !snapshot.has_active_run() && !current.iter().any(|alert| alert.kind.is_outage());
-    let drift = if can_plan {
-        find_drift(&run).await.ok()
+    let open = memory.open.0.iter();
+    let earlier_drift = open
+        .filter(|alert| alert.kind == AlertKind::ClusterDrifted)
+        .cloned();
+    if can_plan {
+        match find_drift(&run).await {
+            Ok(drift) => current.extend(drift),
+            Err(failure) => {
+                current.extend(earlier_drift);
+                current.push(Alert {
+                    cause: standard_output().format_text(&failure.to_string()),
+                    ..Alert::new(AlertKind::DriftUnknown, "")
+                });
+            }
+        }
     } else {
-        None
-    };
-    let previous_drift = memory
-        .open
-        .0
-        .iter()
-        .find(|alert| alert.kind == AlertKind::ClusterDrifted);
-    current.extend(drift.unwrap_or(previous_drift.cloned()));
+        current.extend(earlier_drift);
+    }
     current.extend(args.backups.read_alert(&run.state_folder()));
     // A run may have begun while the plan was made.
     let has_active_run = snapshot.has_active_run() || collector.snapshot().has_active_run();

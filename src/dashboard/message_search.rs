@@ -24,7 +24,7 @@ use sdtd_driver::messaging::{
     ConsumerOptions, LogPosition, MessageClient, MessageSink, PartitionSelection, StoredMessage,
 };
 use sdtd_model::StopSignal;
-use sdtd_traffic::message_filter::MessageFilter;
+use sdtd_traffic::message_filter::{FilterVerdict, MessageFilter};
 use sdtd_traffic::message_text::write_escaped;
 use sdtd_traffic::quantities::parse_position;
 
@@ -102,6 +102,8 @@ struct SearchSink {
     unsent_hits: Vec<Value>,
     found: usize,
     skipped: usize,
+    /// The messages on which the condition on a field could not be tested.
+    not_json: usize,
     /// The last note of the consumer, or the error that ended it.
     note: String,
     reported_at: Instant,
@@ -163,6 +165,7 @@ impl SearchSink {
             total => self.total,
             found => self.found,
             skipped => self.skipped,
+            not_json => self.not_json,
             note => self.note.clone(),
             resume => offsets.join(","),
         };
@@ -180,7 +183,9 @@ impl MessageSink for SearchSink {
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.query.read += 1;
         self.offsets.insert(message.partition, message.offset + 1);
-        if self.filter.matches(&message.content) {
+        let verdict = self.filter.judge_message(&message.content);
+        self.not_json += usize::from(verdict == FilterVerdict::NotJson);
+        if verdict == FilterVerdict::Match {
             self.found += 1;
             match self.unsent_hits.len() < HIT_LIMIT {
                 true => self.unsent_hits.push(message_values(message)),
@@ -219,7 +224,7 @@ fn message_values(message: &StoredMessage) -> Value {
     let headers = content.headers.iter().take(10).map(|(name, value)| {
         format!(
             "{}={}",
-            escape_beginning(name.as_bytes(), 100),
+            escape_beginning(name, 100),
             escape_beginning(value.as_deref().unwrap_or_default(), 200)
         )
     });
@@ -272,6 +277,7 @@ pub(super) async fn stream_search(
         unsent_hits: Vec::new(),
         found: 0,
         skipped: 0,
+        not_json: 0,
         note: String::new(),
         reported_at: Instant::now(),
     };

@@ -213,7 +213,7 @@ pub(super) fn topic_values(state: &ClusterState, topic: &TopicSnapshot) -> Value
     for group in &state.snapshot.groups {
         let partitions = group.partitions.iter();
         let mut partitions = partitions
-            .filter(|partition| partition.committed.is_some() && partition.id.topic == topic.name)
+            .filter(|partition| partition.id.topic == topic.name)
             .peekable();
         if partitions.peek().is_some() {
             let lag: Option<i64> = partitions.map(|partition| partition.lag).sum();

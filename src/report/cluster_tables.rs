@@ -168,9 +168,7 @@ pub(super) fn build_topics_table(snapshot: &ClusterSnapshot) -> TextTable {
             let mut partitions = group
                 .partitions
                 .iter()
-                .filter(|partition| {
-                    partition.id.topic == topic.name && partition.committed.is_some()
-                })
+                .filter(|partition| partition.id.topic == topic.name)
                 .peekable();
             if partitions.peek().is_some() {
                 groups.push(format!(

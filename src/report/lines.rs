@@ -45,6 +45,8 @@ pub(super) fn phase_title(name: &str) -> &str {
         "apply" => "Applying",
         "backup" => "Backing up",
         "checksums" => "Checking the backup",
+        "rehearsal" => "Loading it beside the live data",
+        "save" => "Saving the data that will be overwritten",
         "restore" => "Restoring",
         "verify" => "Verifying",
         other => other,

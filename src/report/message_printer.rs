@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use sdtd_driver::messaging::{MessageSink, StoredMessage};
-use sdtd_traffic::message_filter::MessageFilter;
+use sdtd_traffic::message_filter::{FilterVerdict, MessageFilter};
 use sdtd_traffic::message_text::{MessageFormat, write_escaped};
 use sdtd_traffic::quantities::format_local_time;
 
@@ -35,6 +35,8 @@ struct PrintCounts {
     read: usize,
     shown: u64,
     skipped: usize,
+    /// The messages on which `--where` could not be tested.
+    not_json: usize,
 }
 
 /// Filters messages, prints them to standard output, and says on standard error how many it skipped.
@@ -78,7 +80,12 @@ impl MessagePrinter {
             read,
             shown,
             skipped,
+            not_json,
         } = self.counts;
+        if not_json > 0 {
+            let messages = count_noun(not_json, "message");
+            print_note(&format!("--where could not search {messages}: not JSON"));
+        }
         let read = count_noun(read, "message");
         if skipped > 0 {
             print_note(&format!(
@@ -122,7 +129,9 @@ impl MessageSink for MessagePrinter {
     /// Prints a message unless it is filtered out or over the rate; returns `Break` at the count or on a write error.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.counts.read += 1;
-        if !self.options.filter.matches(&message.content) {
+        let verdict = self.options.filter.judge_message(&message.content);
+        self.counts.not_json += usize::from(verdict == FilterVerdict::NotJson);
+        if verdict != FilterVerdict::Match {
             return ControlFlow::Continue(());
         }
         if self.options.max_per_second == Some(self.counts.shown - self.counts_at_second.shown) {

@@ -21,17 +21,21 @@ import java.io.DataOutputStream;
 import java.io.FileDescriptor;
 import java.io.FileOutputStream;
 import java.io.IOException;
+import java.io.OutputStream;
 import java.nio.ByteBuffer;
+import java.security.MessageDigest;
+import java.security.NoSuchAlgorithmException;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 
 /**
- * Dumps, restores or counts the users' keyspaces through CQL: Backup dump|restore|count ADDRESS PORT SERVERS
+ * Dumps, restores or counts the users' keyspaces through CQL: Backup dump|count|stage|discard|restore ADDRESS PORT SERVERS
  *
  * <p>The dump is a list of records, each after a letter: S is a statement of the schema, T a table, R a row of that table,
  * and E the end. Values are the bytes of the native protocol, so all types work. Each keeps the rest of its time to live.
@@ -41,6 +45,9 @@ public class Backup {
             List.of("system", "system_auth", "system_distributed", "system_schema", "system_traces", "sdtd_check");
     private static final Pattern REPLICA_COUNT = Pattern.compile("(?<=': ')\\d+(?=')");
     private static final int WRITES_AT_ONCE = 16;
+    /** The beginning of the names of the keyspaces in which a restore is tried. */
+    private static final String STAGED = "sdtd_staged_";
+    private static final String DROP_KEYSPACE = "DROP KEYSPACE IF EXISTS ";
 
     /** A column: its name as CQL writes it, its kind such as `clustering` or `static`, and whether it is a counter. */
     private static final class Column {
@@ -85,7 +92,13 @@ public class Backup {
                     backup.dump(new DataOutputStream(new BufferedOutputStream(new FileOutputStream(FileDescriptor.out), 1 << 16)));
                     break;
                 case "restore":
-                    backup.restore(new DataInputStream(new BufferedInputStream(System.in, 1 << 16)), Integer.parseInt(args[3]));
+                    backup.load(Integer.parseInt(args[3]), false);
+                    break;
+                case "stage":
+                    backup.stage(Integer.parseInt(args[3]));
+                    break;
+                case "discard":
+                    backup.discard();
                     break;
                 default:
                     backup.countRows();
@@ -104,7 +117,7 @@ public class Backup {
     /** Returns the names of the users' keyspaces. */
     private List<String> listKeyspaces() {
         var names = queryNames("SELECT keyspace_name FROM system_schema.keyspaces");
-        names.removeAll(OWN_KEYSPACES);
+        names.removeIf(name -> OWN_KEYSPACES.contains(name) || name.startsWith(STAGED));
         return names;
     }
 
@@ -158,21 +171,21 @@ public class Backup {
             // Before the schema, so that this has all of them even if one is created meanwhile.
             var tables = listTables(keyspace);
             output.write('S');
-            writeText(output, "DROP KEYSPACE IF EXISTS " + Metadata.quote(keyspace));
+            writeText(output, DROP_KEYSPACE + Metadata.quote(keyspace));
             for (Row row : session.execute("DESCRIBE KEYSPACE " + Metadata.quote(keyspace))) {
                 output.write('S');
                 writeText(output, row.getString("create_statement"));
             }
             for (var table : tables) {
-                dumpTable(output, keyspace, table);
+                dumpTable(output, keyspace, table, keyspace);
             }
         }
         output.write('E');
         output.flush();
     }
 
-    /** Writes the columns and the rows of a table, and reports the number of rows. */
-    private void dumpTable(DataOutputStream output, String keyspace, String table) throws IOException {
+    /** Writes the columns and the rows of a table, and reports them as those of a table in the keyspace `ownName`. */
+    private void dumpTable(DataOutputStream output, String keyspace, String table, String ownName) throws IOException {
         var columns = listColumns(keyspace, table);
         var selectors = new ArrayList<String>();
         output.write('T');
@@ -184,19 +197,82 @@ public class Backup {
             output.writeBoolean(column.isCounter);
             selectors.add(column.hasTtl() ? column.name + ", ttl(" + column.name + ")" : column.name);
         }
-        long count = 0;
+
+        var sums = new TableSums();
         for (Row row : session.execute("SELECT " + String.join(", ", selectors) + " FROM " + quoteTable(keyspace, table))) {
             output.write('R');
+            var cells = new ArrayList<Cell>();
             int index = 0;
             for (var column : columns) {
-                writeValue(output, row.getBytesUnsafe(index++));
+                var cell = new Cell();
+                cell.column = column;
+                cell.value = row.getBytesUnsafe(index++);
+                writeValue(output, cell.value);
                 if (column.hasTtl()) {
-                    output.writeInt(readTtl(row, index++));
+                    cell.ttl = readTtl(row, index++);
+                    output.writeInt(cell.ttl);
                 }
+                cells.add(cell);
+            }
+            sums.addRow(cells);
+        }
+        sums.report(ownName + "." + table);
+    }
+
+    /** The number of rows of a table, and the sum of the hashes of those values that don't expire. */
+    private static final class TableSums {
+        private long count;
+        private long expiring;
+        private long digest;
+        private List<ByteBuffer> lastPartition;
+
+        void addRow(List<Cell> cells) {
+            var keys = cellsOfKind(cells, "partition_key");
+            var partition = keys.stream().map(cell -> cell.value).collect(Collectors.toList());
+            if (!partition.equals(lastPartition)) {
+                cellsOfKind(cells, "static").forEach(cell -> addValue(keys, cell));
+            }
+            lastPartition = partition;
+
+            var clustering = cellsOfKind(cells, "clustering");
+            var values = cellsOfKind(cells, "regular");
+            keys.addAll(clustering);
+            values.forEach(cell -> addValue(keys, cell));
+            if (values.isEmpty() && (!clustering.isEmpty() || !hasClustering(cells))) {
+                addValue(keys, keys.get(0));
             }
             count++;
+            expiring += cells.stream().anyMatch(cell -> cell.ttl > 0) ? 1 : 0;
         }
-        System.err.println("@count " + count + " " + keyspace + "." + table);
+
+        private void addValue(List<Cell> keys, Cell value) {
+            if (value.ttl > 0) {
+                return;
+            }
+            try {
+                var hash = MessageDigest.getInstance("SHA-256");
+                hash.update(value.column.name.getBytes(UTF_8));
+                for (var cell : keys) {
+                    hash.update(ByteBuffer.allocate(4).putInt(0, cell.value.remaining()));
+                    hash.update(cell.value.duplicate());
+                }
+                hash.update(value.value.duplicate());
+                digest += ByteBuffer.wrap(hash.digest()).getLong();
+            } catch (NoSuchAlgorithmException error) {
+                throw new IllegalStateException(error);
+            }
+        }
+
+        void report(String name) {
+            System.err.println("@count " + count + ":" + Long.toHexString(digest) + " " + name);
+            if (expiring > 0) {
+                System.err.println("@expiring " + expiring + " " + name);
+            }
+        }
+    }
+
+    private static boolean hasClustering(List<Cell> cells) {
+        return cells.stream().anyMatch(cell -> cell.column.kind.equals("clustering"));
     }
 
     /** Returns the seconds that a value has to live, or 0 for forever. A collection gets those of its longest-lived element. */
@@ -215,17 +291,60 @@ public class Backup {
         return longest;
     }
 
-    /** Replaces the keyspaces of a dump. None gets more replicas than there are servers. */
-    private void restore(DataInputStream input, int servers) throws IOException {
+    /** Loads the dump under other names, and reports what has arrived. */
+    private void stage(int servers) throws IOException {
+        discard();
+        var nowhere = new DataOutputStream(OutputStream.nullOutputStream());
+        for (var keyspace : load(servers, true).entrySet()) {
+            for (var table : listTables(keyspace.getValue())) {
+                dumpTable(nowhere, keyspace.getValue(), table, keyspace.getKey());
+            }
+        }
+        System.err.println("@staged");
+    }
+
+    /** Drops the keyspaces of a trial. */
+    private void discard() {
+        for (var keyspace : queryNames("SELECT keyspace_name FROM system_schema.keyspaces")) {
+            if (keyspace.startsWith(STAGED)) {
+                session.execute(DROP_KEYSPACE + Metadata.quote(keyspace));
+            }
+        }
+    }
+
+    /** Returns a statement for a trial: in another keyspace, whose tables leave no snapshot when they are dropped. */
+    private static String moveStatement(String statement, String keyspace, String staged) {
+        var before = "(?<=\\b(?:KEYSPACE|TABLE|TYPE|ON|VIEW|FROM|FUNCTION|AGGREGATE) )";
+        return statement.replaceAll(before + "\"?" + keyspace + "\"?(?=\\.| WITH )", staged)
+                .replace("allow_auto_snapshot = true", "allow_auto_snapshot = false");
+    }
+
+    /**
+     * Replaces the keyspaces of the dump on the standard input. None gets more replicas than there are servers.
+     * In a trial it creates others instead, and returns their names by those in the dump.
+     */
+    private Map<String, String> load(int servers, boolean isTrial) throws IOException {
+        var input = new DataInputStream(new BufferedInputStream(System.in, 1 << 16));
+        var stagedNames = new LinkedHashMap<String, String>();
+        String keyspace = null;
         String table = null;
         List<Column> columns = List.of();
         List<ByteBuffer> lastPartition = null;
         for (int letter = input.readByte(); letter != 'E'; letter = input.readByte()) {
             if (letter == 'S') {
                 awaitWrites(0);
-                session.execute(limitReplicas(readText(input), servers));
+                var statement = readText(input);
+                if (isTrial && statement.startsWith(DROP_KEYSPACE)) {
+                    keyspace = statement.substring(DROP_KEYSPACE.length()).replace("\"", "");
+                    stagedNames.put(keyspace, STAGED + stagedNames.size());
+                    continue;
+                }
+                session.execute(limitReplicas(isTrial ? moveStatement(statement, keyspace, stagedNames.get(keyspace)) : statement, servers));
             } else if (letter == 'T') {
                 table = readText(input);
+                if (isTrial) {
+                    table = stagedNames.get(keyspace) + table.substring(table.indexOf('.'));
+                }
                 columns = readColumns(input);
                 lastPartition = null;
             } else {
@@ -236,6 +355,7 @@ public class Backup {
             }
         }
         awaitWrites(0);
+        return stagedNames;
     }
 
     /** Returns a statement that gives a keyspace at most one replica for each server; other statements stay as they are. */
@@ -258,7 +378,7 @@ public class Backup {
         }
         var clustering = cellsOfKind(cells, "clustering");
         // A partition with nothing but static values has a row without clustering values.
-        if (clustering.isEmpty() && cells.stream().anyMatch(cell -> cell.column.kind.equals("clustering"))) {
+        if (clustering.isEmpty() && hasClustering(cells)) {
             return;
         }
         keys.addAll(clustering);

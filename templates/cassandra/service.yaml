@@ -81,7 +81,7 @@ ignored_env:
   JVM_EXTRA_OPTS: *options
   CASSANDRA_*: *options
 security: { reserved_keys: [server_encryption_options, server_encryption_options*] }
-backup: { hook: hooks/backup.sh }
+backup: { hook: hooks/backup.sh, restore_by: rehearsal }
 roles:
   server:
     count: { key: { name: servers, default: 3 } }

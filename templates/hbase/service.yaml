@@ -102,6 +102,7 @@ ignored_env:
   HBASE_JMX_*: *options
   SERVER_GC_OPTS: *options
 has_remote_data: true
+backup: { hook: hooks/backup.sh, restore_by: rehearsal }
 external_state:
   # A master does not find the tables again without its nodes.
   - { in: zookeeper, paths: ["{{ service.znode }}"], is_data: true }
@@ -125,6 +126,7 @@ roles:
       - { template: tools-log4j.properties.j2, path: "{{ paths.config }}/tools/log4j.properties", on_change: nothing }
       - { template: run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
       - { template: balancer.sh.j2, path: "{{ paths.config }}/tools/balancer.sh", on_change: nothing }
+      - { template: Backup.java, path: "{{ paths.config }}/tools/Backup.java", on_change: nothing }
       - { template: Balancer.java, path: "{{ paths.config }}/tools/Balancer.java", on_change: nothing }
     # Its folder in HDFS belongs to it; who owns all of HDFS gives it.
     init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900 }]

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
-# Written by sdtd; it is overwritten by the next deploy. Dumps, restores or counts the files in HDFS:
-#   backup.pl dump|restore|count SKIPPED-PATH…
+# Written by sdtd; it is overwritten by the next deploy. Dumps, counts or replaces the files in HDFS:
+#   backup.pl dump|count|stage|swap|discard SKIPPED-PATH…
 # It uses WebHDFS: that of the active NameNode for names, and that of this host's DataNode for contents. Hadoop's own
 # shell can't put many files into one stream, and its package has no compiler.
 # The dump has a line for each folder and file, parents first, and the line `END`. A file's content follows its line:
@@ -9,25 +9,29 @@
 use strict;
 use warnings;
 use IO::Socket::INET;
+use IPC::Open2;
 
 # A snapshot of this age is left over from a backup whose host has died.
 my $SNAPSHOT_LIFETIME = 48 * 3600;
 my ($action, @skipped) = @ARGV;
+# A restore loads its files into the first of these, and puts those that they replace into the second.
+my ($WORK, $STAGED, $REPLACED) = qw(/sdtd-staged /sdtd-staged/new /sdtd-staged/old);
+push @skipped, $WORK;
 my @namenodes = split ' ', $ENV{NAMENODES};
 my $user = getpwuid $<;
-my ($snapshot, $has_allowed_snapshots, %counts);
+my ($snapshot, $has_allowed_snapshots, %counts, %digests, @hasher);
 
 sub encode_name {
     return shift =~ s/([^A-Za-z0-9._~-])/sprintf '%%%02X', ord $1/ger;
 }
 
-# Passes so many bytes from one stream to another.
+# Passes so many bytes from one stream to others.
 sub copy_bytes {
-    my ($from, $to, $length, $path) = @_;
+    my ($from, $length, $path, @outputs) = @_;
     while ($length > 0) {
         my $count = read $from, my ($chunk), $length < 65536 ? $length : 65536;
         $count or die "the content of $path ends too early\n";
-        print {$to} $chunk or die "the content of $path can't be written: $!\n";
+        print {$_} $chunk or die "the content of $path can't be written: $!\n" for @outputs;
         $length -= $count;
     }
 }
@@ -37,7 +41,7 @@ sub send_request {
     my ($server, $method, $path, $query, $length) = @_;
     my $connection = IO::Socket::INET->new(PeerAddr => $server, Timeout => 10) or return 0;
     print {$connection} "$method /webhdfs/v1", $path || '/', "?op=$query&user.name=$user HTTP/1.0\r\nContent-Length: $length\r\n\r\n";
-    copy_bytes(\*STDIN, $connection, $length, $path);
+    copy_bytes(\*STDIN, $length, $path, $connection);
     alarm 600;
     local $/ = "\r\n\r\n";
     my $head = <$connection> // '';
@@ -92,7 +96,7 @@ sub list_folder {
     return if !defined $listing;
     die "the list of the files in $path/ is cut off\n" if $listing !~ /\]\s*\}\s*\}\s*\z/;
     my (@entries, %entry);
-    while ($listing =~ /"(\w+)":(?:"((?:[^"\\]|\\.)*)"|(\d+))|(\})/g) {
+    while ($listing =~ /"(\w+)":(?:"((?:[^"\\]|\\.)*)"|(\d+|true))|(\})/g) {
         my ($key, $text, $is_end) = ($1, $2 // $3, $4);
         if ($is_end) {
             next unless defined $entry{pathSuffix};
@@ -154,8 +158,34 @@ END {
     eval { ask_namenode('PUT', '', 'DISALLOWSNAPSHOT') } if $has_allowed_snapshots;
 }
 
+# Ends the digest of the top folder that was read last.
+sub finish_digest {
+    my ($top, $process, $from_hasher, $to_hasher) = splice @hasher or return;
+    close $to_hasher;
+    $counts{"$top files"} //= 0;
+    $digests{"$top files"} = ':' . substr <$from_hasher> // die("sha256sum has failed\n"), 0, 16;
+    waitpid $process, 0;
+}
+
+# Returns the stream that hashes all below the first name of a path. Hosts may have no more of Perl than its base, which has no hash.
+sub hasher_for {
+    my ($top) = shift =~ m{^(/[^/]+)};
+    if (!@hasher || $hasher[0] ne $top) {
+        finish_digest();
+        my $process = open2(my $from_hasher, my $to_hasher, 'sha256sum');
+        @hasher = ($top, $process, $from_hasher, $to_hasher);
+    }
+    return $hasher[3];
+}
+
+sub has_skipped_path {
+    my ($path) = @_;
+    return grep { index($_, "$path/") == 0 } @skipped;
+}
+
+# Counts and hashes a file or folder, and writes it to the streams of the dump.
 sub dump_entry {
-    my ($root, $path, $entry) = @_;
+    my ($root, $path, $entry, @outputs) = @_;
     my ($length, $connection) = (0);
     if ($entry->{type} eq 'FILE') {
         # The DataNode's length counts: the NameNode does not know that of a file which is still open.
@@ -164,27 +194,43 @@ sub dump_entry {
         return if !$connection;
         count_file($path, $length);
     }
-    print join(' ', $entry->{type}, $path, @$entry{qw(owner group permission modificationTime)}, $length), "\n";
-    copy_bytes($connection, \*STDOUT, $length, $path);
+    print STDERR "\@warning the ACL of $path is left out\n" if $entry->{aclBit};
+
+    print {$_} join(' ', $entry->{type}, $path, @$entry{qw(owner group permission modificationTime)}, $length), "\n" for @outputs;
+    # A folder in which services work is not replaced itself.
+    return if has_skipped_path($path);
+    my $hasher = hasher_for($path);
+    print {$hasher} join(' ', $entry->{type}, $path, @$entry{qw(owner group permission)}, $length), "\n";
+    copy_bytes($connection, $length, $path, $hasher, @outputs);
 }
 
-# Deletes a file or a folder, except for the skipped paths in it.
-sub delete_path {
-    my ($path) = @_;
-    return if grep { $_ eq $path } @skipped;
-    if (grep { index($_, "$path/") == 0 } @skipped) {
-        delete_path("$path/$_->{pathSuffix}") for grep { length $_->{pathSuffix} } list_folder($path);
-    } else {
-        ask_namenode('DELETE', $path, 'DELETE&recursive=true');
-    }
+sub has_path {
+    return defined ask_namenode('GET', shift, 'GETFILESTATUS');
 }
 
-# Replaces each top folder of the dump. Files get this cluster's number of replicas.
-sub restore_entries {
+sub move_path {
+    my ($from, $to) = @_;
+    ask_namenode('PUT', $to =~ s{/[^/]+\z}{}r, 'MKDIRS');
+    (ask_namenode('PUT', $from, "RENAME&destination=$to") // '') =~ /true/ or die "$from can't be renamed to $to\n";
+}
+
+# Returns the paths that are renamed as a whole: those in a folder, but the ones inside those in which services work.
+sub list_movable {
+    my ($root, $folder) = @_;
+    my @paths = map { "$folder/$_->{pathSuffix}" } grep { length $_->{pathSuffix} } list_folder("$root$folder");
+    my %is_skipped = map { $_ => 1 } @skipped;
+    return map { has_skipped_path($_) ? list_movable($root, $_) : $_ } grep { !$is_skipped{$_} } @paths;
+}
+
+# Loads the dump beside the live files, and reads it back. Files get this cluster's number of replicas.
+sub stage_entries {
+    discard_staged();
+    ask_namenode('PUT', $WORK, 'MKDIRS&permission=700');
+    ask_namenode('PUT', $STAGED, 'MKDIRS');
     my @folder_times;
     while ((my $line = <STDIN> // die "the dump ends too early\n") ne "END\n") {
-        my ($type, $path, $owner, $group, $permission, $modified, $length) = split ' ', $line;
-        delete_path($path) if $path =~ m{^/[^/]+\z};
+        my ($type, $name, $owner, $group, $permission, $modified, $length) = split ' ', $line;
+        my $path = "$STAGED$name";
         if ($type eq 'FILE') {
             ask_datanode('PUT', $path, "CREATE&overwrite=true&permission=$permission", $length);
             ask_namenode('PUT', $path, "SETTIMES&modificationtime=$modified");
@@ -196,20 +242,58 @@ sub restore_entries {
         ask_namenode('PUT', $path, "SETOWNER&owner=$owner&group=$group");
     }
     ask_namenode('PUT', @$_) for @folder_times;
+    visit_entries($STAGED, '', sub { dump_entry($STAGED, @_) });
+    print STDERR "\@staged\n";
+}
+
+# Replaces each top folder of the dump by renaming. If one can't be, those before it are renamed back.
+sub swap_entries {
+    has_path($STAGED) or die "nothing is staged\n";
+    my @tops = map { "/$_->{pathSuffix}" } list_folder($STAGED);
+    my @moves;
+    for my $top (@tops) {
+        my @live = has_skipped_path($top) ? list_movable('', $top) : grep { has_path($_) } $top;
+        push @moves, map { [$_, "$REPLACED$_"] } @live;
+        push @moves, map { ["$STAGED$_", $_] } has_skipped_path($top) ? list_movable($STAGED, $top) : $top;
+    }
+
+    my @done;
+    for my $move (@moves) {
+        if (!eval { move_path(@$move); 1 }) {
+            my $error = $@;
+            move_path(reverse @$_) for @done;
+            die $error;
+        }
+        unshift @done, $move;
+    }
+    ask_namenode('DELETE', $STAGED, 'DELETE&recursive=true');
+}
+
+# Deletes what was staged or put aside. What a swap that was cut off has only put aside comes back first.
+sub discard_staged {
+    if (has_path($STAGED)) {
+        move_path("$REPLACED$_", $_) for grep { !has_path($_) } list_movable($REPLACED, '');
+    }
+    ask_namenode('DELETE', $WORK, 'DELETE&recursive=true');
 }
 
 # Signals end it by `die`, so that its snapshot is deleted.
 $SIG{$_} = sub { die "it was ended by the signal $_[0]\n" } for qw(HUP TERM);
 $SIG{ALRM} = sub { die "HDFS does not answer\n" };
 $SIG{PIPE} = 'IGNORE';
-if ($action eq 'restore') {
-    restore_entries();
+if ($action eq 'stage') {
+    stage_entries();
+} elsif ($action eq 'swap') {
+    swap_entries();
+} elsif ($action eq 'discard') {
+    discard_staged();
 } elsif ($action eq 'dump') {
     my $root = create_snapshot();
-    visit_entries($root, '', sub { dump_entry($root, @_) });
+    visit_entries($root, '', sub { dump_entry($root, @_, \*STDOUT) });
     print "END\n";
     STDOUT->flush or die "the dump can't be written: $!\n";
 } else {
     visit_entries('', '', sub { count_file($_[0], $_[1]{length}) if $_[1]{type} eq 'FILE' });
 }
-print STDERR "\@count $counts{$_} $_\n" for sort keys %counts;
+finish_digest();
+print STDERR "\@count $counts{$_}", $digests{$_} // '', " $_\n" for sort keys %counts;

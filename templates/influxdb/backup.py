@@ -1,12 +1,13 @@
 #!/usr/bin/python3
 # Written by sdtd; it is overwritten by the next deploy.
-"""Dumps, restores or counts all databases of this server: backup.py dump | restore | count
+"""Dumps, restores or counts all databases of this server: backup.py dump | count | stage | discard | restore
 
 The dump has lines of JSON: one for a database with its retention policies, then its points in chunks, then its
 continuous queries. The counts are the values of each field, as `SELECT count(*)` gives them.
 """
 
 import collections
+import hashlib
 import http.client
 import json
 import os
@@ -23,6 +24,8 @@ FIELD_TYPES = ["float", "integer", "unsigned", "string", "boolean"]
 POINTS_PER_WRITE = 2000
 # A point that expires within so many seconds is not restored: the server could refuse it.
 EXPIRY_MARGIN = 60
+# The beginning of the names of the databases in which a restore is tried.
+STAGED = "sdtd_staged_"
 
 
 def send_request(path, parameters, body=None):
@@ -67,7 +70,7 @@ def quote(*names):
 
 def list_databases():
     """Returns the names of all databases, except that of the server's own statistics."""
-    return [name for name, in query_rows("SHOW DATABASES") if name != "_internal"]
+    return [name for name, in query_rows("SHOW DATABASES") if name != "_internal" and not name.startswith(STAGED)]
 
 
 def read_policies(database):
@@ -88,49 +91,64 @@ def list_measurements(database):
                 yield policy, name, types
 
 
-def count_values(counts, chunk, rows):
-    """Adds the values in these rows of a chunk to the counts of their fields."""
-    for column, (field, _) in enumerate(chunk["fields"], start=1):
-        counts[".".join([*chunk["measurement"], field])] += sum(row[column] is not None for row in rows)
+class FieldSums:
+    """The number of values of each field, and the sum of their hashes."""
+
+    def __init__(self):
+        self.counts, self.digests = collections.Counter(), collections.Counter()
+
+    def add(self, chunk, rows):
+        """Adds the values in these rows of a chunk."""
+        tags = json.dumps({key: value for key, value in chunk["tags"].items() if value}, sort_keys=True)
+        for column, (field, _) in enumerate(chunk["fields"], start=1):
+            name = ".".join([*chunk["measurement"], field])
+            points = [f"{tags} {row[0]} {row[column]!r}".encode() for row in rows if row[column] is not None]
+            self.counts[name] += len(points)
+            self.digests[name] += sum(int.from_bytes(hashlib.sha256(point).digest()[:8], "big") for point in points)
+
+    def report(self, keyword):
+        """Tells sdtd the sums."""
+        for name, count in self.counts.items():
+            print(keyword, f"{count}:{self.digests[name] % 2**64:x}", name, file=sys.stderr)
 
 
-def report_counts(keyword, counts):
-    """Tells sdtd a number for each field."""
-    for name, count in counts.items():
-        print(keyword, count, name, file=sys.stderr)
+def read_chunks(database, own_name):
+    """Yields the points of a database in chunks, as those of a database with the name `own_name`."""
+    for policy, name, types in list_measurements(database):
+        fields = [(field, min(found, key=FIELD_TYPES.index)) for field, found in types.items()]
+        for field, field_type in fields:
+            if len(set(types[field])) > 1:
+                print(f"@warning {database}.{name}.{field} has several types; it is saved as {field_type}", file=sys.stderr)
+        columns = ", ".join(quote(field) + "::field" for field, _ in fields)
+        for series in query_series(f"SELECT {columns} FROM {quote(policy, name)} {ALL_TIMES} GROUP BY *", database):
+            yield {"measurement": [own_name, policy, name], "tags": series.get("tags", {}), "fields": fields, "rows": series["values"]}
 
 
 def dump():
     """Writes all databases to the standard output."""
-    counts = collections.Counter()
+    sums = FieldSums()
     for database in list_databases():
         print(json.dumps({"database": database, "policies": read_policies(database)}))
-        for policy, name, types in list_measurements(database):
-            fields = [(field, min(found, key=FIELD_TYPES.index)) for field, found in types.items()]
-            for field, field_type in fields:
-                if len(set(types[field])) > 1:
-                    print(f"@warning {database}.{name}.{field} has several types; it is saved as {field_type}", file=sys.stderr)
-            columns = ", ".join(quote(field) + "::field" for field, _ in fields)
-            for series in query_series(f"SELECT {columns} FROM {quote(policy, name)} {ALL_TIMES} GROUP BY *", database):
-                chunk = {"measurement": [database, policy, name], "tags": series.get("tags", {}), "fields": fields}
-                print(json.dumps({**chunk, "rows": series["values"]}, separators=(",", ":")))
-                count_values(counts, chunk, series["values"])
+        for chunk in read_chunks(database, database):
+            print(json.dumps(chunk, separators=(",", ":")))
+            sums.add(chunk, chunk["rows"])
     for series in query_series("SHOW CONTINUOUS QUERIES"):
         for _, statement in series.get("values", []):
             print(json.dumps({"statement": statement}))
     sys.stdout.flush()
-    report_counts("@count", counts)
+    sums.report("@count")
 
 
-def replace_database(database, policies):
-    """Creates a database again, empty. Returns the seconds for which each policy keeps points; 0 is forever.
+def replace_database(own_name, database, policies):
+    """Creates the database `own_name` again, empty, under the name `database`.
 
-    Policies that it has now keep their durations, since the inventory sets them.
+    Returns the seconds for which each policy keeps points; 0 is forever. Policies that it has now keep their
+    durations, since the inventory sets them.
     """
-    if database in list_databases():
-        present = read_policies(database)
+    if own_name in list_databases():
+        present = read_policies(own_name)
         policies = {name: present.get(name, policy)[:2] + policy[2:] for name, policy in policies.items()}
-        query_rows("DROP DATABASE " + quote(database))
+    query_rows("DROP DATABASE " + quote(database))
     query_rows("CREATE DATABASE " + quote(database))
     created = read_policies(database)
     for name, (duration, shard_duration, is_default) in policies.items():
@@ -172,25 +190,50 @@ def write_points(target, lines):
         lines.clear()
 
 
-def restore():
-    """Replaces the databases of the dump on the standard input."""
-    expired, retention, target, lines = collections.Counter(), {}, None, []
+def load_dump(is_trial):
+    """Loads the dump on the standard input, and returns the name under which each of its databases was created."""
+    expired, names, retention, target, lines = FieldSums(), {}, {}, None, []
     for entry in map(json.loads, sys.stdin):
-        if len(lines) >= POINTS_PER_WRITE or entry.get("measurement", [])[:2] != target:
-            write_points(target, lines)
         if "database" in entry:
-            retention = replace_database(entry["database"], entry["policies"])
+            write_points(target, lines)
+            database = entry["database"]
+            names[database] = f"{STAGED}{len(names)}" if is_trial else database
+            retention = replace_database(database, names[database], entry["policies"])
         elif "statement" in entry:
-            query_rows(entry["statement"])
+            # In a trial, a continuous query would write to the live database.
+            if not is_trial:
+                query_rows(entry["statement"])
         else:
-            target, rows = entry["measurement"][:2], entry["rows"]
-            if retention[target[1]]:
-                oldest = time.time_ns() - (retention[target[1]] - EXPIRY_MARGIN) * 10**9
-                count_values(expired, entry, [row for row in rows if row[0] < oldest])
+            (database, policy, _), rows = entry["measurement"], entry["rows"]
+            if len(lines) >= POINTS_PER_WRITE or target != (names[database], policy):
+                write_points(target, lines)
+            target = (names[database], policy)
+            if retention[policy]:
+                oldest = time.time_ns() - (retention[policy] - EXPIRY_MARGIN) * 10**9
+                expired.add(entry, [row for row in rows if row[0] < oldest])
                 rows = [row for row in rows if row[0] >= oldest]
             lines.extend(format_points(entry, rows))
     write_points(target, lines)
-    report_counts("@expired", expired)
+    expired.report("@expired")
+    return names
+
+
+def stage():
+    """Loads the dump under other names, and reports what has arrived."""
+    discard()
+    sums = FieldSums()
+    for database, staged in load_dump(is_trial=True).items():
+        for chunk in read_chunks(staged, database):
+            sums.add(chunk, chunk["rows"])
+    sums.report("@count")
+    print("@staged", file=sys.stderr)
+
+
+def discard():
+    """Drops the databases of a trial."""
+    for name, in query_rows("SHOW DATABASES"):
+        if name.startswith(STAGED):
+            query_rows("DROP DATABASE " + quote(name))
 
 
 def count_fields():
@@ -201,11 +244,13 @@ def count_fields():
             for series in query_series(f"SELECT count(*) FROM {quote(policy, name)} {ALL_TIMES}", database):
                 for column, count in zip(series["columns"][1:], series["values"][0][1:]):
                     counts[".".join([database, policy, name, column.removeprefix("count_")])] += count or 0
-    report_counts("@count", counts)
+    for name, count in counts.items():
+        print("@count", count, name, file=sys.stderr)
 
 
 if __name__ == "__main__":
     try:
-        {"dump": dump, "restore": restore, "count": count_fields}[sys.argv[1]]()
+        actions = {"dump": dump, "count": count_fields, "stage": stage, "discard": discard}
+        {**actions, "restore": lambda: load_dump(is_trial=False)}[sys.argv[1]]()
     except (OSError, http.client.HTTPException) as error:
         sys.exit(f"the connection to InfluxDB or to sdtd failed: {error}")

@@ -36,7 +36,7 @@ references:
     {{- (endpoints | selectattr("title", "eq", "influxdb-queries") | first).listen_port }}
     {%- else %}http://{{ services.influxdb.server[0].at.http }}{% endif %}
   servers: "{% for server in services.influxdb.server %}http://{{ server.at.http }}{{ '' if loop.last else ',' }}{% endfor %}"
-backup: { hook: hooks/backup.sh, restore_on_each: true }
+backup: { hook: hooks/backup.sh, restore_on_each: true, restore_by: rehearsal }
 roles:
   server:
     count: { key: { name: servers, default: 2 } }
@@ -48,7 +48,8 @@ roles:
       queries: { port: http, balancer_port: 8186, balance: single, check: &current { http: { port: state, path: /current } } }
     # The cache holds the points that are not in compressed files yet. control.py needs 20 MB.
     memory: { cache: { percent: 4, min: 32, max: 1024 }, overhead: 120 }
-    data: { marker: meta/meta.db }
+    # A new server only gets the points from its start on.
+    data: { marker: meta/meta.db, unshared: true }
     files:
       - { template: influxdb.conf.j2, path: "{{ paths.config }}/influxdb.conf" }
       - { template: control.json.j2, path: "{{ paths.config }}/control.json", on_change: reload }

@@ -1,21 +1,26 @@
 #!/usr/bin/python3
 # Written by sdtd; it is overwritten by the next deploy.
-"""Dumps, restores or counts all databases, on the primary: backup.py dump | restore | count
+"""Dumps, counts or replaces all databases, on the primary: backup.py dump | count | stage | swap | discard
 
 The dump is a script for psql. It creates the missing roles, and replaces each database that it has. Roles that exist
 keep their passwords, so it fits a cluster with other generated ones. Each database is dumped as it was at one moment.
+
+`stage` runs that script with other names for the databases, and `swap` renames them all in one transaction.
 """
 
+import hashlib
+import json
 import os
 import re
 import subprocess
 import sys
+import threading
 
 import psycopg2  # it comes with Patroni
 import yaml  # so does this
 
 FOLDER = os.path.dirname(os.path.abspath(__file__))
-# Patroni is always connected to this database, so it is not dropped: only its objects are.
+# Patroni is always connected to this database, so it is not renamed: only its objects are replaced.
 OWN_DATABASE = "postgres"
 # `sdtd verify` writes to this table in it.
 CHECK_TABLE = "public.sdtd_check"
@@ -26,7 +31,29 @@ TABLES = """
     from pg_class join pg_namespace on pg_namespace.oid = relnamespace
     where relkind = 'r' and relpersistence <> 't' and nspname not in ('pg_catalog', 'information_schema')
 """
-COPY_STATEMENT = re.compile(rb'COPY ((?:"[^"]*"|[^" ])+) .*FROM stdin;')
+NAME = rb'(?:"[^"]*"|[^" ,()])+'
+COPY_STATEMENT = re.compile(rb"COPY (%s) (.*)FROM stdin;" % NAME, re.DOTALL)
+# The comment before each entry of pg_dump's output, and before those that name the database itself.
+ANY_ENTRY = re.compile(rb"-- (?:Data for )?Name: .*; Type: ")
+DATABASE_ENTRY = re.compile(rb"-- Name: (?:.*; Type: DATABASE( PROPERTIES)?;|DATABASE .*; Type: (?:ACL|COMMENT|SECURITY LABEL);)")
+ROLE_CREATION = re.compile(r"DO \$sdtd\$ BEGIN\nCREATE ROLE (.*);\n(.*\n)EXCEPTION WHEN .*\n")
+# The databases and roles of a restore that is not finished.
+STAGED, REPLACED, STAGED_ROLE = "sdtd_staged_", "sdtd_replaced_", "staged by sdtd"
+ARE_USERS = f"datname !~ '^({STAGED}|{REPLACED})[0-9]+$'"
+
+# Rows are loaded without their CHECK constraints. One that looks into another table depends on the order of the tables,
+# and may no longer hold for a row that it once accepted. No statement switches them off, but the catalog does.
+CHECKS_OFF = b"""
+    update pg_catalog.pg_class set relchecks = 0 where relchecks > 0 and oid >= 16384;
+    update pg_catalog.pg_constraint set contype = 'x' where contype = 'c' and contypid <> 0 and oid >= 16384;
+"""
+CHECKS_ON = b"""
+    update pg_catalog.pg_class set relchecks = checks.number
+    from (select conrelid, count(*) as number from pg_catalog.pg_constraint where contype = 'c' group by 1) as checks
+    where checks.conrelid = pg_class.oid and relchecks <> checks.number;
+    update pg_catalog.pg_constraint set contype = 'c' where contype = 'x' and contypid <> 0;
+"""
+PSQL = ["psql", "--no-psqlrc", "--quiet", "--output=/dev/null", "--set=ON_ERROR_STOP=1"]
 
 
 def use_local_socket():
@@ -38,7 +65,9 @@ def use_local_socket():
         PGPORT=os.environ["SDTD_PORT_SQL"],
         PGUSER="postgres",
         PGCLIENTENCODING="UTF8",
-        PGOPTIONS="-c statement_timeout=0 -c client_min_messages=warning",
+        # A digest must not depend on how this server prints a value.
+        PGOPTIONS="-c statement_timeout=0 -c idle_in_transaction_session_timeout=0 -c client_min_messages=warning"
+        " -c default_transaction_read_only=off -c TimeZone=UTC -c bytea_output=hex",
         PATH=os.path.join(os.environ["SDTD_HOME"], "bin") + ":" + os.environ["PATH"],
     )
 
@@ -50,16 +79,16 @@ def connect(database):
     return connection.cursor()
 
 
-def query(cursor, statement):
+def query(cursor, statement, *values):
     """Returns the rows of a statement."""
-    cursor.execute(statement)
+    cursor.execute(statement, values or None)
     return cursor.fetchall()
 
 
 def list_databases():
     """Returns the name of each database, and that name as SQL writes it."""
-    statement = "select datname, quote_ident(datname) from pg_database where datallowconn and not datistemplate order by 1"
-    return query(connect(OWN_DATABASE), statement)
+    condition = f"datallowconn and not datistemplate and {ARE_USERS}"
+    return query(connect(OWN_DATABASE), f"select datname, quote_ident(datname) from pg_database where {condition} order by 1")
 
 
 def read_output(database, *command):
@@ -70,9 +99,14 @@ def read_output(database, *command):
         sys.exit(f"{command[0]} failed for the database {database}")
 
 
+def warn(text):
+    """Tells sdtd of something that the dump or the restore leaves out."""
+    print("@warning", text, file=sys.stderr)
+
+
 def report_count(count, database, table):
-    """Tells sdtd the number of rows of a table."""
-    print(f"@count {count} {database}.{table}", file=sys.stderr)
+    """Tells sdtd the number of rows of a table, which may have their digest after it."""
+    print(f"@count {count} {database}.{table}".replace("\n", " "), file=sys.stderr)
 
 
 def dump_roles(output):
@@ -85,53 +119,225 @@ def dump_roles(output):
         output.write(line)
 
 
-def dump_database(output, database, quoted):
-    """Writes the statements that replace a database, and reports how many rows of each table they have."""
+class ScriptReader:
+    """Tells the statements in pg_dump's output from the rows of its tables."""
+
+    def __init__(self, lines):
+        self.lines, self.is_data_next = lines, False
+
+    def __iter__(self):
+        """Yields each line with `None`, but a COPY with the name of its table. `read_rows` must follow that."""
+        for line in self.lines:
+            # The body of a function can have a COPY too, but not after this comment.
+            if ANY_ENTRY.match(line):
+                self.is_data_next = line.startswith(b"-- Data for Name: ")
+            if not (self.is_data_next and line.startswith(b"COPY ")):
+                yield line, None
+                continue
+            # A quoted name can have line breaks.
+            while not line.endswith(b"FROM stdin;\n"):
+                line += next(self.lines)
+            self.is_data_next = False
+            yield line, COPY_STATEMENT.match(line)[1].decode()
+
+    def read_rows(self):
+        """Yields the rows of a COPY, without their end mark."""
+        for line in self.lines:
+            if line == b"\\.\n":
+                return
+            yield line
+        sys.exit("the dump ends within a table")
+
+
+def dump_database(write, database, name, options):
+    """Passes pg_dump's output to `write`, and reports the rows of each table as those of the database `name`."""
     of_extensions = {table for table, is_of_extension in query(connect(database), TABLES) if is_of_extension}
-    output.write(f"\\connect {OWN_DATABASE}\n".encode())
-    if database == OWN_DATABASE:
-        options = ["--clean", "--if-exists", "--exclude-table", CHECK_TABLE]
-    else:
-        options = ["--create"]
-        output.write(f"DROP DATABASE IF EXISTS {quoted} WITH (FORCE);\n".encode())
-    lines, is_data_next = read_output(database, "pg_dump", *options), False
-    for line in lines:
-        output.write(line)
-        # The body of a function can have a COPY too, but not after this comment.
-        is_data_next = is_data_next or line.startswith(b"-- Data for Name: ")
-        statement = is_data_next and COPY_STATEMENT.match(line)
-        if statement:
-            table, count, is_data_next = statement[1].decode(), copy_rows(lines, output), False
-            if table not in of_extensions:
-                report_count(count, database, table)
-    output.write(b"ANALYZE;\n")
+    script = ScriptReader(read_output(database, "pg_dump", "--no-tablespaces", "--no-subscriptions", *options))
+    for line, table in script:
+        write(line)
+        if not table:
+            continue
 
-
-def copy_rows(lines, output):
-    """Passes on the rows of a COPY with their end mark, and returns their number."""
-    count = 0
-    for line in lines:
-        output.write(line)
-        if line == b"\\.\n":
-            break
-        count += 1
-    return count
+        # A table that inherits can have its columns in another order after a restore.
+        columns = re.findall(NAME, COPY_STATEMENT.match(line)[2])
+        order = sorted(range(len(columns)), key=columns.__getitem__)
+        count = digest = 0
+        for row in script.read_rows():
+            write(row)
+            values = row[:-1].split(b"\t")
+            digest += int.from_bytes(hashlib.sha256(b"\t".join([values[place] for place in order])).digest()[:8], "big")
+            count += 1
+        write(b"\\.\n")
+        if table not in of_extensions:
+            report_count(f"{count}:{digest % 2**64:x}", name, table)
 
 
 def dump():
     """Writes the roles and all databases to the standard output."""
-    others = "select datname from pg_database where (datistemplate or not datallowconn) and datname !~ '^template[01]$'"
-    for (database,) in query(connect(OWN_DATABASE), others):
-        print(f"@warning {database} is left out: it is a template, or allows no connections", file=sys.stderr)
-    dump_roles(sys.stdout.buffer)
+    cursor, output = connect(OWN_DATABASE), sys.stdout.buffer
+    others = f"(datistemplate or not datallowconn) and datname !~ '^template[01]$' and {ARE_USERS}"
+    for (database,) in query(cursor, f"select datname from pg_database where {others}"):
+        warn(f"{database} is left out: it is a template, or allows no connections")
+    for (subscription,) in query(cursor, "select subname from pg_subscription"):
+        warn(f"the subscription {subscription} is left out")
+    for (transaction,) in query(cursor, "select gid from pg_prepared_xacts"):
+        warn(f"the prepared transaction {transaction} is left out")
+
+    dump_roles(output)
     for database, quoted in list_databases():
-        dump_database(sys.stdout.buffer, database, quoted)
-    sys.stdout.buffer.flush()
+        output.write(f"\\connect {OWN_DATABASE}\n".encode())
+        if database == OWN_DATABASE:
+            options = ["--clean", "--if-exists", "--exclude-table", CHECK_TABLE]
+        else:
+            options = ["--create"]
+            output.write(f"DROP DATABASE IF EXISTS {quoted} WITH (FORCE);\n".encode())
+        dump_database(output.write, database, database, options)
+        output.write(b"ANALYZE;\n")
+    output.flush()
 
 
-def restore():
-    """Becomes psql, which runs the dump on the standard input up to its first error."""
-    os.execvp("psql", ["psql", "--no-psqlrc", "--quiet", "--output=/dev/null", "--set=ON_ERROR_STOP=1", OWN_DATABASE])
+def note_file():
+    """Returns the file in which `stage` tells `swap` what it has loaded."""
+    return os.path.join(os.environ["PGHOST"], "staged.json")
+
+
+def load_script(write, lines, quoted=None, staged=None):
+    """Passes pg_dump's output for one database to psql, with `staged` for the database's name `quoted`."""
+    script, is_about_database, are_checks_off, is_complete = ScriptReader(lines), False, False, False
+    for line, table in script:
+        if table:
+            write(b"%s%s" % (b"" if are_checks_off else CHECKS_OFF, line))
+            are_checks_off = True
+            for row in script.read_rows():
+                write(row)
+            write(b"\\.\n")
+            continue
+
+        if ANY_ENTRY.match(line):
+            is_about_database = bool(staged and DATABASE_ENTRY.match(line))
+        is_complete = is_complete or line == b"-- PostgreSQL database dump complete\n"
+        if are_checks_off and (is_complete or line.startswith(b"-- Name: ")):
+            write(CHECKS_ON)
+            are_checks_off = False
+
+        if is_about_database:
+            line = b"\\connect %s\n" % staged if line.startswith(b"\\connect ") else line.replace(b" DATABASE " + quoted, b" DATABASE " + staged, 1)
+        # pg_dump empties the search path, and functions that name a table without its schema then fail.
+        if not line.startswith(b"SELECT pg_catalog.set_config('search_path', ''"):
+            write(line)
+        if is_complete and line == b"ANALYZE;\n":
+            return
+    if staged or not is_complete:
+        sys.exit("the dump ends within a database")
+
+
+def stage_database(cursor, lines, staged):
+    """Loads the next database of the dump under the name `staged`, and returns its own name."""
+    first = next(lines, b"")
+    drop = re.fullmatch(rb"DROP DATABASE IF EXISTS (.*) WITH \(FORCE\);\n", first)
+    if drop:
+        name = query(cursor, "select (parse_ident(%s))[1]", drop[1].decode())[0][0]
+    else:
+        name = OWN_DATABASE
+        cursor.execute(f"create database {staged} template template0")
+
+    with subprocess.Popen([*PSQL, OWN_DATABASE if drop else staged], stdin=subprocess.PIPE) as psql:
+        try:
+            load_script(psql.stdin.write, lines, drop[1] if drop else b"postgres", staged.encode())
+            psql.stdin.close()
+        except BrokenPipeError:
+            psql.stdin.raw.close()
+    if psql.returncode != 0:
+        sys.exit(f"PostgreSQL refuses the dump of the database {name}")
+    return name
+
+
+def stage_roles(cursor, script):
+    """Creates the missing roles, which can't log in yet. Returns the statements that complete all roles."""
+
+    def create_role(match):
+        role, attributes = match[1], match[2]
+        if query(cursor, "select to_regrole(%s)", role)[0][0]:
+            return ""
+        cursor.execute(f"create role {role}; {attributes} alter role {role} nologin; comment on role {role} is '{STAGED_ROLE}'")
+        return f"{attributes}comment on role {role} is null;\n"
+
+    statements = ROLE_CREATION.sub(create_role, re.sub(r"(?m)^\\(un)?restrict .*\n", "", script))
+    cursor.execute("begin;\n" + statements + "\n;rollback")
+    return statements
+
+
+def stage():
+    """Loads the dump on the standard input beside the live databases, and reports what has arrived."""
+    discard()
+    cursor, lines, next_database = connect(OWN_DATABASE), sys.stdin.buffer, f"\\connect {OWN_DATABASE}\n".encode()
+    roles = stage_roles(cursor, b"".join(iter(lambda: next(lines), next_database)).decode())
+
+    names = {}
+    while not names or next(lines, None) == next_database:
+        staged = f"{STAGED}{len(names)}"
+        name = stage_database(cursor, lines, staged)
+        dump_database(lambda _: None, staged, name, [])
+        names[name] = staged
+
+    with open(os.open(note_file(), os.O_WRONLY | os.O_CREAT, 0o600), "w", encoding="utf-8") as file:
+        json.dump({"roles": roles, "databases": names}, file)
+    print("@staged", file=sys.stderr)
+
+
+def begin_own_database(staged):
+    """Replaces the objects of the database `postgres` in a transaction, and returns the psql that has it open."""
+    psql = subprocess.Popen([*PSQL, OWN_DATABASE], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    psql.stdin.write(b"begin; set lock_timeout = '60s';\n")
+    lines = read_output(staged, "pg_dump", "--clean", "--if-exists")
+    load_script(psql.stdin.write, (line for line in lines if line != b"SET lock_timeout = 0;\n"))
+    psql.stdin.write(b"\\echo loaded\n")
+    psql.stdin.flush()
+    if psql.stdout.readline() != b"loaded\n":
+        sys.exit(f"the objects of the database {OWN_DATABASE} can't be replaced")
+    return psql
+
+
+def swap():
+    """Gives the staged databases their names, and puts the live ones aside."""
+    with open(note_file(), encoding="utf-8") as file:
+        note = json.load(file)
+    names = note["databases"]
+    own_database = begin_own_database(names.pop(OWN_DATABASE))
+
+    # A rename keeps new sessions out, and waits five seconds for those that are there.
+    done, ender = threading.Event(), connect(OWN_DATABASE)
+
+    def end_sessions():
+        while not done.wait(0.2):
+            ender.execute("select pg_terminate_backend(pid) from pg_stat_activity where datname = any(%s)", (list(names),))
+
+    threading.Thread(target=end_sessions, daemon=True).start()
+    cursor, live = connect(OWN_DATABASE), dict(list_databases())
+    cursor.execute("begin;\n" + note["roles"])
+    for number, (name, staged) in enumerate(names.items()):
+        quoted = psycopg2.extensions.quote_ident(name, cursor)
+        if name in live:
+            cursor.execute(f"alter database {quoted} rename to {REPLACED}{number}")
+        cursor.execute(f"alter database {staged} rename to {quoted}")
+    done.set()
+    cursor.execute("commit")
+
+    own_database.communicate(b"commit;\n")
+    os.remove(note_file())
+    sys.exit(own_database.returncode)
+
+
+def discard():
+    """Drops the databases that are staged or were put aside, and the roles that only staged ones had."""
+    if os.path.exists(note_file()):
+        os.remove(note_file())
+    cursor = connect(OWN_DATABASE)
+    for (database,) in query(cursor, f"select datname from pg_database where not {ARE_USERS}"):
+        cursor.execute(f"drop database {database} with (force)")
+    roles = "select quote_ident(rolname) from pg_roles where shobj_description(oid, 'pg_authid') = %s"
+    for (role,) in query(cursor, roles, STAGED_ROLE):
+        cursor.execute(f"drop role {role}")
 
 
 def count_rows():
@@ -146,6 +352,6 @@ def count_rows():
 if __name__ == "__main__":
     use_local_socket()
     try:
-        {"dump": dump, "restore": restore, "count": count_rows}[sys.argv[1]]()
-    except psycopg2.Error as error:
+        {"dump": dump, "count": count_rows, "stage": stage, "swap": swap, "discard": discard}[sys.argv[1]]()
+    except (psycopg2.Error, OSError) as error:
         sys.exit(" ".join(str(error).split()))

@@ -7,13 +7,16 @@ control.py reload            applies changed settings that need no restart
 control.py create-databases  creates the missing databases of databases.json and their owners, on the primary
 control.py drop-users        drops the users in $SDTD_PATHS and their databases, on the primary
 control.py hand-over         makes a standby the primary, if this server is the primary
+control.py check-settings    fails if PostgreSQL has rejected a setting, or runs without it
 control.py check             writes a row to the primary, reads it from a standby, and checks that a standby could take over
 """
 
 import base64
+import copy
 import json
 import os
 import pwd
+import re
 import subprocess
 import sys
 import time
@@ -37,17 +40,78 @@ def read_settings(name):
         return yaml.safe_load(file)
 
 
+def merge_settings(server):
+    """Returns the content of Patroni's files as one, and the two maps with PostgreSQL's parameters in it."""
+    merged, more = copy.deepcopy(server), read_settings("parameters.yaml")
+    merged["bootstrap"] = more["bootstrap"]
+    merged["postgresql"]["parameters"].update(more["postgresql"]["parameters"])
+    return merged, list_parameter_maps(merged)
+
+
+def list_parameter_maps(settings):
+    """Returns the parameters that all servers share, and those of this one."""
+    return [settings["bootstrap"]["dcs"]["postgresql"]["parameters"], settings["postgresql"]["parameters"]]
+
+
+def find_rejection(server, key, value):
+    """Returns why PostgreSQL would not start with a parameter; nothing if it would."""
+    programs = server["postgresql"]["bin_dir"]
+    if key.endswith("_preload_libraries"):
+        libraries = os.path.join(os.path.realpath(programs), "..", "lib", "plugins" if key.startswith("local") else "")
+        for name in filter(None, (name.strip(' "') for name in str(value).split(","))):
+            path = os.path.join(libraries, name.removeprefix("$libdir/"))
+            if not os.path.isfile(path) and not os.path.isfile(path + ".so"):
+                return f"this host has no library {name}"
+
+    # With -C it only reads its settings.
+    options = ["-D", os.path.dirname(server["postgresql"]["pgpass"]), "--config-file=/dev/null", "-c", f"{key}={value}"]
+    result = subprocess.run([programs + "/postgres", "-C", "port", *options], capture_output=True, text=True)
+    return result.returncode and " ".join(re.sub(r"(?m)^.*?(FATAL|DETAIL|HINT|LOG): +", "", result.stderr).split())
+
+
+def write_accepted_settings(server):
+    """Writes the file from which Patroni runs, and returns its path and content.
+
+    A parameter that PostgreSQL rejects keeps its earlier value there. So the server starts, also after a power cut,
+    and `check-settings` names the parameter.
+    """
+    import yaml  # it comes with Patroni
+
+    path = os.path.join(os.path.dirname(server["postgresql"]["pgpass"]), "patroni.yaml")
+    settings, maps = merge_settings(server)
+    try:
+        with open(path, encoding="utf-8") as file:
+            earlier_maps = list_parameter_maps(yaml.safe_load(file))
+    except (OSError, TypeError, KeyError, yaml.YAMLError):
+        earlier_maps = [{}, {}]
+
+    for parameters, earlier in zip(maps, earlier_maps):
+        for key, value in list(parameters.items()):
+            rejection = find_rejection(server, key, value)
+            if rejection:
+                print(f"ERROR: the setting {key} is not used: {rejection}", flush=True)
+                del parameters[key]
+                if key in earlier and not find_rejection(server, key, earlier[key]):
+                    parameters[key] = earlier[key]
+
+    with open(os.open(path + ".new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as file:
+        yaml.safe_dump(settings, file)
+    os.replace(path + ".new", path)
+    return path, settings
+
+
 def start_patroni(server):
     """Becomes Patroni, in the same process."""
-    if not apply_shared_settings(server):
+    path, settings = write_accepted_settings(server)
+    if not apply_shared_settings(settings):
         # Patroni starts all the same: a server that runs with earlier settings is better than none.
         print("the changed settings are not in ZooKeeper yet: they apply after another restart", flush=True)
-    os.execvp("patroni", ["patroni", SETTINGS])
+    os.execvp("patroni", ["patroni", path])
 
 
 def reload_settings(server):
     """Applies changed settings that need no restart."""
-    if not apply_shared_settings(server):
+    if not apply_shared_settings(write_accepted_settings(server)[1]):
         sys.exit("the changed settings could not be written to ZooKeeper")
     status, answer = ask_patroni(server, "POST", "/reload")
     if status not in (200, 202):
@@ -62,7 +126,7 @@ def apply_shared_settings(server):
     data = server["postgresql"]["data_dir"]
     # What this server wrote last. One that was off for a while must not bring back earlier settings.
     written = os.path.join(os.path.dirname(data), "shared-settings.json")
-    wanted = json.dumps(read_settings("parameters.yaml")["bootstrap"]["dcs"], sort_keys=True)
+    wanted = json.dumps(server["bootstrap"]["dcs"], sort_keys=True)
     if os.path.exists(written):
         with open(written, encoding="utf-8") as file:
             if file.read() == wanted:
@@ -220,6 +284,39 @@ def with_names(statement, *names):
     return sql.SQL(statement).format(*map(sql.Identifier, names))
 
 
+def check_settings(server):
+    """Reads the parameters back from this server, and fails with those that it does not run with."""
+    import psycopg2  # it comes with Patroni
+
+    shared, own = merge_settings(server)[1]
+    try:
+        socket = dict(host=own["unix_socket_directories"], port=os.environ["SDTD_PORT_SQL"])
+        cursor = psycopg2.connect(user="postgres", dbname="postgres", **socket).cursor()
+        cursor.execute(
+            "select distinct on (lower(name)) lower(name), setting, applied, sourcefile like '%auto.conf'"
+            " from pg_file_settings order by lower(name), seqno desc"
+        )
+    except psycopg2.Error as error:
+        sys.exit(" ".join(str(error).split()))
+    found = {name: rest for name, *rest in cursor.fetchall()}
+
+    problems = []
+    for key, value in {**shared, **own}.items():
+        setting, is_applied, is_altered = found.get(key.lower(), (None, False, False))
+        if is_applied and setting.lower() == str(value).lower():
+            continue
+        if setting is None:
+            otherwise = "Patroni does not pass it on"
+        elif is_altered:
+            otherwise = f"ALTER SYSTEM has set it to {setting}; `ALTER SYSTEM RESET {key}` ends that"
+        else:
+            otherwise = f"the server has {setting}" if is_applied else "it waits for `sdtd restart`"
+        problems.append(f"`{key}` is not in effect: {find_rejection(server, key, value) or otherwise}")
+    if problems:
+        sys.exit("; ".join(problems))
+    print("all settings are in effect")
+
+
 def check_replication(server):
     """Writes a row to the primary, and reads it from a standby, or from the primary if there is no standby."""
     import psycopg2  # it comes with Patroni
@@ -281,6 +378,7 @@ COMMANDS = {
     "create-databases": create_databases,
     "drop-users": drop_users,
     "hand-over": hand_over_primary,
+    "check-settings": check_settings,
     "check": check_replication,
 }
 

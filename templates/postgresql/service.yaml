@@ -137,7 +137,7 @@ profile:
   # For `patronictl`. Only root and the service's user can read the files, which contain the passwords.
   env: { PATRONICTL_CONFIG_FILE: "{{ paths.config }}/patroni" }
 security: { reserved_keys: [ssl, ssl_cert_file, ssl_key_file, ssl_ca_file] }
-backup: { hook: hooks/backup.sh }
+backup: { hook: hooks/backup.sh, restore_by: swap }
 # Its paths are the names of users. Each takes the database of its name along.
 delete_hook: hooks/delete.sh
 external_state:
@@ -221,6 +221,6 @@ roles:
       role_names: { master: primary, replica: standby }
       version: { http: { port: api, path: /patroni, pattern: '"server_version": (\d\d)' } }
       health: *healthy
-    verify: *healthy
+    verify: [{ tcp: sql }, *serves, { exec: { hook: hooks/settings.sh, within: 60 } }]
 verify:
   - { exec: { hook: hooks/check.sh, within: 60 } }

@@ -68,7 +68,7 @@ roles:
     # Each server has its notes in memory and writes them back whole: with two at work the last writer would win.
     endpoints: { web: { port: http, balancer_port: 80, balance: single, check: { http: { port: http, path: /api/version } }, idle_timeout: 86400 } }
     memory: { heap: { percent: 15, min: 256, max: 1024 }, overhead: 160 }
-    data: { marker: interpreter.json }
+    data: { marker: interpreter.json, unshared: true }
     files:
       - { template: zeppelin-site.xml.j2, path: "{{ paths.config }}/zeppelin-site.xml" }
       - { template: log4j.properties.j2, path: "{{ paths.config }}/log4j.properties" }

@@ -1,6 +1,6 @@
 #!/usr/bin/perl
 # Written by sdtd; it is overwritten by the next deploy. Dumps, restores or counts the users' nodes:
-#   backup.pl dump|restore|count ADDRESS:PORT SKIPPED-PATH…
+#   backup.pl dump|count|stage|discard|restore ADDRESS:PORT SKIPPED-PATH…
 # `backup.pl delete ADDRESS:PORT` deletes the nodes in $SDTD_PATHS instead.
 # It leaves out ephemeral nodes, and everything at the skipped paths. With $KEY_FILE and $TRUST_FILE it uses TLS.
 # The dump has the path, data and ACL of each node, parents first, and ends with an empty record.
@@ -11,12 +11,20 @@ use IO::Socket::INET;
 use IPC::Open2;
 
 my %opcode = (create => 1, delete => 2, get_data => 4, set_data => 5, get_acl => 6, set_acl => 7, get_children => 8, sync => 9, close => -11);
-my %error_name = (-101 => 'it does not exist', -102 => 'its ACL forbids it', -110 => 'it exists', -111 => 'it has children');
-my ($NO_NODE, $NO_AUTH, $NODE_EXISTS, $NOT_EMPTY) = (-101, -102, -110, -111);
+my %error_name = (-101 => 'it does not exist', -102 => 'its ACL forbids it', -110 => 'it exists', -111 => 'it has children',
+    -114 => 'its ACL is not valid here');
+my ($NO_NODE, $NO_AUTH, $BAD_VERSION, $NODE_EXISTS, $NOT_EMPTY) = (-101, -102, -103, -110, -111);
+# The server checks all else before the version. So a change of this one tells whether it is allowed, and changes nothing.
+my $NO_VERSION = pack 'l>', -2;
+# The node below which a restore is tried.
+my $STAGED = '/sdtd-staged';
 my $OPEN_ACL = pack 'N N (N/a*)2', 1, 31, 'world', 'anyone';
 my $STAT_BYTES = 68;
 my ($action, $address, @skipped) = @ARGV;
-my ($from_server, $to_server, $tls_process, %counts);
+push @skipped, $STAGED;
+my ($from_server, $to_server, $tls_process, %counts, %digests, @hasher);
+# The node below which all paths are: empty, or the one of a trial.
+our $root = '';
 
 # Reads a record after its length.
 sub read_record {
@@ -50,7 +58,7 @@ sub open_session {
 # Sends a request about a path, and returns its error code and its answer. Dies of an error that is not expected.
 sub request {
     my ($operation, $path, $arguments, @expected) = @_;
-    my (undef, undef, $error, $answer) = unpack 'N a8 l> a*', exchange(pack('N l> N/a*', 1, $opcode{$operation}, $path) . $arguments);
+    my (undef, undef, $error, $answer) = unpack 'N a8 l> a*', exchange(pack('N l> N/a*', 1, $opcode{$operation}, "$root$path" =~ s{(?<=.)/\z}{}r) . $arguments);
     die "$operation $path failed: ", $error_name{$error} // "error $error", "\n" if $error && !grep { $_ == $error } @expected;
     return ($error, $answer);
 }
@@ -75,10 +83,26 @@ sub visit_nodes {
     }
 }
 
-# Counts a node under the first name of its path, unless it only exists as the parent of a skipped one.
+# Ends the digest of the top node that was counted last.
+sub finish_digest {
+    my ($top, $process, $from_hasher, $to_hasher) = splice @hasher or return;
+    close $to_hasher;
+    $digests{$top} = substr <$from_hasher> // die("sha256sum has failed\n"), 0, 16;
+    waitpid $process, 0;
+}
+
+# Counts and hashes a node under the first name of its path, unless it only exists as the parent of a skipped one.
 sub count_node {
-    my ($path) = @_;
-    $counts{ $path =~ s{^(/[^/]+).*}{$1}sr }++ unless grep { index($_, "$path/") == 0 } @skipped;
+    my ($path, $data) = @_;
+    return if grep { index($_, "$path/") == 0 } @skipped;
+    my $top = $path =~ s{^(/[^/]+).*}{$1}sr;
+    if (!$counts{$top}++) {
+        finish_digest();
+        # Hosts may have no more of Perl than its base, which has no hash.
+        my $process = open2(my $from_hasher, my $to_hasher, 'sha256sum');
+        @hasher = ($top, $process, $from_hasher, $to_hasher);
+    }
+    print { $hasher[3] } pack '(N/a*)2', $path, $data;
 }
 
 sub dump_node {
@@ -89,7 +113,29 @@ sub dump_node {
     print STDERR "\@warning the passwords in the ACL of $path are hidden: its users can't log in after a restore\n"
         if $acl =~ /digest.{4}[^:\0]+:x\0/s;
     print pack 'N/a*', pack '(N/a*)3', $path, $data, substr $acl, 0, -$STAT_BYTES;
-    count_node($path);
+    count_node($path, $data);
+}
+
+# Loads the dump below another node, and dies of all that would fail in a restore.
+sub stage_nodes {
+    delete_tree($STAGED);
+    request('create', $STAGED, pack('l>', -1) . $OPEN_ACL . pack('N', 0));
+    while (length(my $record = read_record(\*STDIN, 'the dump'))) {
+        my ($path, $data, $acl) = unpack '(N/a)3', $record;
+        next if is_skipped($path);
+        request('get_data', $path, "\0", $NO_NODE);
+        if ($path =~ m{^/[^/]+\z}) {
+            request('delete', $path, $NO_VERSION, $NO_NODE, $BAD_VERSION);
+            visit_nodes($path, sub { request('delete', $_[0], $NO_VERSION, $NO_NODE, $BAD_VERSION) });
+        }
+        # Without its ACL, which could forbid deleting the trial.
+        local $root = $STAGED;
+        request('create', $path, $data . $OPEN_ACL . pack('N', 0));
+        request('set_acl', $path, $acl . $NO_VERSION, $BAD_VERSION) if $acl ne $OPEN_ACL;
+    }
+    local $root = $STAGED;
+    visit_nodes('', \&count_node);
+    print STDERR "\@staged\n";
 }
 
 # Replaces each top node of the dump with all below it. Skipped and ephemeral nodes stay, with their parents.
@@ -140,6 +186,10 @@ open_session();
 request('sync', '/', '');
 if ($action eq 'restore') {
     restore_nodes();
+} elsif ($action eq 'stage') {
+    stage_nodes();
+} elsif ($action eq 'discard') {
+    delete_tree($STAGED);
 } elsif ($action eq 'delete') {
     delete_service_node(s{/+\z}{}r) for split /\n/, $ENV{SDTD_PATHS};
 } elsif ($action eq 'dump') {
@@ -150,4 +200,5 @@ if ($action eq 'restore') {
     visit_nodes('', \&count_node);
 }
 exchange(pack 'N l>', 1, $opcode{close});
-print STDERR "\@count $counts{$_} $_\n" for sort keys %counts;
+finish_digest();
+print STDERR "\@count $counts{$_}:$digests{$_} $_\n" for sort keys %counts;

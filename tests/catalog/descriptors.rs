@@ -305,7 +305,10 @@ fn the_keys_that_the_templates_write_are_known_upstream() {
             .into_keys()
             .filter(|key| !key.starts_with("server."))
         {
-            assert!(known.lines().any(|line| line == key), "{file}: `{key}`");
+            assert!(
+                sdtd_catalog::descriptor::parse_known_keys(&known).any(|(line, _)| line == key),
+                "{file}: `{key}`"
+            );
         }
     }
 }

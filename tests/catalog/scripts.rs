@@ -136,6 +136,10 @@ fn sample_steps() -> Vec<Step> {
             path: path(),
             data: true,
         },
+        Step::RequireEmpty {
+            path: path(),
+            service: "app".parse().unwrap(),
+        },
         Step::RemoveEmpty { path: path() },
     ]
 }
@@ -163,6 +167,7 @@ fn engine_scripts() -> BTreeMap<String, String> {
         paths: list("path"),
         shared_files: list("shared"),
         disks: list("disk"),
+        sizes: list("size"),
         users: list("user"),
         units: list("unit"),
         markers: list("marker"),

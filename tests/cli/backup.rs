@@ -5,6 +5,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 use crate::support::cli::{Cli, CommandOutput, RunningCommand, path_str};
 use crate::support::golden::project_path;
 use crate::support::locks::{has_logged, lock_host};
@@ -79,7 +81,7 @@ fn binary_lines() -> Vec<u8> {
 }
 
 #[test]
-fn restore_validates_first_needs_replace_to_overwrite_and_compares_counts() {
+fn restore_validates_first_needs_replace_to_overwrite_and_compares_content() {
     let (cluster, lines) = (LedgerCluster::deploy(), binary_lines());
     cluster.write_file("a", "lines", &lines);
     let on_host = format!("b:{}", path_str(&cluster.0.path("saved")));
@@ -115,16 +117,36 @@ fn restore_validates_first_needs_replace_to_overwrite_and_compares_counts() {
     assert!(clerk.is_some() && cluster.clerk_process() == clerk);
 
     cluster.write_file("b", "lossy", "");
+    let refused = cluster.run("restore --from saved --replace").assert_code(1);
+    refused.assert_contains(&[
+        "ledger.server@b",
+        "all lines: 99999 instead of 100000",
+        "nothing was changed",
+    ]);
+    assert_eq!(
+        (cluster.read_lines("b"), cluster.clerk_process()),
+        (b"new\n".into(), clerk)
+    );
+    assert!(!cluster.data_file("b", "staged").exists());
+
+    fs::rename(
+        cluster.data_file("b", "lossy"),
+        cluster.data_file("b", "garbling"),
+    )
+    .unwrap();
     let differing = cluster.run("restore --from saved --replace").assert_code(4);
-    differing.assert_contains(&["ledger.server@b", "all lines: 99999 instead of 100000"]);
+    differing.assert_contains(&[
+        "ledger.server@b",
+        "all lines: as many records, but with another content",
+    ]);
     assert_eq!(cluster.clerk_process(), None);
 
-    fs::remove_file(cluster.data_file("b", "lossy")).unwrap();
+    fs::remove_file(cluster.data_file("b", "garbling")).unwrap();
     let command = format!("restore --from b:{} --replace", path_str(&folder));
     cluster
         .run(&command)
         .assert_success()
-        .assert_contains(&["all counts agree"]);
+        .assert_contains(&["the data agree with the backup"]);
     assert!(cluster.read_lines("a") == lines && cluster.read_lines("b") == lines);
     assert!(cluster.clerk_process().is_some());
 }
@@ -139,7 +161,7 @@ fn a_restore_keeps_data_written_while_it_waits_for_the_lock() {
     let home = cluster.0.path("");
     let owner = lock_host(&home, "a", "other");
     let mut restore = cluster.start("restore --from saved --lock-wait 600");
-    restore.wait_until("the plan is shown", || has_logged(&home, "deleted first"));
+    restore.wait_until("the plan is shown", || has_logged(&home, "restore ledger"));
     cluster.write_file("b", "lines", "new\n");
 
     fs::remove_file(&owner).unwrap();
@@ -147,6 +169,139 @@ fn a_restore_keeps_data_written_while_it_waits_for_the_lock() {
     refused.assert_contains(&["SDTD-BACKUP-05", "nothing was changed"]);
     assert_eq!(cluster.read_lines("b"), b"new\n");
     assert!(!owner.exists(), "the restore releases its lock");
+    assert!(cluster.clerk_process().is_some());
+}
+
+/// Backs up the line `backup`, writes the line `live`, and starts a restore that hangs on `b`.
+fn start_hanging_restore(cluster: &LedgerCluster) -> RunningCommand {
+    cluster.write_file("a", "lines", "backup\n");
+    cluster.run("backup --to saved").assert_success();
+    for host in ["a", "b"] {
+        cluster.write_file(host, "lines", "live\n");
+    }
+    cluster.write_file("b", "slow", "");
+
+    let mut restore = cluster.start("restore --from saved --replace");
+    restore.wait_until("the data are deleted", || {
+        cluster.read_lines("b").is_empty()
+    });
+    restore
+}
+
+#[test]
+fn a_killed_restore_is_named_by_status_and_the_earlier_data_come_back() {
+    let cluster = LedgerCluster::deploy();
+    start_hanging_restore(&cluster).kill();
+    fs::remove_file(cluster.data_file("b", "slow")).unwrap();
+
+    let note = "a restore of ledger has not ended";
+    let status = cluster
+        .run("status")
+        .assert_code(4)
+        .assert_contains(&[note]);
+    let backup = cluster.run("backup --to saved --keep 1").assert_code(1);
+    backup.assert_contains(&[note, "incomplete: ledger"]);
+    assert_eq!(cluster.list_saved().len(), 2);
+
+    let (_, rest) = status
+        .stdout
+        .split_once("earlier data with `sdtd ")
+        .unwrap();
+    cluster
+        .run(rest.split('`').next().unwrap())
+        .assert_success();
+    assert_eq!(cluster.read_lines("b"), b"live\n");
+    cluster.run("status").assert_success();
+
+    let again = cluster
+        .run("restore --from saved --replace")
+        .assert_success();
+    again.assert_contains(&["is newer, but incomplete"]);
+    assert_eq!(cluster.read_lines("b"), b"backup\n");
+}
+
+#[test]
+fn sigterm_and_sighup_let_a_restore_finish_its_store_and_release_the_lock() {
+    for signal in [Signal::TERM, Signal::HUP] {
+        let cluster = LedgerCluster::deploy();
+        let restore = start_hanging_restore(&cluster);
+
+        kill_process(Pid::from_raw(restore.pid().cast_signed()).unwrap(), signal).unwrap();
+        fs::remove_file(cluster.data_file("b", "slow")).unwrap();
+
+        restore
+            .wait(600)
+            .assert_contains(&["the data agree with the backup"]);
+        assert_eq!(cluster.read_lines("b"), b"backup\n");
+        assert!(!cluster.0.path("local/c/a/var/lib/sdtd/c/lock").exists());
+    }
+}
+
+#[test]
+fn a_rehearsal_touches_no_data_and_a_backup_that_fails_it_pushes_out_no_other() {
+    let cluster = LedgerCluster::deploy();
+    cluster.write_file("a", "lines", "one\n");
+    let rehearsed = cluster.run("backup --to saved --verify").assert_success();
+    rehearsed.assert_contains(&["backed up and rehearsed", "with 1 named gap"]);
+
+    cluster.write_file("a", "lines", "two\n");
+    let clerk = cluster.clerk_process();
+    cluster
+        .run("backup --verify saved")
+        .assert_success()
+        .assert_contains(&["can be restored"]);
+
+    cluster.write_file("b", "lossy", "");
+    cluster
+        .run("backup --verify saved")
+        .assert_code(1)
+        .assert_contains(&["0 instead of 1"]);
+    let failed = cluster
+        .run("backup --to saved --verify --keep 1")
+        .assert_code(1);
+    failed.assert_contains(&["ledger can't be restored"]);
+
+    assert_eq!(cluster.list_saved().len(), 2);
+    assert_eq!(
+        (cluster.read_lines("a"), cluster.clerk_process()),
+        (b"two\n".into(), clerk)
+    );
+    assert!(!cluster.data_file("a", "staged").exists());
+}
+
+#[test]
+fn a_backup_is_not_written_where_a_disk_should_be_mounted() {
+    let cluster = LedgerCluster::deploy();
+    let usb = cluster.0.path("mnt/usb");
+    let command = format!("backup --to a:{}/backups", path_str(&usb));
+    cluster
+        .run(&command)
+        .assert_code(1)
+        .assert_contains(&["mnt/usb does not exist"]);
+
+    fs::create_dir_all(&usb).unwrap();
+    cluster
+        .run(&command)
+        .assert_code(1)
+        .assert_contains(&["no disk is mounted there"]);
+
+    assert_eq!(fs::read_dir(&usb).unwrap().count(), 0);
+}
+
+#[test]
+fn a_command_that_ends_with_the_exit_code_of_timeout_has_not_timed_out() {
+    let cluster = LedgerCluster::deploy();
+    let templates = project_path("tests/fixtures/backup");
+    let output = cluster.0.run(&[
+        "exec",
+        "--templates",
+        path_str(&templates),
+        "--",
+        "exit 124",
+    ]);
+    output
+        .assert_code(1)
+        .assert_contains(&["ended with exit code 124"]);
 }
 
 #[test]

@@ -16,5 +16,6 @@ mod service;
 mod service_guide;
 mod support;
 mod timings;
+mod true_status;
 mod typed_confirmation;
 mod upstream_archives;

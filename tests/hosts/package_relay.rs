@@ -142,6 +142,7 @@ impl RelayFixture {
             basis: String::new(),
             memory: Vec::new(),
             new_instances: BTreeSet::new(),
+            deleted_bytes: BTreeMap::new(),
             view: ClusterView {
                 security: sdtd_model::security::SecurityState::default(),
                 cluster: "lab".parse().unwrap(),

@@ -42,10 +42,9 @@ fn run_clients(cli: &Cli, action: &str, host: &str, address: &str) -> String {
         .stdout
 }
 
-pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
+/// PostgreSQL refuses to run as root, so its own user must be able to enter the home.
+pub(super) fn let_others_enter(cli: &Cli) {
     skip_unless_root("to install packages");
-    let cli = Cli::new();
-    // PostgreSQL refuses to run as root, so its own user must be able to enter.
     std::fs::set_permissions(cli.path(""), Permissions::from_mode(0o755)).unwrap();
     let home = cli.path("");
     let mut modes = home
@@ -54,6 +53,11 @@ pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     if modes.any(|mode| mode & 0o001 == 0) {
         skip("other users can't enter TMPDIR, and PostgreSQL must");
     }
+}
+
+pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
+    let cli = Cli::new();
+    let_others_enter(&cli);
 
     let (old, new) = (host_address(&cli, 1), host_address(&cli, 2));
     let first_cluster = deploy_stores(&cli, "old", &old);
@@ -66,7 +70,17 @@ pub fn all_stores_are_the_same_after_a_restore_onto_another_host() {
     let mut restore = cli.sdtd(&["restore", "--from", "saved", "--yes"]);
     let restored = run_with_timeout(&mut restore, 600).assert_success();
 
-    restored.assert_contains(&["all counts agree"]);
+    restored.assert_contains(&["the data agree with the backup"]);
+    assert_eq!(run_clients(&cli, "show", "new", &new), before);
+
+    // Now every store has data to lose, so each is rehearsed first.
+    run_clients(&cli, "change", "new", &new);
+    let replaced = run_with_timeout(restore.arg("--replace"), 900).assert_success();
+    assert_eq!(
+        replaced.combined().matches("loaded and read back").count(),
+        7,
+        "{replaced}"
+    );
     assert_eq!(run_clients(&cli, "show", "new", &new), before);
     cli.run(&["plan", "--check"]).assert_success();
 }

@@ -2,6 +2,7 @@
 
 mod apps;
 mod backup;
+mod data_safety;
 mod deploy;
 mod drill;
 mod dynamic_config;
@@ -30,6 +31,10 @@ pub const TESTS: &[(&str, fn())] = named_tests![
     apps::an_app_is_updated_rolled_back_and_removed_while_it_serves,
     apps::a_static_site_a_single_worker_and_jobs_run,
     backup::all_stores_are_the_same_after_a_restore_onto_another_host,
+    data_safety::apps::files_of_apps_are_backed_up_and_only_deleted_by_name,
+    data_safety::databases::odd_databases_are_restored_and_rejected_settings_are_named,
+    data_safety::topics::odd_topics_are_restored_and_reported_truly,
+    data_safety::topics::random_topics_come_back_the_same,
     deploy::kafka_2_with_zookeeper_is_deployed_used_and_rolled,
     deploy::kraft_3_is_deployed_used_and_rolled,
     deploy::combined_kraft_4_is_deployed_used_and_rolled,

@@ -1,15 +1,13 @@
 //! Changes on simulated hosts between planning and applying are detected.
 
-use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
-
 use sdtd_model::error::FailureKind;
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan::PlanInput;
 use sdtd_plan::job_planner::plan_job_action;
 use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan_model::job_model::{JobAction, JobState, JobStatus, JobsByEngine, ObservedJob};
-use sdtd_run::session::{PackagePolicy, PreparedPlan, RecheckedPlan, RequestedAction};
+use sdtd_run::session::{PackagePolicy, RecheckedPlan, RequestedAction};
+use std::collections::BTreeMap;
 
 use crate::support::plans::{catalog, cluster};
 use crate::support::simulator::Simulator;
@@ -21,13 +19,6 @@ hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3 }
 services: { ring: { nodes: 3 } }
 ";
 
-/// Returns a plan that was made an hour ago.
-async fn old_plan(simulator: &mut Simulator) -> PreparedPlan {
-    let mut planned = simulator.plan().await.unwrap();
-    planned.read_at = SystemTime::now() - Duration::from_secs(3600);
-    planned
-}
-
 fn ring_simulator() -> Simulator {
     let mut simulator = Simulator::new();
     RING.clone_into(&mut simulator.inventory);
@@ -38,7 +29,7 @@ fn ring_simulator() -> Simulator {
 fn a_plan_stays_valid_while_its_basis_is_unchanged() {
     let mut simulator = ring_simulator();
     with_paused_time(async {
-        let planned = old_plan(&mut simulator).await;
+        let planned = simulator.plan().await.unwrap();
         let waves = planned.plan.waves.clone();
         simulator.edit_host("b", |host| {
             host.time += 3600;
@@ -57,7 +48,7 @@ fn a_plan_stays_valid_while_its_basis_is_unchanged() {
 fn a_plan_is_replaced_once_a_host_has_changed() {
     let mut simulator = ring_simulator();
     with_paused_time(async {
-        let planned = old_plan(&mut simulator).await;
+        let planned = simulator.plan().await.unwrap();
         // Somebody else has deployed the same inventory meanwhile.
         simulator.deploy().await.unwrap();
 
@@ -82,10 +73,7 @@ fn an_outdated_plan_that_cannot_be_replanned_is_refused() {
         let planned = session
             .prepare_plan(&request, PackagePolicy::OnlyName)
             .await;
-        let planned = PreparedPlan {
-            read_at: SystemTime::now() - Duration::from_secs(3600),
-            ..planned.unwrap()
-        };
+        let planned = planned.unwrap();
 
         simulator.edit_host("c", |host| {
             let file = host.files.get_mut("/etc/ring/ring.conf").unwrap();

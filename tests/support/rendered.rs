@@ -159,6 +159,7 @@ fn write_step(out: &mut String, step: &Step) {
         | Step::Link { .. }
         | Step::Unit { .. }
         | Step::Remove { .. }
+        | Step::RequireEmpty { .. }
         | Step::RemoveEmpty { .. }
         | Step::GiveBack { .. }
         | Step::RemoveUser { .. } => {

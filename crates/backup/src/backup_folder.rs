@@ -22,6 +22,9 @@ use crate::script_stream::ScriptStream;
 /// The name of the manifest in a backup's folder.
 const MANIFEST_FILE: &str = "manifest.json";
 
+/// The script that enters `$folder`, which it creates unless that would fill the wrong disk.
+const ENTER_FOLDER: &str = include_str!("enter_folder.sh");
+
 /// The path of a folder on this machine or on a host of the inventory, written `DIR` or `HOST:DIR`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupLocation {
@@ -68,7 +71,7 @@ impl fmt::Display for BackupLocation {
     }
 }
 
-/// A complete backup in a folder of backups: its name there, and its manifest.
+/// A backup in a folder of backups: its name there, and its manifest.
 #[derive(Debug, Clone, Serialize)]
 pub struct StoredBackup {
     /// The name of its folder.
@@ -116,6 +119,18 @@ impl BackupFolder {
         })
     }
 
+    /// Returns a handle for a folder of this machine, without I/O.
+    #[must_use]
+    pub fn on_this_machine(path: &std::path::Path) -> Self {
+        Self {
+            location: BackupLocation {
+                host: None,
+                path: path.display().to_string(),
+            },
+            hosts: ConnectedHosts::default(),
+        }
+    }
+
     /// Returns a handle for the folder with this name inside this one, without creating it.
     #[must_use]
     pub fn subfolder(&self, name: &str) -> Self {
@@ -124,7 +139,7 @@ impl BackupFolder {
         folder
     }
 
-    /// Lists the complete backups in this folder, oldest first, and a warning for each manifest that can't be used.
+    /// Lists the backups in this folder, oldest first, and a warning for each manifest that can't be used.
     ///
     /// # Errors
     /// When the folder exists, but can't be read.
@@ -167,7 +182,7 @@ impl BackupFolder {
     /// Parses the text of this folder's manifest; fails if it is damaged or has a later format.
     fn parse_manifest(&self, text: &str) -> Result<Manifest, Problem> {
         let reason = match serde_json::from_str::<Manifest>(text) {
-            Ok(manifest) if manifest.format == FORMAT => return Ok(manifest),
+            Ok(manifest) if manifest.format <= FORMAT => return Ok(manifest),
             Ok(_) => "a later version of sdtd wrote it".to_owned(),
             Err(error) => error.to_string(),
         };
@@ -179,7 +194,7 @@ impl BackupFolder {
     pub(crate) async fn create_partial(&self, name: &str) -> Result<Self, Problem> {
         let partial = self.subfolder(&format!(".{name}.partial"));
         let script = format!(
-            "mkdir -p {folder} && cd {folder} || exit\n\
+            "folder={folder}\n{ENTER_FOLDER}\
              for left in .*-????????T??????Z.partial; do\n\
                if [ -d \"$left\" ] && [ -z \"$(find \"$left\" -mtime -2)\" ]; then rm -rf \"$left\"; fi\n\
              done\n\

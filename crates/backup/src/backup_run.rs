@@ -3,79 +3,259 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use sdtd_model::error::CommandFailure;
+use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{EventKind, Outcome, Problem};
+use sdtd_model::event::{Outcome, Problem};
 use sdtd_model::id::{ClusterName, ServiceName};
 use sdtd_model::unix_time_seconds;
+use sdtd_plan::unfinished_restores::UnfinishedRestores;
 use sdtd_run::session::Session;
 use sdtd_run::verify::Prober;
 
 use crate::backup_folder::{BackupFolder, StoredBackup};
+use crate::data_summary::describe_counts;
 use crate::dump_file::StoreFiles;
-use crate::manifest::{FORMAT, Manifest, StoreDump, describe_counts};
-use crate::store::{Store, descriptor_of, is_store, select_stores, unless_interrupted};
+use crate::manifest::{BackupGap, FORMAT, Manifest, StoreDump};
+use crate::prepared_restore::PreparedRestore;
+use crate::store::{
+    Store, StoreAccess, descriptor_of, emit_step, has_dump_for_each, is_store, select_stores,
+    unless_interrupted,
+};
 
-/// The stores that a backup is limited to, and how many backups are kept.
+/// The stores that a backup is limited to, whether it is rehearsed, and how many backups are kept.
 #[derive(Debug, Clone, Default)]
 pub struct BackupOptions {
     /// The services to back up; all stores if empty.
     pub only: BTreeSet<ServiceName>,
     /// How many backups of the same cluster and the same `only` stay, including the new one; all if `None`.
     pub keep: Option<u32>,
+    /// Whether it is rehearsed before it counts. The caller must then hold the cluster's lock.
+    pub rehearses: bool,
 }
 
-/// Dumps the selected stores into a new backup in `destination`, then deletes old backups beyond `options.keep`.
+/// Dumps the selected stores into a new backup in `destination`, then deletes old backups beyond
+/// `options.keep`. Also returns why the backup lacks what it should have had.
 ///
 /// # Errors
-/// When a store or the folder fails. Nothing of the new backup stays then, and no old one is deleted.
+/// When the folder fails, or all stores do. Nothing of the new backup stays then, and no old one is deleted.
 pub async fn create_backup(
     session: &Session,
     prober: &Prober,
     destination: &BackupFolder,
     options: &BackupOptions,
-) -> Result<StoredBackup, CommandFailure> {
+    unfinished: &UnfinishedRestores,
+) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
     let services = session.cluster.services.keys();
     let stores = services.filter(|name| is_store(session, name)).collect();
     let services = select_stores(stores, &options.only, "the inventory")?;
-    session.events.emit_phase("backup");
-    if options.only.is_empty() {
-        warn_of_other_data(session);
-    }
-    let (earlier, _) = destination.list_backups().await?;
-    let (name, time) = choose_name(session, &earlier).await;
-    let mut manifest = Manifest {
-        format: FORMAT,
-        cluster: session.cluster.name.clone(),
-        time,
-        only: options.only.clone(),
-        stores: Vec::new(),
-    };
-    let partial = destination.create_partial(&name).await?;
-    let writing = async {
-        for (service, store) in open_stores(session, prober, services).await? {
-            let dump = dump_store(session, service, &store, &partial).await?;
-            manifest.stores.push(dump);
+    let mut stores = Vec::new();
+    for service in &services {
+        let instances = Vec::from_iter(prober.view.client_facing_instances(service));
+        // A service without any instance must fail as a store, and not be passed over.
+        if has_dump_for_each(session, service) && !instances.is_empty() {
+            for instance in instances {
+                stores.push(Store::open(session, prober, service, Some(&instance.id))?);
+            }
+        } else {
+            stores.push(Store::open(session, prober, service, None)?);
         }
-        let complete = destination.subfolder(&name);
-        partial.commit_as(&complete, &manifest).await
-    };
-    if let Err(failure) = unless_interrupted(session, writing).await {
-        // A later backup deletes what this can't.
-        let _ = partial.delete().await;
-        return Err(failure);
     }
-    for old in backups_to_delete(&earlier, &manifest, options.keep) {
+
+    session.events.emit_phase("backup");
+    let mut draft = BackupDraft::begin(session, destination, options.only.clone()).await?;
+    if options.only.is_empty() {
+        for service in list_other_data(session) {
+            draft.add_omission(
+                service,
+                format!("the backup leaves out the data of {service}"),
+            );
+        }
+    }
+    for (service, restore) in unfinished
+        .iter()
+        .filter(|(name, _)| services.contains(name))
+    {
+        draft.add_failure(service, restore.to_note(service));
+    }
+
+    let mut filled = draft.dump_stores(stores).await;
+    if filled.is_ok() && options.rehearses {
+        filled = draft.rehearse(prober).await;
+    }
+    let earlier = std::mem::take(&mut draft.earlier);
+    let (backup, failures) = draft.finish(filled).await?;
+
+    for old in backups_to_delete(&earlier, &backup.manifest, options.keep) {
         match destination.subfolder(&old.name).delete().await {
-            Ok(()) => session.events.emit(EventKind::Checked {
-                who: old.name.clone(),
-                what: "deleted".to_owned(),
-                outcome: Outcome::Changed,
-            }),
+            Ok(()) => emit_step(session, &old.name, "deleted", Outcome::Changed),
             Err(problem) => session.events.emit_warning(problem),
         }
     }
-    Ok(StoredBackup { name, manifest })
+    Ok((backup, failures))
+}
+
+/// A backup that is being written. [`Self::finish`] must end it.
+pub(crate) struct BackupDraft<'a> {
+    session: &'a Session,
+    destination: &'a BackupFolder,
+    partial: BackupFolder,
+    backup: StoredBackup,
+    /// The backups that the destination had before.
+    earlier: Vec<StoredBackup>,
+    /// Why it lacks what it should have had.
+    pub failures: Vec<Problem>,
+}
+
+impl<'a> BackupDraft<'a> {
+    pub async fn begin(
+        session: &'a Session,
+        destination: &'a BackupFolder,
+        only: BTreeSet<ServiceName>,
+    ) -> Result<Self, Problem> {
+        let (earlier, _) = destination.list_backups().await?;
+        let (name, time) = choose_name(session, &earlier).await;
+        let manifest = Manifest {
+            format: FORMAT,
+            cluster: session.cluster.name.clone(),
+            time,
+            only,
+            stores: Vec::new(),
+            gaps: Vec::new(),
+            is_rehearsed: false,
+        };
+        Ok(Self {
+            session,
+            destination,
+            partial: destination.create_partial(&name).await?,
+            backup: StoredBackup { name, manifest },
+            earlier,
+            failures: Vec::new(),
+        })
+    }
+
+    /// Dumps stores in their order. One that fails becomes a gap, unless all do.
+    pub async fn dump_stores(&mut self, stores: Vec<Store<'_>>) -> Result<(), CommandFailure> {
+        let session = self.session;
+        let mut ready = Vec::new();
+        for mut store in stores {
+            if let StoreAccess::Topics(topics) = &mut store.access {
+                let reading = async { Ok(topics.read_positions().await) };
+                if let Err(problem) = unless_interrupted(session, reading).await? {
+                    self.add_failure(store.service, about_store(&store, problem));
+                    continue;
+                }
+            }
+            ready.push(store);
+        }
+
+        ready.sort_by_key(Store::dump_rank);
+        for store in ready {
+            unless_interrupted(session, self.dump_store(&store)).await?;
+        }
+        if self.backup.manifest.stores.is_empty() {
+            return Err(CommandFailure {
+                kind: FailureKind::Failed,
+                problems: std::mem::take(&mut self.failures),
+            });
+        }
+        Ok(())
+    }
+
+    /// Fails only if the folder does.
+    async fn dump_store(&mut self, store: &Store<'_>) -> Result<(), Problem> {
+        let (session, service) = (self.session, store.service);
+        let files = StoreFiles::new(&self.partial, service, &session.events);
+        let dumped = match store.dump(&files).await {
+            Ok(dumped) => dumped,
+            Err(problem) if problem.code == Some(ErrorCode::BackupFolderFailed) => {
+                return Err(problem);
+            }
+            Err(problem) => {
+                self.add_failure(service, about_store(store, problem));
+                return Ok(());
+            }
+        };
+
+        for omission in dumped.omissions {
+            self.add_omission(service, format!("{}: {omission}", store.name()));
+        }
+        for failure in dumped.failures {
+            let cause = format!("{service}: {}", failure.cause);
+            self.add_failure(service, Problem { cause, ..failure });
+        }
+        let detail = Some(describe_counts(&dumped.summary.counts));
+        emit_step(session, &store.name(), "saved", Outcome::Ok { detail });
+        self.backup.manifest.stores.push(StoreDump {
+            service: service.clone(),
+            instance: store.instance.cloned(),
+            version: session.cluster.services[service].version.clone(),
+            summary: dumped.summary,
+            content: dumped.content,
+        });
+        Ok(())
+    }
+
+    /// Rehearses the restore of all stores. One that fails keeps its files, but becomes a gap.
+    async fn rehearse(&mut self, prober: &Prober) -> Result<(), CommandFailure> {
+        let manifest = self.backup.manifest.clone();
+        let restore =
+            PreparedRestore::check(self.session, prober.clone(), self.partial.clone(), manifest)
+                .await?;
+        for (service, problem) in restore.rehearse().await? {
+            let cause = format!("{service} can't be restored: {}", problem.cause);
+            self.add_failure(&service, Problem { cause, ..problem });
+        }
+        self.backup.manifest.is_rehearsed = true;
+        Ok(())
+    }
+
+    fn add_omission(&mut self, service: &ServiceName, cause: String) {
+        let gap = BackupGap {
+            service: service.clone(),
+            cause,
+            is_failure: false,
+        };
+        self.session.events.emit_warning(gap.to_warning());
+        self.backup.manifest.gaps.push(gap);
+    }
+
+    fn add_failure(&mut self, service: &ServiceName, problem: Problem) {
+        self.backup.manifest.gaps.push(BackupGap {
+            service: service.clone(),
+            cause: problem.cause.clone(),
+            is_failure: true,
+        });
+        self.failures.push(problem);
+    }
+
+    /// Gives the backup its name, or deletes it if `filled` is a failure.
+    pub async fn finish(
+        self,
+        filled: Result<(), CommandFailure>,
+    ) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
+        let complete = self.destination.subfolder(&self.backup.name);
+        let committed = match filled {
+            Ok(()) => self
+                .partial
+                .commit_as(&complete, &self.backup.manifest)
+                .await
+                .map_err(Into::into),
+            failed => failed,
+        };
+        if let Err(failure) = committed {
+            // A later backup deletes what this can't.
+            let _ = self.partial.delete().await;
+            return Err(failure);
+        }
+        Ok((self.backup, self.failures))
+    }
+}
+
+fn about_store(store: &Store<'_>, problem: Problem) -> Problem {
+    Problem {
+        cause: format!("{} is missing: {}", store.name(), problem.cause),
+        ..problem
+    }
 }
 
 /// Returns a new backup's name (cluster and timestamp) and its Unix time; waits while an earlier backup has that name.
@@ -96,50 +276,8 @@ fn backup_folder_name(cluster: &ClusterName, time: u64) -> String {
     format!("{cluster}-{}", timestamp.strftime("%Y%m%dT%H%M%SZ"))
 }
 
-/// Opens the services' stores, reads the consumer groups' offsets of those with topics, and sorts them in dump order.
-async fn open_stores<'a>(
-    session: &'a Session,
-    prober: &'a Prober,
-    services: Vec<&'a ServiceName>,
-) -> Result<Vec<(&'a ServiceName, Store<'a>)>, Problem> {
-    let mut stores = Vec::new();
-    for service in services {
-        let mut store = Store::open(session, prober, service)?;
-        if let Store::Topics(topics) = &mut store {
-            topics.read_positions().await?;
-        }
-        stores.push((service, store));
-    }
-    stores.sort_by_key(|(_, store)| store.dump_rank());
-    Ok(stores)
-}
-
-/// Dumps one store into a backup's folder, emits its record counts, and returns its entry for the manifest.
-async fn dump_store(
-    session: &Session,
-    service: &ServiceName,
-    store: &Store<'_>,
-    folder: &BackupFolder,
-) -> Result<StoreDump, Problem> {
-    let files = StoreFiles::new(folder, service, &session.events);
-    let (content, counts) = store.dump(&files).await?;
-    session.events.emit(EventKind::Checked {
-        who: service.to_string(),
-        what: "saved".to_owned(),
-        outcome: Outcome::Ok {
-            detail: Some(describe_counts(&counts)),
-        },
-    });
-    Ok(StoreDump {
-        service: service.clone(),
-        version: session.cluster.services[service].version.clone(),
-        counts,
-        content,
-    })
-}
-
-/// Emits a warning that names the services whose data the backup leaves out, since they can't be backed up.
-fn warn_of_other_data(session: &Session) {
+/// Returns the services that have data, but can't be backed up.
+fn list_other_data(session: &Session) -> Vec<&ServiceName> {
     let mut names = Vec::new();
     for (name, service) in &session.cluster.services {
         let Some(descriptor) = descriptor_of(session, name) else {
@@ -148,19 +286,17 @@ fn warn_of_other_data(session: &Session) {
         let mut roles = descriptor.roles_with(&service.settings);
         let has_data = descriptor.has_remote_data || roles.any(|(_, role)| role.data.is_some());
         if has_data && !is_store(session, name) {
-            names.push(name.as_str());
+            names.push(name);
         }
     }
-    if !names.is_empty() {
-        let cause = format!("the backup leaves out the data of {}", names.join(", "));
-        let problem = Problem::new(ErrorCode::BackupIncomplete, cause);
-        let help = "if you need them, save them with the service's own tools";
-        session.events.emit_warning(problem.with_help(help));
-    }
+    names
 }
 
-/// Returns the old backups to delete so that the newest `keep` of this cluster and selection stay; none without `keep`.
-/// One that the user has renamed, or a link to one, is never among them.
+/// Returns the old backups to delete so that the newest `keep` of this cluster and selection stay;
+/// none without `keep`. One that the user has renamed, or a link to one, is never among them.
+///
+/// A backup is only deleted for `keep` newer ones that have all that it has. So those that lack a
+/// store never push out one that has it, and don't pile up either.
 fn backups_to_delete<'a>(
     earlier: &'a [StoredBackup],
     new: &Manifest,
@@ -173,16 +309,36 @@ fn backups_to_delete<'a>(
         .iter()
         .filter(|old| old.name == backup_folder_name(&new.cluster, old.manifest.time))
         .filter(|old| old.manifest.cluster == new.cluster && old.manifest.only == new.only);
-    alike.rev().skip(keep.saturating_sub(1) as usize).collect()
+
+    let mut newer = vec![new.failed_services()];
+    let mut surplus = Vec::new();
+    for old in alike.rev() {
+        let failed = old.manifest.failed_services();
+        if newer
+            .iter()
+            .filter(|other| other.is_subset(&failed))
+            .count()
+            >= keep as usize
+        {
+            surplus.push(old);
+        } else {
+            newer.push(failed);
+        }
+    }
+    surplus
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_renamed_backup_and_a_link_are_not_deleted() {
-        let backup = |name: &str, time| StoredBackup {
+    fn backup(name: &str, time: u64, failed: &[&str]) -> StoredBackup {
+        let gaps = failed.iter().map(|service| BackupGap {
+            service: service.parse().unwrap(),
+            cause: String::new(),
+            is_failure: true,
+        });
+        StoredBackup {
             name: name.to_owned(),
             manifest: Manifest {
                 format: FORMAT,
@@ -190,16 +346,35 @@ mod tests {
                 time,
                 only: BTreeSet::new(),
                 stores: Vec::new(),
+                gaps: gaps.collect(),
+                is_rehearsed: false,
             },
-        };
+        }
+    }
+
+    fn list_surplus<'a>(earlier: &'a [StoredBackup], failed: &[&str], keep: u32) -> Vec<&'a str> {
+        let surplus = backups_to_delete(earlier, &backup("new", 9, failed).manifest, Some(keep));
+        surplus.iter().map(|old| old.name.as_str()).collect()
+    }
+
+    #[test]
+    fn a_renamed_backup_and_a_link_are_not_deleted() {
         let earlier = [
-            backup("before-upgrade", 0),
-            backup("c-19700101T000001Z", 1),
-            backup("c-19700101T000002Z", 2),
-            backup("latest", 2),
+            backup("before-upgrade", 0, &[]),
+            backup("c-19700101T000001Z", 1, &[]),
+            backup("c-19700101T000002Z", 2, &[]),
+            backup("latest", 2, &[]),
         ];
-        let surplus = backups_to_delete(&earlier, &backup("new", 3).manifest, Some(2));
-        let names: Vec<&str> = surplus.iter().map(|old| old.name.as_str()).collect();
-        assert_eq!(names, ["c-19700101T000001Z"]);
+        assert_eq!(list_surplus(&earlier, &[], 2), ["c-19700101T000001Z"]);
+    }
+
+    #[test]
+    fn a_backup_that_lacks_a_store_only_pushes_out_its_like() {
+        let earlier = [
+            backup("c-19700101T000001Z", 1, &[]),
+            backup("c-19700101T000002Z", 2, &["db"]),
+        ];
+        assert_eq!(list_surplus(&earlier, &["db"], 1), ["c-19700101T000002Z"]);
+        assert_eq!(list_surplus(&earlier, &[], 1).len(), 2);
     }
 }

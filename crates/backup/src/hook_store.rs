@@ -2,32 +2,36 @@
 
 use std::cmp::Reverse;
 
-use sdtd_catalog::descriptor::BackupSpec;
+use sdtd_catalog::descriptor::{BackupSpec, RestoreMethod};
 use sdtd_driver::ProbeAnswer;
 use sdtd_host::hook_command;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::ServiceName;
+use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan_model::InstanceView;
 use sdtd_run::session::Session;
 use sdtd_run::verify::Prober;
 
+use crate::data_summary::{DataSummary, RecordCounts, describe_counts};
 use crate::dump_file::StoreFiles;
-use crate::manifest::{DumpFile, RecordCounts};
+use crate::manifest::{DumpContent, DumpFile};
 use crate::script_stream::{ScriptReport, ScriptStream};
+use crate::store_results::{DumpedData, ReplaceFailure, compare_data};
 
 /// Dumps, restores and counts a running service's data by running its backup hook script on its instances.
 pub(crate) struct HookStore<'a> {
     pub session: &'a Session,
     pub prober: &'a Prober,
     pub service: &'a ServiceName,
+    /// The only instance, if each has data of its own.
+    pub instance: Option<&'a InstanceId>,
     pub spec: &'a BackupSpec,
 }
 
 impl HookStore<'_> {
-    /// Dumps the first usable instance to a file, trying the next if one fails; returns the file and its record counts.
+    /// Dumps the first usable instance to a file, trying the next if one fails.
     /// Of instances that each have their own copy of the data, the one with the most records is first.
-    pub async fn dump(&self, files: &StoreFiles) -> Result<(DumpFile, RecordCounts), Problem> {
+    pub async fn dump(&self, files: &StoreFiles) -> Result<DumpedData, Problem> {
         let (mut instances, reasons) = self.find_usable_instances().await;
         if self.spec.restore_on_each && instances.len() > 1 {
             instances = self.sort_fullest_first(instances).await;
@@ -62,66 +66,149 @@ impl HookStore<'_> {
 
     /// Runs the hook's `count` on an instance, and returns its number of records by table or folder.
     async fn count_instance(&self, instance: &InstanceView) -> Result<RecordCounts, Problem> {
-        let hook = self.start_hook(instance, "count", "</dev/null >&2").await?;
-        Ok(self.finish_hook(hook).await?.counts)
+        Ok(self.run_hook(instance, "count").await?.summary.counts)
     }
 
-    /// Streams the output of the hook's `dump` on an instance into a compressed file; returns it and its record counts.
+    /// Streams the output of the hook's `dump` on an instance into a compressed file.
     async fn dump_instance(
         &self,
         instance: &InstanceView,
         files: &StoreFiles,
-    ) -> Result<(DumpFile, RecordCounts), Problem> {
-        let mut writer = files.create_writer("dump").await?;
+    ) -> Result<DumpedData, Problem> {
+        let part = match self.instance {
+            Some(id) => format!("{}{}.dump", id.host, id.name_suffix()),
+            None => "dump".to_owned(),
+        };
+        let mut writer = files.create_writer(&part).await?;
         let mut hook = self.start_hook(instance, "dump", "</dev/null").await?;
         while let Some(chunk) = hook.read_chunk().await? {
             if !writer.write_chunk(&chunk).await {
                 break;
             }
         }
+
         let file = writer.finish().await?;
-        Ok((file, self.finish_hook(hook).await?.counts))
+        let report = hook.finish().await?;
+        Ok(DumpedData {
+            content: DumpContent::Hook(file),
+            summary: report.summary,
+            omissions: report.warnings,
+            failures: Vec::new(),
+        })
     }
 
-    /// Streams a dump into the restore hook of one instance, or of each; returns each one's expired record counts.
-    pub async fn restore(
+    /// Has the hook load a dump beside the data, and fails unless it finds `expected` there.
+    pub async fn stage(
         &self,
         files: &StoreFiles,
         file: &DumpFile,
-    ) -> Result<Vec<RecordCounts>, Problem> {
-        let mut expired = Vec::new();
+        expected: &DataSummary,
+    ) -> Result<(), Problem> {
         for instance in self.find_restore_targets().await? {
-            let mut reader = files.open_reader(file).await?;
-            let mut hook = self.start_hook(instance, "restore", ">&2").await?;
-            while let Some(chunk) = reader.read_chunk().await? {
-                if !hook.write_chunk(&chunk).await {
-                    break;
-                }
+            let report = self.feed_hook(instance, "stage", files, file).await?;
+            // An earlier hook takes any word that it does not know for `count`.
+            if !report.is_staged {
+                let cause = format!("the backup hook of {} can't stage a dump", instance.id);
+                return Err(Problem::new(ErrorCode::StoreFailed, cause)
+                    .with_help("`sdtd deploy` updates it"));
             }
-            expired.push(self.finish_hook(hook).await?.expired);
+            let name = format!("the trial copy of {}", self.name_of(instance));
+            compare_data(&name, &expected.without(&report.expired), &report.summary)?;
         }
-        Ok(expired)
+        Ok(())
     }
 
-    /// Counts the records of each instance that [`Self::restore`] writes to, in the same order, with its name.
+    pub async fn discard_staged(&self) -> Result<(), Problem> {
+        for instance in self.find_restore_targets().await? {
+            self.run_hook(instance, "discard").await?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the data of each target, and returns the problems of those that then lack `expected`.
+    /// One that fails does not keep the others from getting theirs.
+    pub async fn replace(
+        &self,
+        files: &StoreFiles,
+        file: &DumpFile,
+        expected: &DataSummary,
+    ) -> Result<Vec<Problem>, ReplaceFailure> {
+        let targets = self
+            .find_restore_targets()
+            .await
+            .map_err(ReplaceFailure::Unchanged)?;
+        let (mut failures, mut differences) = (Vec::new(), Vec::new());
+        for instance in &targets {
+            let replaced = match self.spec.restore_by {
+                RestoreMethod::Swap => self.run_hook(instance, "swap").await,
+                _ => self.feed_hook(instance, "restore", files, file).await,
+            };
+            match replaced {
+                Ok(report) => {
+                    self.show_warnings(instance, &report);
+                    let expected = expected.without(&report.expired);
+                    differences.extend(self.compare_instance(instance, &expected).await.err());
+                }
+                Err(problem) => failures.push(problem),
+            }
+        }
+        let Some(failure) = failures.first().cloned() else {
+            return Ok(differences);
+        };
+
+        // A swap that fails has changed nothing, but its answer may only have been lost.
+        if let (RestoreMethod::Swap, [instance]) = (self.spec.restore_by, &targets[..]) {
+            match self.compare_instance(instance, expected).await {
+                Ok(()) => return Ok(failures),
+                Err(problem) if problem.code == Some(ErrorCode::RestoredDataDiffer) => {
+                    return Err(ReplaceFailure::Unchanged(failure));
+                }
+                Err(problem) => failures.push(problem),
+            }
+        }
+        Err(ReplaceFailure::Partial(failures))
+    }
+
+    /// Dumps an instance to nowhere, for the counts and digests, and compares these.
+    async fn compare_instance(
+        &self,
+        instance: &InstanceView,
+        expected: &DataSummary,
+    ) -> Result<(), Problem> {
+        let hook = self
+            .start_hook(instance, "dump", "</dev/null >/dev/null")
+            .await?;
+        let found = hook.finish().await?.summary;
+        compare_data(&self.name_of(instance), expected, &found)
+            .map_err(|problem| problem.with_help("stop other programs that write to it"))
+    }
+
+    /// Counts the records of each instance that a restore writes to, with its name.
     pub async fn count_records(&self) -> Result<Vec<(String, RecordCounts)>, Problem> {
         let mut counts = Vec::new();
         for instance in self.find_restore_targets().await? {
-            let name = match self.spec.restore_on_each {
-                true => instance.id.to_string(),
-                false => self.service.to_string(),
-            };
-            counts.push((name, self.count_instance(instance).await?));
+            counts.push((self.name_of(instance), self.count_instance(instance).await?));
         }
         Ok(counts)
+    }
+
+    fn name_of(&self, instance: &InstanceView) -> String {
+        match self.spec.restore_on_each || self.spec.dump_each {
+            true => instance.id.to_string(),
+            false => self.service.to_string(),
+        }
+    }
+
+    fn candidates(&self) -> impl Iterator<Item = &InstanceView> {
+        let all = self.prober.view.client_facing_instances(self.service);
+        all.filter(|instance| self.instance.is_none_or(|only| *only == instance.id))
     }
 
     /// Returns all instances if each needs the data, or else the first usable one; fails if none is usable.
     async fn find_restore_targets(&self) -> Result<Vec<&InstanceView>, Problem> {
         if self.spec.restore_on_each {
             // Also unhealthy ones: an instance can be so because it lacks what another one has got already.
-            let instances = self.prober.view.client_facing_instances(self.service);
-            return Ok(instances.collect());
+            return Ok(self.candidates().collect());
         }
         let (mut instances, reasons) = self.find_usable_instances().await;
         if instances.is_empty() {
@@ -134,7 +221,7 @@ impl HookStore<'_> {
     /// Probes the client-facing instances; returns the reachable, healthy non-standby ones, and why each other is not.
     async fn find_usable_instances(&self) -> (Vec<&InstanceView>, Vec<String>) {
         let (mut usable, mut reasons) = (Vec::new(), Vec::new());
-        for instance in self.prober.view.client_facing_instances(self.service) {
+        for instance in self.candidates() {
             match self.find_obstacle(instance).await {
                 None => usable.push(instance),
                 Some(reason) => reasons.push(format!("{}: {reason}", instance.id)),
@@ -147,6 +234,9 @@ impl HookStore<'_> {
     async fn find_obstacle(&self, instance: &InstanceView) -> Option<String> {
         if !self.prober.connected_hosts.contains_key(&instance.id.host) {
             return Some("its host is unreachable".to_owned());
+        }
+        if self.spec.dump_each {
+            return None;
         }
         let status = self.prober.probe_status(instance).await;
         if !status.is_healthy {
@@ -186,14 +276,47 @@ impl HookStore<'_> {
         ScriptStream::start(Some(host), &script, failure).await
     }
 
-    /// Waits for the end of a hook, shows its warnings, and returns its report.
-    async fn finish_hook(&self, hook: ScriptStream) -> Result<ScriptReport, Problem> {
-        let report = hook.finish().await?;
-        for warning in &report.warnings {
-            let cause = format!("{}: {warning}", self.service);
-            let problem = Problem::new(ErrorCode::BackupIncomplete, cause);
-            self.session.events.emit_warning(problem);
+    /// Runs an action that takes no input.
+    async fn run_hook(
+        &self,
+        instance: &InstanceView,
+        action: &str,
+    ) -> Result<ScriptReport, Problem> {
+        self.start_hook(instance, action, "</dev/null >&2")
+            .await?
+            .finish()
+            .await
+    }
+
+    /// Runs an action that reads a dump.
+    async fn feed_hook(
+        &self,
+        instance: &InstanceView,
+        action: &str,
+        files: &StoreFiles,
+        file: &DumpFile,
+    ) -> Result<ScriptReport, Problem> {
+        let mut reader = files.open_reader(file).await?;
+        let mut hook = self.start_hook(instance, action, ">&2").await?;
+        while let Some(chunk) = reader.read_chunk().await? {
+            if !hook.write_chunk(&chunk).await {
+                break;
+            }
         }
-        Ok(report)
+        hook.finish().await
+    }
+
+    fn show_warnings(&self, instance: &InstanceView, report: &ScriptReport) {
+        let mut warnings = report.warnings.clone();
+        if report.expired.counts.values().any(|count| *count > 0) {
+            let counts = describe_counts(&report.expired.counts);
+            warnings.push(format!("records that have expired are left out: {counts}"));
+        }
+        for warning in warnings {
+            let cause = format!("{}: {warning}", self.name_of(instance));
+            self.session
+                .events
+                .emit_warning(Problem::new(ErrorCode::BackupIncomplete, cause));
+        }
     }
 }

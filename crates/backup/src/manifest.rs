@@ -5,16 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use sdtd_model::DesiredTopic;
-use sdtd_model::id::{ClusterName, ServiceName};
-use sdtd_model::text_for_people::{group_digits, join_first};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{ClusterName, InstanceId, ServiceName};
+
+use crate::data_summary::DataSummary;
 
 /// The version of the format of backups; it grows when an earlier sdtd could not restore them.
-pub(crate) const FORMAT: u32 = 1;
+/// Format 1 has no digests, gaps, dumps of single instances, or binary names of headers.
+pub(crate) const FORMAT: u32 = 2;
 
-/// The number of records in each table, topic or folder of a store, by its name.
-pub(crate) type RecordCounts = BTreeMap<String, u64>;
-
-/// The description of a complete backup (`manifest.json`): cluster, time, and each store's files, checksums and counts.
+/// The description of a backup (`manifest.json`): cluster, time, and each store's files, checksums and counts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// The version of the format.
@@ -27,9 +28,41 @@ pub struct Manifest {
     pub only: BTreeSet<ServiceName>,
     /// The stores, in the order in which they were dumped.
     pub stores: Vec<StoreDump>,
+    /// What it lacks.
+    #[serde(default)]
+    pub gaps: Vec<BackupGap>,
+    /// Whether it was rehearsed when it was made. What failed then is among the gaps.
+    #[serde(default)]
+    pub is_rehearsed: bool,
+}
+
+/// Something that a backup lacks.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupGap {
+    /// The service that has it.
+    pub service: ServiceName,
+    /// What it is, and why, in a sentence that names the service.
+    pub cause: String,
+    /// Whether the backup should have had it. Otherwise backups can't hold such a thing.
+    pub is_failure: bool,
+}
+
+impl BackupGap {
+    /// Returns the gap as a warning for the user.
+    #[must_use]
+    pub fn to_warning(&self) -> Problem {
+        Problem::new(ErrorCode::BackupIncomplete, self.cause.clone())
+    }
 }
 
 impl Manifest {
+    /// Returns the services of which the backup lacks data that it should have had.
+    #[must_use]
+    pub fn failed_services(&self) -> BTreeSet<&ServiceName> {
+        let failures = self.gaps.iter().filter(|gap| gap.is_failure);
+        failures.map(|gap| &gap.service).collect()
+    }
+
     /// Returns the size of all files in bytes.
     #[must_use]
     pub fn size(&self) -> u64 {
@@ -43,15 +76,25 @@ impl Manifest {
 pub struct StoreDump {
     /// The service.
     pub service: ServiceName,
+    /// The instance, if each has data of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance: Option<InstanceId>,
     /// Its version.
     pub version: String,
     /// What the files hold.
-    pub counts: RecordCounts,
+    #[serde(flatten)]
+    pub summary: DataSummary,
     /// The files.
     pub content: DumpContent,
 }
 
 impl StoreDump {
+    /// Returns the name of its instance, or else of its service.
+    #[must_use]
+    pub fn name(&self) -> String {
+        (self.instance.as_ref()).map_or_else(|| self.service.to_string(), ToString::to_string)
+    }
+
     /// Returns all files of the dump.
     pub(crate) fn files(&self) -> Vec<&DumpFile> {
         match &self.content {
@@ -80,6 +123,12 @@ pub struct TopicDump {
     pub file: DumpFile,
     /// For each group and partition, how many of the file's messages the group has read: its offset after a restore.
     pub positions: BTreeMap<String, BTreeMap<i32, i64>>,
+    /// The texts that groups have committed with their positions, by group and partition.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub position_metadata: BTreeMap<String, BTreeMap<i32, String>>,
+    /// The time of its oldest message that has one, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_ms: Option<i64>,
     /// Whether a restore gives each message the offset that it had: all partitions begin at 0 and have no gaps.
     pub keeps_offsets: bool,
 }
@@ -93,62 +142,4 @@ pub struct DumpFile {
     pub size: u64,
     /// Its SHA-256 in hexadecimal digits.
     pub sha256: String,
-}
-
-/// Describes the largest counts for people, such as `app.orders: 1,200, app.users: 3`; `empty` if all are zero.
-#[must_use]
-pub fn describe_counts(counts: &RecordCounts) -> String {
-    let mut filled: Vec<_> = counts.iter().filter(|(_, count)| **count > 0).collect();
-    if filled.is_empty() {
-        return "empty".to_owned();
-    }
-    filled.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-    let texts = filled
-        .into_iter()
-        .map(|(name, count)| format!("{name}: {}", group_digits(*count, ",")));
-    join_first(texts, 3, ", ")
-}
-
-/// Returns a line for each expected count that a store does not have. Names that only the store has are ignored.
-/// A name that the store lacks counts as zero.
-pub(crate) fn list_differences(expected: &RecordCounts, found: &RecordCounts) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (name, expected) in expected {
-        let found = found.get(name).copied().unwrap_or(0);
-        if found != *expected {
-            lines.push(format!("{name}: {found} instead of {expected}"));
-        }
-    }
-    lines
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn counts(entries: &[(&str, u64)]) -> RecordCounts {
-        let entries = entries.iter();
-        entries.map(|(name, n)| ((*name).to_owned(), *n)).collect()
-    }
-
-    #[test]
-    fn missing_and_surplus_records_differ_but_other_tables_do_not() {
-        let expected = counts(&[("fewer", 2), ("gone", 1), ("more", 2), ("same", 2)]);
-        let found = counts(&[("fewer", 1), ("more", 3), ("other", 9), ("same", 2)]);
-        assert_eq!(
-            list_differences(&expected, &found),
-            [
-                "fewer: 1 instead of 2",
-                "gone: 0 instead of 1",
-                "more: 3 instead of 2"
-            ]
-        );
-    }
-
-    #[test]
-    fn the_largest_counts_are_named_first() {
-        assert_eq!(describe_counts(&counts(&[("a", 0)])), "empty");
-        let filled = counts(&[("a", 3), ("b", 1200), ("c", 0)]);
-        assert_eq!(describe_counts(&filled), "b: 1,200, a: 3");
-    }
 }

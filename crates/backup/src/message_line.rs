@@ -18,7 +18,33 @@ struct MessageLine {
     key: Option<String>,
     value: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    headers: Vec<(String, Option<String>)>,
+    headers: Vec<(HeaderName, Option<String>)>,
+}
+
+/// The name of a header: a string if it is UTF-8, else `{"base64": "…"}`.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum HeaderName {
+    Text(String),
+    Binary { base64: String },
+}
+
+impl HeaderName {
+    fn encode(name: &Bytes) -> Self {
+        match str::from_utf8(name) {
+            Ok(text) => Self::Text(text.to_owned()),
+            Err(_) => Self::Binary {
+                base64: BASE64_STANDARD.encode(name),
+            },
+        }
+    }
+
+    fn decode(self) -> Result<Bytes, String> {
+        match self {
+            Self::Text(text) => Ok(text.into()),
+            Self::Binary { base64 } => Ok(decode_bytes(Some(base64))?.unwrap_or_default()),
+        }
+    }
 }
 
 /// Appends a message to a buffer as one line of JSON, with its key, value and header values in base64.
@@ -32,7 +58,7 @@ pub(crate) fn append_message_line(buffer: &mut Vec<u8>, message: &StoredMessage)
         key: encode_bytes(content.key.as_ref()),
         value: encode_bytes(content.value.as_ref()),
         headers: headers
-            .map(|(name, value)| (name.clone(), encode_bytes(value.as_ref())))
+            .map(|(name, value)| (HeaderName::encode(name), encode_bytes(value.as_ref())))
             .collect(),
     };
     // Writing numbers and texts into memory can't fail.
@@ -45,7 +71,7 @@ pub(crate) fn parse_message_line(line: &[u8]) -> Result<QueuedMessage, String> {
     let line: MessageLine = serde_json::from_slice(line).map_err(|error| error.to_string())?;
     let mut headers = Vec::new();
     for (name, value) in line.headers {
-        headers.push((name, decode_bytes(value)?));
+        headers.push((name.decode()?, decode_bytes(value)?));
     }
     Ok(QueuedMessage {
         partition: Some(line.partition),
@@ -80,8 +106,9 @@ mod tests {
             key: Some(Bytes::new()),
             value: None,
             headers: vec![
-                ("twice".to_owned(), Some(Bytes::from_static(b"\xff\n\0"))),
-                ("twice".to_owned(), None),
+                ("twice".into(), Some(Bytes::from_static(b"\xff\n\0"))),
+                ("twice".into(), None),
+                (Bytes::from_static(b"gr\xf6\xdfe"), None),
             ],
             timestamp_ms: 1_700_000_000_123,
         };

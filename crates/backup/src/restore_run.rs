@@ -1,219 +1,353 @@
-//! Restores a backup: finds it, checks its files, fills the stores, and compares their counts with the manifest.
+//! Replaces the stores' data by those of a backup.
+//!
+//! 1. Each store loads its dump beside its data, while its clients still run. If one can't, no
+//!    store is changed.
+//! 2. The clients stop. Only then is it known whether a store has data, and who else uses it.
+//! 3. The data of the stores that can't swap are saved on this machine, until all has ended well.
+//! 4. One store after another is replaced and compared. Meanwhile the hosts note that it is
+//!    unfinished. An interruption waits for the end of a store, and a failure does not stop the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
+use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{EventKind, Outcome, Problem};
-use sdtd_model::id::ServiceName;
-use sdtd_model::text_for_people::join_first;
-use sdtd_run::session::Session;
-use sdtd_run::verify::Prober;
+use sdtd_model::event::{Outcome, Problem};
+use sdtd_model::format::shell::quote;
+use sdtd_plan::host_paths::HostPaths;
+use sdtd_plan::unfinished_restores::{UnfinishedRestore, UnfinishedRestores};
 
 use crate::backup_folder::BackupFolder;
-use crate::dump_file::StoreFiles;
-use crate::manifest::{
-    DumpContent, Manifest, RecordCounts, StoreDump, describe_counts, list_differences,
-};
-use crate::store::{Store, select_stores, unless_interrupted};
+use crate::backup_run::BackupDraft;
+use crate::data_summary::{RecordCounts, describe_counts};
+use crate::manifest::{DumpContent, StoreDump};
+use crate::prepared_restore::PreparedRestore;
+use crate::script_stream::ScriptStream;
+use crate::store::{StoreAccess, emit_step, interruption, unless_interrupted};
+use crate::store_clients::StoreClients;
+use crate::store_results::ReplaceFailure;
 
-/// A backup that is ready to be restored: its checksums are verified, and its selected stores are in the inventory.
-pub struct PreparedRestore {
-    /// The backup's folder.
-    pub folder: BackupFolder,
-    /// Its manifest, with only the selected stores, in the order in which they are restored.
-    pub manifest: Manifest,
-    session: Session,
-    prober: Prober,
+/// What a restore may do, and what it finds.
+pub struct RestoreOptions<'a> {
+    /// Whether stores may have data.
+    pub may_replace: bool,
+    /// The folder of this machine in which those data are saved. The one above it must exist.
+    pub folder_for_saved_data: &'a Path,
+    /// The earlier restores that have not ended.
+    pub unfinished: UnfinishedRestores,
+}
+
+/// Which data a store has after a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StoreState {
+    /// Those that it had before.
+    Unchanged,
+    /// Those of the backup.
+    Restored,
+    /// Perhaps only a part of either.
+    Partial,
+}
+
+/// How a restore has ended.
+pub struct RestoreReport {
+    /// Its failure, if it has one.
+    pub result: Result<(), CommandFailure>,
+    /// The state of each store of the manifest, in its order.
+    pub states: Vec<StoreState>,
+    /// The backup of what stores had before, if it is still needed.
+    pub saved: Option<BackupFolder>,
+    /// Whether clients may have been stopped. None is started again.
+    pub has_stopped_clients: bool,
+}
+
+impl RestoreReport {
+    /// Whether no store was changed.
+    #[must_use]
+    pub fn is_unchanged(&self) -> bool {
+        self.states
+            .iter()
+            .all(|state| *state == StoreState::Unchanged)
+    }
 }
 
 impl PreparedRestore {
-    /// Finds the backup at `source`, or the cluster's newest one in it, and checks the files of the selected stores.
-    ///
-    /// # Errors
-    /// When there is no such backup, it is damaged, or the inventory lacks one of its stores.
-    pub async fn prepare(
-        session: &Session,
-        prober: Prober,
-        source: &BackupFolder,
-        only: &BTreeSet<ServiceName>,
-    ) -> Result<Self, CommandFailure> {
-        let (folder, mut manifest) = find_backup(session, source, only).await?;
-        let stores = manifest.stores.iter().map(|dump| &dump.service).collect();
-        select_stores(stores, only, "the backup")?;
-        let dumps = &mut manifest.stores;
-        dumps.retain(|dump| only.is_empty() || only.contains(&dump.service));
-        let restore = Self {
-            folder,
-            manifest,
-            session: session.clone(),
-            prober,
-        };
-        for dump in &restore.manifest.stores {
-            let opened = restore.open_store(dump);
-            opened.map_err(|problem| CommandFailure::new(FailureKind::Usage, problem))?;
-        }
-        session.events.emit_phase("checksums");
-        unless_interrupted(session, restore.verify_checksums()).await?;
-        restore.warn_of_new_offsets();
-        Ok(restore)
-    }
-
-    /// Warns of the topics whose messages get other offsets than they had.
-    fn warn_of_new_offsets(&self) {
-        for dump in &self.manifest.stores {
-            let DumpContent::Topics(topics) = &dump.content else {
-                continue;
-            };
-            let shifted = topics.iter().filter(|(_, topic)| !topic.keeps_offsets);
-            let names = join_first(shifted.map(|(name, _)| name.clone()), 10, ", ");
-            if !names.is_empty() {
-                let cause = format!("the messages of {names} get other offsets");
-                let help = "consumer groups are adjusted; programs that store offsets elsewhere must forget them";
-                let problem = Problem::new(ErrorCode::BackupIncomplete, cause).with_help(help);
-                self.session.events.emit_warning(problem);
-            }
-        }
-    }
-
-    /// Reads all files of the backup and reports each store as intact; fails at the first wrong size or checksum.
-    async fn verify_checksums(&self) -> Result<(), Problem> {
-        for dump in &self.manifest.stores {
-            let files = self.files_of(dump);
-            for file in dump.files() {
-                files.verify_checksum(file).await?;
-            }
-            self.emit_step(dump.service.as_str(), "intact", Outcome::unchanged_ok());
-        }
-        Ok(())
-    }
-
-    /// Counts the records now in the stores to restore; returns the counts of non-empty stores or instances, by name.
-    ///
-    /// # Errors
-    /// When a store is not available.
-    pub async fn find_present_data(
+    /// Stops the clients, and replaces the stores' data. The caller must hold the cluster's lock.
+    pub async fn restore(
         &self,
-    ) -> Result<BTreeMap<String, RecordCounts>, CommandFailure> {
-        let mut present = BTreeMap::new();
-        for dump in &self.manifest.stores {
-            let store = self.open_store(dump)?;
-            let counting = store.count_records(&dump.service);
-            present.extend(unless_interrupted(&self.session, counting).await?);
+        clients: &StoreClients,
+        options: RestoreOptions<'_>,
+    ) -> RestoreReport {
+        let mut run = RestoreRun {
+            restore: self,
+            options,
+            staged: Vec::new(),
+            report: RestoreReport {
+                result: Ok(()),
+                states: vec![StoreState::Unchanged; self.manifest.stores.len()],
+                saved: None,
+                has_stopped_clients: false,
+            },
+        };
+        run.report.result = Box::pin(run.take_steps(clients)).await;
+
+        for store in run
+            .staged
+            .iter()
+            .filter_map(|dump| self.open_store(dump).ok())
+        {
+            self.discard_staged(&store).await;
         }
-        present.retain(|_, counts: &mut RecordCounts| counts.values().any(|count| *count > 0));
-        Ok(present)
+        let mut report = run.report;
+        let is_needless = report.result.is_ok() || report.is_unchanged();
+        if let Some(saved) = report.saved.take_if(|_| is_needless)
+            && let Err(problem) = saved.delete().await
+        {
+            self.session.events.emit_warning(problem);
+        }
+        report
     }
 
-    /// Replaces the stores' data with the backup's, and fails if record counts then differ. Clients must be stopped.
-    ///
-    /// # Errors
-    /// When a store fails, the user interrupts, or counts differ.
-    pub async fn restore_and_compare(&self) -> Result<(), CommandFailure> {
-        self.session.events.emit_phase("restore");
-        let mut expired_by_store = Vec::new();
-        for dump in &self.manifest.stores {
-            let (store, files) = (self.open_store(dump)?, self.files_of(dump));
-            let restoring = store.restore(&files, dump);
-            expired_by_store.push(unless_interrupted(&self.session, restoring).await?);
-            self.emit_step(dump.service.as_str(), "restored", Outcome::Changed);
-        }
-        self.session.events.emit_phase("verify");
+    /// Returns the refusal of a restore into stores that have these data.
+    #[must_use]
+    pub fn refuse_present_data(
+        present: impl IntoIterator<Item = (String, RecordCounts)>,
+    ) -> CommandFailure {
+        let lines = present
+            .into_iter()
+            .map(|(name, counts)| format!("{name} has {}", describe_counts(&counts)));
+        let problem = Problem::new(ErrorCode::StoreHasData, "the cluster has data already")
+            .with_log(lines.collect())
+            .with_help("add `--replace` if they may be lost, such as those that apps have written since the deploy");
+        CommandFailure::new(FailureKind::Refused, problem)
+    }
+}
+
+struct RestoreRun<'a> {
+    restore: &'a PreparedRestore,
+    options: RestoreOptions<'a>,
+    /// The dumps whose stores may have staged data.
+    staged: Vec<&'a StoreDump>,
+    report: RestoreReport,
+}
+
+impl<'a> RestoreRun<'a> {
+    async fn take_steps(&mut self, clients: &StoreClients) -> Result<(), CommandFailure> {
+        self.stage_dumps().await?;
+
+        self.report.has_stopped_clients = true;
+        clients.stop(&self.restore.session).await?;
+        let to_save = self.check_present_data().await?;
+        self.save_present_data(&to_save).await?;
+
+        self.replace_stores().await
+    }
+
+    async fn stage_dumps(&mut self) -> Result<(), CommandFailure> {
+        let restore = self.restore;
+        restore.session.events.emit_phase("rehearsal");
         let mut problems = Vec::new();
-        for (dump, expired) in self.manifest.stores.iter().zip(expired_by_store) {
-            let store = self.open_store(dump)?;
-            let counting = store.count_records(&dump.service);
-            let counted = unless_interrupted(&self.session, counting).await?;
-            for ((name, found), expired) in counted.iter().zip(&expired) {
-                problems.extend(self.compare_counts(name, dump, found, expired).err());
+        for dump in &restore.manifest.stores {
+            let store = restore.open_store(dump)?;
+            let is_needed = match store.restore_method() {
+                RestoreMethod::Overwrite => false,
+                // An empty store has nothing to lose, and the trial would double the time.
+                RestoreMethod::Rehearsal => !restore.count_present_data(dump).await?.is_empty(),
+                RestoreMethod::Swap => true,
+            };
+            if !is_needed {
+                continue;
+            }
+
+            self.staged.push(dump);
+            problems.extend(restore.stage(&store, dump).await?.err());
+            // Its space is needed for the real load.
+            if store.restore_method() == RestoreMethod::Rehearsal {
+                restore.discard_staged(&store).await;
+                self.staged.pop();
             }
         }
-        if problems.is_empty() {
+
+        let Some(last) = problems.last_mut() else {
             return Ok(());
-        }
+        };
+        last.help = Some(match last.help.take() {
+            Some(help) => format!("{help}; `--only` restores the other stores"),
+            None => "`--only` restores the other stores".to_owned(),
+        });
         Err(CommandFailure {
-            kind: FailureKind::Unverified,
+            kind: FailureKind::Failed,
             problems,
         })
     }
 
-    /// Emits success if `found` is a dump's counts minus `expired`, else fails with the differences; warns of expiry.
-    fn compare_counts(
-        &self,
-        name: &str,
-        dump: &StoreDump,
-        found: &RecordCounts,
-        expired: &RecordCounts,
-    ) -> Result<(), Problem> {
-        let mut expected = dump.counts.clone();
-        for (table, count) in &mut expected {
-            *count = count.saturating_sub(expired.get(table).copied().unwrap_or(0));
+    /// Fails if others use a store, or if it has data that may not be replaced. Returns the dumps of
+    /// the stores whose data must be saved.
+    async fn check_present_data(&self) -> Result<Vec<&'a StoreDump>, CommandFailure> {
+        let restore = self.restore;
+        let mut to_save = Vec::new();
+        for dump in &restore.manifest.stores {
+            let store = restore.open_store(dump)?;
+            if let (StoreAccess::Topics(topics), DumpContent::Topics(dumps)) =
+                (&store.access, &dump.content)
+            {
+                unless_interrupted(&restore.session, topics.wait_until_unused(dumps)).await?;
+            }
+
+            let swaps = store.restore_method() == RestoreMethod::Swap;
+            if swaps && self.options.may_replace {
+                continue;
+            }
+            let present = restore.count_present_data(dump).await?;
+            if present.is_empty() {
+                continue;
+            }
+            if !self.options.may_replace {
+                return Err(PreparedRestore::refuse_present_data(present));
+            }
+            to_save.push(dump);
         }
-        if expected != dump.counts {
-            let counts = describe_counts(expired);
-            let cause = format!("{name} left out records that have expired: {counts}");
-            let problem = Problem::new(ErrorCode::BackupIncomplete, cause);
-            self.session.events.emit_warning(problem);
+        Ok(to_save)
+    }
+
+    async fn save_present_data(&mut self, dumps: &[&'a StoreDump]) -> Result<(), CommandFailure> {
+        if dumps.is_empty() {
+            return Ok(());
         }
-        let differences = list_differences(&expected, found);
-        if !differences.is_empty() {
-            let cause = format!("the counts of {name} differ from the backup");
-            return Err(Problem::new(ErrorCode::RestoredCountsDiffer, cause)
-                .with_log(differences)
-                .with_help("stop programs that write to it; fewer records may have expired"));
+        let session = &self.restore.session;
+        let stores: Result<Vec<_>, _> = dumps
+            .iter()
+            .map(|dump| self.restore.open_store(dump))
+            .collect();
+        let stores = stores?;
+        let only = dumps.iter().map(|dump| dump.service.clone()).collect();
+        let folder = BackupFolder::on_this_machine(self.options.folder_for_saved_data);
+
+        session.events.emit_phase("save");
+        let mut draft = BackupDraft::begin(session, &folder, only).await?;
+        let mut filled = draft.dump_stores(stores).await;
+        if filled.is_ok() && !draft.failures.is_empty() {
+            filled = Err(CommandFailure {
+                kind: FailureKind::Failed,
+                problems: std::mem::take(&mut draft.failures),
+            });
         }
-        let detail = Some(describe_counts(&expected));
-        self.emit_step(name, "counts agree", Outcome::Ok { detail });
+
+        let (backup, _) = draft.finish(filled).await.map_err(|mut failure| {
+            if failure.kind == FailureKind::Failed {
+                let problem = Problem::new(
+                    ErrorCode::StoreFailed,
+                    "the data that are to be replaced can't be saved first",
+                );
+                let help = format!(
+                    "make room for them in {}, or delete yourself what can't be read",
+                    folder.location
+                );
+                failure.problems.push(problem.with_help(help));
+            }
+            failure
+        })?;
+        self.report.saved = Some(folder.subfolder(&backup.name));
         Ok(())
     }
 
-    /// Returns the store into which a dump is restored, without contacting it; fails if the inventory lacks it.
-    fn open_store<'a>(&'a self, dump: &'a StoreDump) -> Result<Store<'a>, Problem> {
-        Store::open(&self.session, &self.prober, &dump.service)
+    async fn replace_stores(&mut self) -> Result<(), CommandFailure> {
+        let restore = self.restore;
+        let session = &restore.session;
+        session.events.emit_phase("restore");
+        let mut failure = CommandFailure {
+            kind: FailureKind::Unverified,
+            problems: Vec::new(),
+        };
+
+        for (index, dump) in restore.manifest.stores.iter().enumerate() {
+            if session.stop.is_requested() {
+                failure.kind = FailureKind::Interrupted;
+                failure.problems.extend(interruption().problems);
+                break;
+            }
+            let store = restore.open_store(dump)?;
+            let earlier = self.note_beginning(dump, store.restore_method()).await?;
+
+            let (state, problems) = match store.replace(&restore.files_of(dump), dump).await {
+                Ok(differences) => (StoreState::Restored, differences),
+                Err(ReplaceFailure::Unchanged(problem)) => (StoreState::Unchanged, vec![problem]),
+                Err(ReplaceFailure::Partial(problems)) => (StoreState::Partial, problems),
+            };
+            self.report.states[index] = state;
+            if state != StoreState::Restored {
+                failure.kind = FailureKind::Failed;
+            } else if problems.is_empty() {
+                let detail = Some(describe_counts(&dump.summary.counts));
+                emit_step(
+                    session,
+                    &dump.name(),
+                    "restored and compared",
+                    Outcome::Ok { detail },
+                );
+            }
+            failure.problems.extend(problems);
+
+            if state != StoreState::Partial {
+                self.options.unfinished.remove(&dump.service);
+                let still_true = earlier.filter(|_| state == StoreState::Unchanged);
+                (self.options.unfinished)
+                    .extend(still_true.map(|entry| (dump.service.clone(), entry)));
+                failure.problems.extend(self.write_unfinished().await.err());
+            }
+        }
+        match failure.problems.is_empty() {
+            true => Ok(()),
+            false => Err(failure),
+        }
     }
 
-    /// Returns the handle with which a dump's files in the backup's folder are read and verified.
-    fn files_of(&self, dump: &StoreDump) -> StoreFiles {
-        StoreFiles::new(&self.folder, &dump.service, &self.session.events)
+    /// Notes on all hosts that a store is being replaced. Returns what was noted of it before.
+    async fn note_beginning(
+        &mut self,
+        dump: &StoreDump,
+        method: RestoreMethod,
+    ) -> Result<Option<UnfinishedRestore>, Problem> {
+        let earlier = self.options.unfinished.get(&dump.service).cloned();
+        let saved_now = self
+            .report
+            .saved
+            .as_ref()
+            .filter(|_| method != RestoreMethod::Swap);
+        let entry = UnfinishedRestore {
+            backup: self.restore.folder.location.to_string(),
+            // After a restore that was cut off, this run has only saved what that one left.
+            saved: (earlier.as_ref().and_then(|earlier| earlier.saved.clone()))
+                .or(saved_now.map(|folder| folder.location.to_string())),
+        };
+        self.options.unfinished.insert(dump.service.clone(), entry);
+        self.write_unfinished().await?;
+        Ok(earlier)
     }
 
-    /// Reports that a step has ended for a store or an instance.
-    fn emit_step(&self, name: &str, step: &str, outcome: Outcome) {
-        self.session.events.emit(EventKind::Checked {
-            who: name.to_owned(),
-            what: step.to_owned(),
-            outcome,
-        });
+    async fn write_unfinished(&self) -> Result<(), Problem> {
+        let session = &self.restore.session;
+        let text = serde_json::to_string(&self.options.unfinished).unwrap_or_default();
+        for (name, host) in session.cluster.listed_hosts() {
+            let Some(remote) = session.connected_hosts.get(name) else {
+                continue;
+            };
+            let file = quote(&HostPaths::new(&session.cluster, host).unfinished_restores_file());
+            let script = match self.options.unfinished.is_empty() {
+                true => format!("rm -f {file}"),
+                false => format!(
+                    "printf %s {} >{file}.new && sync {file}.new && mv {file}.new {file}",
+                    quote(&text)
+                ),
+            };
+            let failure = Problem::new(
+                ErrorCode::StoreFailed,
+                format!("{name} can't note the state of the restore"),
+            );
+            ScriptStream::start(Some(remote), &script, failure)
+                .await?
+                .finish()
+                .await?;
+        }
+        Ok(())
     }
-}
-
-/// Returns `source` if it is a backup, else this cluster's newest one in it that covers `only`; fails if there is none.
-async fn find_backup(
-    session: &Session,
-    source: &BackupFolder,
-    only: &BTreeSet<ServiceName>,
-) -> Result<(BackupFolder, Manifest), CommandFailure> {
-    if let Some(manifest) = source.read_manifest().await? {
-        return Ok((source.clone(), manifest));
-    }
-    let (backups, warnings) = source.list_backups().await?;
-    for warning in warnings {
-        session.events.emit_warning(warning);
-    }
-    let cluster = &session.cluster.name;
-    let newest = backups.into_iter().rfind(|backup| {
-        let limited_to = &backup.manifest.only;
-        let has_stores = limited_to.is_empty() || !only.is_empty() && only.is_subset(limited_to);
-        backup.manifest.cluster == *cluster && has_stores
-    });
-    let Some(backup) = newest else {
-        let location = &source.location;
-        let cause = format!("{location} has no complete backup of the cluster `{cluster}`");
-        let help = format!(
-            "`sdtd backup --list {location}` shows what is there; any backup can be named by its own folder"
-        );
-        let problem = Problem::new(ErrorCode::BackupNotFound, cause).with_help(help);
-        return Err(CommandFailure::new(FailureKind::Usage, problem));
-    };
-    Ok((source.subfolder(&backup.name), backup.manifest))
 }

@@ -9,7 +9,7 @@ use sdtd_host::{BoxedExit, BoxedReader, BoxedWriter, LocalMachine, RemoteHost};
 use sdtd_host::{RunningCommand, remedy_for_message};
 use sdtd_model::event::Problem;
 
-use crate::manifest::RecordCounts;
+use crate::data_summary::DataSummary;
 
 /// The line after which a script's own output begins. A login may print lines before it.
 const OUTPUT_MARK: &str = "@sdtd-output";
@@ -25,10 +25,12 @@ const LOG_LINES: usize = 12;
 /// The counts, warnings and last other lines that a script has written to its error output.
 #[derive(Debug, Default)]
 pub(crate) struct ScriptReport {
-    /// The sums of the lines `@count NUMBER NAME`.
-    pub counts: RecordCounts,
-    /// The sums of the lines `@expired NUMBER NAME`.
-    pub expired: RecordCounts,
+    /// The sums of the lines `@count NUMBER[:DIGEST] NAME` and `@expiring NUMBER NAME`.
+    pub summary: DataSummary,
+    /// The sums of the lines `@expired NUMBER[:DIGEST] NAME`.
+    pub expired: DataSummary,
+    /// Whether there was the line `@staged`.
+    pub is_staged: bool,
     /// The texts of the lines `@warning TEXT`.
     pub warnings: Vec<String>,
     log: Vec<String>,
@@ -48,9 +50,15 @@ impl ScriptReport {
     fn add_line(&mut self, line: &str) {
         let (keyword, rest) = line.split_once(' ').unwrap_or_default();
         let (number, name) = rest.split_once(' ').unwrap_or_default();
-        match (keyword, number.parse::<u64>()) {
-            ("@count", Ok(count)) => *self.counts.entry(name.to_owned()).or_default() += count,
-            ("@expired", Ok(count)) => *self.expired.entry(name.to_owned()).or_default() += count,
+        let (count, digest) = number.split_once(':').unwrap_or((number, ""));
+        let digest = u64::from_str_radix(digest, 16).ok();
+        match (keyword, count.parse::<u64>()) {
+            ("@count", Ok(count)) => self.summary.add_records(name, count, digest),
+            ("@expired", Ok(count)) => self.expired.add_records(name, count, digest),
+            ("@expiring", Ok(count)) => {
+                *self.summary.expiring.entry(name.to_owned()).or_default() += count
+            }
+            _ if line == "@staged" => self.is_staged = true,
             ("@warning", _) => self.warnings.push(rest.to_owned()),
             _ => self.log.push(line.to_owned()),
         }

@@ -1,103 +1,165 @@
-//! The services whose data can be backed up, and what all of them can do: dump, restore and count.
+//! The services whose data can be backed up, and the steps that all of them have.
 
 use std::collections::BTreeSet;
 
 use sdtd_catalog::ServiceDescriptor;
+use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
-use sdtd_model::id::ServiceName;
+use sdtd_model::event::{EventKind, Outcome, Problem};
+use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_run::session::Session;
 use sdtd_run::verify::Prober;
 
+use crate::data_summary::RecordCounts;
 use crate::dump_file::StoreFiles;
 use crate::hook_store::HookStore;
-use crate::manifest::{DumpContent, RecordCounts, StoreDump};
+use crate::manifest::{DumpContent, StoreDump};
+use crate::store_results::{DumpedData, ReplaceFailure};
 use crate::topic_store::TopicStore;
 
-/// A service of a running cluster whose data can be backed up: by its hook, or as topics.
-pub(crate) enum Store<'a> {
+/// A service of a running cluster whose data can be backed up, or one of its instances if each has
+/// data of its own.
+pub(crate) struct Store<'a> {
+    pub service: &'a ServiceName,
+    pub instance: Option<&'a InstanceId>,
+    pub access: StoreAccess<'a>,
+}
+
+/// How the data of a store are reached.
+pub(crate) enum StoreAccess<'a> {
     Hook(HookStore<'a>),
-    Topics(TopicStore<'a>),
+    Topics(Box<TopicStore<'a>>),
 }
 
 impl<'a> Store<'a> {
-    /// Returns a service's hook or topic store, without contacting it; fails if the service can't be backed up.
+    /// Returns a store without contacting it; fails if the service can't be backed up.
     pub fn open(
         session: &'a Session,
         prober: &'a Prober,
         service: &'a ServiceName,
+        instance: Option<&'a InstanceId>,
     ) -> Result<Self, Problem> {
         let descriptor = descriptor_of(session, service);
-        if let Some(spec) = descriptor.and_then(|descriptor| descriptor.backup.as_ref()) {
-            return Ok(Self::Hook(HookStore {
+        let access = if let Some(spec) = descriptor.and_then(|one| one.backup.as_ref()) {
+            StoreAccess::Hook(HookStore {
                 session,
                 prober,
                 service,
+                instance,
                 spec,
-            }));
-        }
-        let Some(action) = descriptor.and_then(|descriptor| descriptor.topics.as_ref()) else {
+            })
+        } else if let Some(action) = descriptor.and_then(|one| one.topics.as_ref()) {
+            StoreAccess::Topics(Box::new(TopicStore::new(session, prober, service, action)?))
+        } else {
             let cause = format!("the inventory has no store `{service}`");
             return Err(Problem::new(ErrorCode::NoServiceForCommand, cause)
                 .with_help("add the service and deploy it, or choose other stores with `--only`"));
         };
-        TopicStore::new(session, prober, service, action).map(Self::Topics)
-    }
-
-    /// Returns the sort key of dumps: 0 for `dump_first` stores (programs' positions), 1 for other hooks, 2 for topics.
-    /// So no position is ahead of the data that a program has written, or of the messages that it reads.
-    pub fn dump_rank(&self) -> u8 {
-        match self {
-            Self::Hook(store) if store.spec.dump_first => 0,
-            Self::Hook(_) => 1,
-            Self::Topics(_) => 2,
-        }
-    }
-
-    /// Writes the store's data to files, and returns these with the counts of what is in them.
-    pub async fn dump(&self, files: &StoreFiles) -> Result<(DumpContent, RecordCounts), Problem> {
-        Ok(match self {
-            Self::Hook(store) => {
-                let (file, counts) = store.dump(files).await?;
-                (DumpContent::Hook(file), counts)
-            }
-            Self::Topics(store) => {
-                let (topics, counts) = store.dump(files).await?;
-                (DumpContent::Topics(topics), counts)
-            }
+        Ok(Self {
+            service,
+            instance,
+            access,
         })
     }
 
-    /// Restores a dump into the store, replacing its data; returns the expired record counts of each restored target.
-    pub async fn restore(
-        &self,
-        files: &StoreFiles,
-        dump: &StoreDump,
-    ) -> Result<Vec<RecordCounts>, Problem> {
-        match (self, &dump.content) {
-            (Self::Hook(store), DumpContent::Hook(file)) => store.restore(files, file).await,
-            (Self::Topics(store), DumpContent::Topics(topics)) => {
-                store.restore(files, topics).await?;
-                Ok(vec![RecordCounts::new()])
-            }
-            _ => Err(Problem::new(
-                ErrorCode::BackupDamaged,
-                format!("the backup is of another kind of {}", dump.service),
-            )),
+    /// Returns the name of its instance, or else of its service.
+    pub fn name(&self) -> String {
+        (self.instance).map_or_else(|| self.service.to_string(), ToString::to_string)
+    }
+
+    /// Returns the sort key of dumps: first the stores of programs' positions, and topics last.
+    /// So no position is ahead of the data that a program has written, or of the messages that it reads.
+    pub fn dump_rank(&self) -> u8 {
+        match &self.access {
+            StoreAccess::Hook(store) if store.spec.dump_first => 0,
+            StoreAccess::Hook(_) => 1,
+            StoreAccess::Topics(_) => 2,
         }
     }
 
-    /// Counts the records of the service, or of each instance if they share no data, with the name of each.
-    pub async fn count_records(
-        &self,
-        service: &ServiceName,
-    ) -> Result<Vec<(String, RecordCounts)>, Problem> {
-        match self {
-            Self::Hook(store) => store.count_records().await,
-            Self::Topics(store) => Ok(vec![(service.to_string(), store.count_records().await?)]),
+    pub fn restore_method(&self) -> RestoreMethod {
+        match &self.access {
+            StoreAccess::Hook(store) => store.spec.restore_by,
+            StoreAccess::Topics(_) => RestoreMethod::Rehearsal,
         }
     }
+
+    /// Writes the store's data to files.
+    pub async fn dump(&self, files: &StoreFiles) -> Result<DumpedData, Problem> {
+        match &self.access {
+            StoreAccess::Hook(store) => store.dump(files).await,
+            StoreAccess::Topics(store) => store.dump(files).await,
+        }
+    }
+
+    /// Loads a dump beside the store's data, and fails unless the same records come back.
+    /// [`Self::discard_staged`] must follow, however it ends.
+    pub async fn stage(&self, files: &StoreFiles, dump: &StoreDump) -> Result<(), Problem> {
+        match (&self.access, &dump.content) {
+            (StoreAccess::Hook(store), DumpContent::Hook(file)) => {
+                store.stage(files, file, &dump.summary).await
+            }
+            (StoreAccess::Topics(store), DumpContent::Topics(topics)) => {
+                store.stage(files, topics).await
+            }
+            _ => Err(other_kind_problem(dump)),
+        }
+    }
+
+    /// Deletes what was staged, and what a swap has put aside.
+    pub async fn discard_staged(&self) -> Result<(), Problem> {
+        match &self.access {
+            StoreAccess::Hook(store) => store.discard_staged().await,
+            StoreAccess::Topics(store) => store.discard_staged().await,
+        }
+    }
+
+    /// Replaces the store's data by those of a dump, which must be staged if the store swaps.
+    /// Returns the problems of data that then differ from the dump.
+    pub async fn replace(
+        &self,
+        files: &StoreFiles,
+        dump: &StoreDump,
+    ) -> Result<Vec<Problem>, ReplaceFailure> {
+        match (&self.access, &dump.content) {
+            (StoreAccess::Hook(store), DumpContent::Hook(file)) => {
+                store.replace(files, file, &dump.summary).await
+            }
+            (StoreAccess::Topics(store), DumpContent::Topics(topics)) => {
+                store.replace(files, topics).await
+            }
+            _ => Err(ReplaceFailure::Unchanged(other_kind_problem(dump))),
+        }
+    }
+
+    /// Counts the records of the store, or of each instance that has a copy, with the name of each.
+    pub async fn count_records(&self) -> Result<Vec<(String, RecordCounts)>, Problem> {
+        match &self.access {
+            StoreAccess::Hook(store) => store.count_records().await,
+            StoreAccess::Topics(store) => Ok(vec![(self.name(), store.count_records().await?)]),
+        }
+    }
+}
+
+fn other_kind_problem(dump: &StoreDump) -> Problem {
+    let cause = format!("the backup is of another kind of {}", dump.service);
+    Problem::new(ErrorCode::BackupDamaged, cause)
+}
+
+/// Reports that a step has ended for a store or a backup.
+pub(crate) fn emit_step(session: &Session, name: &str, step: &str, outcome: Outcome) {
+    session.events.emit(EventKind::Checked {
+        who: name.to_owned(),
+        what: step.to_owned(),
+        outcome,
+    });
+}
+
+/// Whether each instance of a service has data, and so a dump, of its own.
+pub(crate) fn has_dump_for_each(session: &Session, service: &ServiceName) -> bool {
+    let spec = descriptor_of(session, service).and_then(|descriptor| descriptor.backup.as_ref());
+    spec.is_some_and(|spec| spec.dump_each)
 }
 
 /// Returns the descriptor of a service of the inventory.
@@ -148,10 +210,14 @@ pub(crate) async fn unless_interrupted<T>(
 ) -> Result<T, CommandFailure> {
     tokio::select! {
         result = Box::pin(work) => Ok(result?),
-        () = session.stop.wait_until_requested() => Err(CommandFailure::from_cause(
-            FailureKind::Interrupted,
-            ErrorCode::Interrupted,
-            "the run was interrupted",
-        )),
+        () = session.stop.wait_until_requested() => Err(interruption()),
     }
+}
+
+pub(crate) fn interruption() -> CommandFailure {
+    CommandFailure::from_cause(
+        FailureKind::Interrupted,
+        ErrorCode::Interrupted,
+        "the run was interrupted",
+    )
 }

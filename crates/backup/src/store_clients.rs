@@ -1,7 +1,7 @@
 //! The services and jobs that use the stores of a restore, and must not run during it.
 //!
 //! 1. A service is a client if it needs a restored store, directly or through services that are no stores.
-//! 2. Stores keep running, and so do the engines of jobs. A restore leaves alone what they keep in other stores.
+//! 2. Stores keep running, unless their data are plain files, and so do the engines of jobs. A restore leaves alone what they keep in other stores.
 //! 3. All jobs are clients, since nothing says what they use. After a restore of topics they start without their
 //!    state, whose offsets would name other messages.
 //! 4. Nothing is remembered: a second restore also starts the clients that an interrupted one has stopped.
@@ -15,7 +15,7 @@ use sdtd_plan_model::job_model::{JobAction, JobStart, JobState};
 use sdtd_run::session::{Facts, PackagePolicy, RequestedAction, Session};
 
 use crate::manifest::{DumpContent, Manifest};
-use crate::store::is_store;
+use crate::store::{has_dump_for_each, is_store};
 
 /// The services and jobs that use the stores being restored; a restore stops them first, and starts them at its end.
 pub struct StoreClients {
@@ -44,7 +44,10 @@ impl StoreClients {
         let (mut services, mut instances) = (Vec::new(), Vec::new());
         // Each service comes after those that it needs.
         for (name, service) in &session.cluster.services {
-            if is_store(session, name) || !service.needs.iter().any(|n| affected.contains(n)) {
+            let keeps_running = is_store(session, name) && !has_dump_for_each(session, name);
+            let is_affected =
+                affected.contains(name) || service.needs.iter().any(|n| affected.contains(n));
+            if keeps_running || !is_affected {
                 continue;
             }
             affected.insert(name);

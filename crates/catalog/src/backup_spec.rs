@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSpec {
-    /// The hook. Its argument is `dump`, `restore` or `count`; `docs/backup.md` has the protocol. It runs on a healthy
+    /// The hook. Its argument is an action such as `dump`; `docs/backup.md` has the protocol. It runs on a healthy
     /// instance of the service's last role, and on the primary if that role has one.
     pub hook: String,
     /// Whether it is dumped before other stores, for services in which programs note how far they have come. Such a
@@ -17,4 +17,24 @@ pub struct BackupSpec {
     /// Whether each instance gets the dump, for services whose instances do not replicate each other's data.
     #[serde(default)]
     pub restore_on_each: bool,
+    /// Whether each instance has data of its own, and so a dump of its own, for services whose data are plain files.
+    /// The hook then also runs while the instance is stopped, as it is during a restore.
+    #[serde(default)]
+    pub dump_each: bool,
+    /// How the hook replaces the data.
+    #[serde(default)]
+    pub restore_by: RestoreMethod,
+}
+
+/// How a backup hook replaces the data of its service.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum RestoreMethod {
+    /// By `restore`, after sdtd has saved the present data. Its backups can't be rehearsed.
+    #[default]
+    Overwrite,
+    /// The same, after `stage` has shown that the service accepts the dump.
+    Rehearsal,
+    /// By `stage`, and then `swap`.
+    Swap,
 }

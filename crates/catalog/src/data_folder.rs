@@ -27,6 +27,10 @@ pub struct DataFolderSpec {
     /// another role of the service.
     #[serde(default)]
     pub suffix: String,
+    /// Whether other instances may lack an instance's data, for services that neither replicate them nor hand them
+    /// over. Such an instance is only removed with `--delete-data`.
+    #[serde(default)]
+    pub unshared: bool,
     /// Probes that must hold before an instance that lost its data may start with empty folders (`--reinitialize`).
     #[serde(default)]
     pub may_reinitialize: Vec<Probe>,

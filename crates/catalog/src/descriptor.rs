@@ -10,7 +10,7 @@ use indexmap::IndexMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-pub use super::backup_spec::BackupSpec;
+pub use super::backup_spec::{BackupSpec, RestoreMethod};
 pub use super::client_address::ClientAddressSpec;
 pub use super::config_keys::{ConfigKeys, KeySubstitute, ReservedKey, parse_known_keys};
 pub use super::data_folder::DataFolderSpec;

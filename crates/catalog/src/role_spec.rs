@@ -407,6 +407,10 @@ pub struct ProcessSpec {
     /// Whether it is also started again after exit code 0, for services that end that way when they lose an election.
     #[serde(default)]
     pub always_restart: bool,
+    /// Whether a local host never starts it again after it has ended during a deploy, for services that must not do
+    /// their work twice. These end with exit code 0, so that systemd does not either.
+    #[serde(default)]
+    pub starts_once: bool,
     /// Linux capabilities that the process gets although it does not run as root, such as `CAP_NET_BIND_SERVICE` for
     /// ports below 1024.
     /// For processes that would otherwise need root.

@@ -52,7 +52,12 @@ pub trait MessageClient: Send + Sync {
     ) -> Result<PartitionOffsets, Problem>;
 
     /// Sets committed offsets of a consumer group. The service refuses that while the group has members.
-    async fn reset_group(&self, group: &str, offsets: &PartitionOffsets) -> Result<(), Problem>;
+    async fn reset_group(
+        &self,
+        group: &str,
+        offsets: &PartitionOffsets,
+        metadata: &OffsetMetadata,
+    ) -> Result<(), Problem>;
 
     /// Deletes a consumer group with its offsets. The service refuses that while the group has members.
     async fn delete_group(&self, group: &str) -> Result<(), Problem>;
@@ -69,6 +74,16 @@ pub trait MessageClient: Send + Sync {
     async fn consume(
         &self,
         options: &ConsumerOptions,
+        sink: &mut dyn MessageSink,
+    ) -> Result<(), Problem>;
+
+    /// Passes the committed messages at these offsets to `sink`, although an open transaction hides
+    /// them from consumers. Those of transactions that are aborted, or still open, are left out.
+    async fn consume_behind_open_transaction(
+        &self,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+        timeout: Duration,
         sink: &mut dyn MessageSink,
     ) -> Result<(), Problem>;
 
@@ -92,6 +107,16 @@ pub trait MessageSink: Send {
 
     /// Takes a note for the user, such as a new assignment or an unavailable partition.
     fn show_note(&mut self, text: &str);
+
+    /// Takes the offsets of a partition that the consumer can't read, since a transaction that
+    /// began before them is neither committed nor aborted.
+    fn note_open_transaction(&mut self, partition: &TopicPartition, hidden: Range<i64>) {
+        self.show_note(&format!(
+            "{partition}: an open transaction hides {} offsets, from {} on, until it ends or times out",
+            hidden.end - hidden.start,
+            hidden.start
+        ));
+    }
 }
 
 /// A broker with the address at which clients inside the cluster's network reach it.
@@ -137,6 +162,9 @@ impl fmt::Display for TopicPartition {
 /// An offset for each of several partitions.
 pub type PartitionOffsets = BTreeMap<TopicPartition, i64>;
 
+/// The texts that a consumer has committed with its offsets; only those that are not empty.
+pub type OffsetMetadata = BTreeMap<TopicPartition, String>;
+
 /// A position in a partition: its start, its end, an offset, a distance from the end, or a time.
 /// One outside the stored messages means the nearer end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -147,7 +175,7 @@ pub enum LogPosition {
     End,
     /// This offset.
     Offset(i64),
-    /// This many offsets before the end.
+    /// This many messages before the end. Above 10,000, offsets are counted instead.
     BeforeEnd(i64),
     /// The first message at or after this time, in milliseconds since 1970.
     Time(i64),
@@ -160,6 +188,9 @@ pub struct BrokerSample {
     pub topics: Vec<TopicInfo>,
     /// The offsets of the stored messages in each partition that it leads.
     pub offsets: BTreeMap<TopicPartition, Range<i64>>,
+    /// The offset after the newest message, for those partitions that have more offsets after it:
+    /// markers of transactions, and aborted messages. A consumer there has read everything.
+    pub message_ends: PartitionOffsets,
     /// The bytes that its replicas take on disk, by topic.
     pub topic_bytes: BTreeMap<String, u64>,
     /// The groups that it coordinates.
@@ -177,6 +208,8 @@ pub struct ConsumerGroup {
     pub members: Vec<GroupMember>,
     /// The offset of the next message that it reads in each partition.
     pub committed: PartitionOffsets,
+    /// What its program has stored with these offsets.
+    pub metadata: OffsetMetadata,
 }
 
 /// A running consumer in a group, with its assigned partitions.
@@ -199,8 +232,8 @@ pub struct MessageContent {
     pub key: Option<Bytes>,
     /// Its value; `None` for a tombstone, which deletes its key from a compacted topic.
     pub value: Option<Bytes>,
-    /// Its headers, as names with values.
-    pub headers: Vec<(String, Option<Bytes>)>,
+    /// Its headers in their order, as names with values. A name may repeat, and need not be UTF-8.
+    pub headers: Vec<(Bytes, Option<Bytes>)>,
     /// Its time in milliseconds since 1970.
     pub timestamp_ms: i64,
 }

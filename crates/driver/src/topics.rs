@@ -1,12 +1,13 @@
 //! Lists and deletes topics, and plans the changes that make them match the inventory.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use serde::Serialize;
 
-use sdtd_model::DesiredTopic;
 use sdtd_model::event::Problem;
+use sdtd_model::{DesiredTopic, TopicKeys};
 use sdtd_plan_model::ResourceChange;
 
 use crate::driver_request::DriverRequest;
@@ -21,6 +22,7 @@ pub trait Topics: Send + Sync {
     async fn list_topics(&self, request: DriverRequest<'_>) -> Result<Vec<TopicInfo>, Problem>;
 
     /// Lists the changes that create the desired topics or correct existing ones. Other topics are not touched.
+    /// A setting that a desired topic does not name is reset if it is among `managed`, and else kept.
     ///
     /// # Errors
     /// When the service refuses the question, or a topic can't be changed as desired.
@@ -28,6 +30,7 @@ pub trait Topics: Send + Sync {
         &self,
         request: DriverRequest<'_>,
         topics: &BTreeMap<String, DesiredTopic>,
+        managed: &TopicKeys,
     ) -> Result<Vec<ResourceChange>, Problem>;
 
     /// Lists the changes that create all these topics, without asking the service, which does not run yet.
@@ -36,6 +39,21 @@ pub trait Topics: Send + Sync {
         request: DriverRequest<'_>,
         topics: &BTreeMap<String, DesiredTopic>,
     ) -> Vec<ResourceChange>;
+
+    /// Returns the settings with which a topic accepts every message that a topic can have held,
+    /// stores it unchanged, and deletes none.
+    fn loading_settings(&self, request: DriverRequest<'_>) -> BTreeMap<String, String>;
+
+    /// Fetches the age at which messages are deleted in a topic with these settings of its own;
+    /// `None` if they never are.
+    ///
+    /// # Errors
+    /// When the service does not tell its defaults.
+    async fn fetch_retention(
+        &self,
+        request: DriverRequest<'_>,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<Option<Duration>, Problem>;
 
     /// Deletes topics with all their messages, and waits until they are gone.
     ///

@@ -60,6 +60,11 @@ if [ -n "$disks" ]; then
   say end-raw
 fi
 
+for d in $sizes; do
+  kib=$(timeout 10 du -sk "$d/" 2>/dev/null | cut -f 1)
+  [ -z "$kib" ] || say size "$d" "$kib"
+done
+
 # shellcheck disable=SC2086
 [ -z "$users" ] || { say raw users; getent passwd $users 2>/dev/null; say end-raw; }
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_model::OutsideAddress;
 use sdtd_model::id::CpuArchitecture;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_model::security::SecurityRecord;
+use sdtd_model::{OutsideAddress, TopicKeys};
 
 use super::footprint::ServiceFootprint;
 use super::ledger::{Ledger, NeighborCluster};
@@ -42,6 +42,9 @@ pub struct HostFacts {
     pub systemd: bool,
     /// The space of the file system under each requested path.
     pub disks: BTreeMap<String, DiskSpace>,
+    /// The bytes that each measured folder takes on its disk.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sizes: BTreeMap<String, u64>,
     /// The requested users that exist.
     pub users: BTreeSet<String>,
     /// The requested files that exist.
@@ -103,6 +106,7 @@ impl HostFacts {
             user: "root".to_owned(),
             systemd: true,
             disks: BTreeMap::new(),
+            sizes: BTreeMap::new(),
             users: BTreeSet::new(),
             files: BTreeMap::new(),
             dirs: BTreeMap::new(),
@@ -291,6 +295,9 @@ pub struct HostRecord {
     /// The topics of the inventory, so that a plan can say when one of them has left it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub topics: BTreeSet<String>,
+    /// The keys that the inventory sets for these topics, so that one which leaves it is reset.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub topic_keys: TopicKeys,
     /// What each service occupies on this host. Missing in records of earlier versions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub services: BTreeMap<ServiceName, ServiceFootprint>,

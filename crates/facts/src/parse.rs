@@ -103,6 +103,7 @@ struct FactsReader {
     sizes: BTreeMap<String, usize>,
     dirs: BTreeMap<String, DirFact>,
     empty: BTreeSet<String>,
+    folder_sizes: BTreeMap<String, u64>,
     links: BTreeMap<String, String>,
     store: BTreeSet<String>,
     used: BTreeSet<String>,
@@ -139,6 +140,11 @@ impl FactsReader {
                 }
             }
             ["empty", path] => _ = self.empty.insert(path.to_owned()),
+            ["size", path, kib] => {
+                let bytes = kib.parse::<u64>().ok().map(|kib| kib.saturating_mul(1024));
+                self.folder_sizes
+                    .extend(bytes.map(|bytes| (path.to_owned(), bytes)));
+            }
             ["store", name] => _ = self.store.insert(name.to_owned()),
             ["used", name] => _ = self.used.insert(name.to_owned()),
             ["marker", path] => _ = self.markers.insert(path.to_owned()),
@@ -297,6 +303,7 @@ impl FactsReader {
             is_ledger_derived: false,
             neighbours,
             disks: self.disks,
+            sizes: self.folder_sizes,
             users: self.users,
             files: self.files,
             dirs: self.dirs,

@@ -21,6 +21,9 @@ pub struct FactsRequest {
     pub shared_files: BTreeSet<String>,
     /// Paths whose file systems' space is measured.
     pub disks: BTreeSet<String>,
+    /// Folders whose content is measured, which can take seconds.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub sizes: BTreeSet<String>,
     /// Users to look for.
     pub users: BTreeSet<String>,
     /// Units to look at, without a suffix.
@@ -39,6 +42,7 @@ impl FactsRequest {
         self.paths.extend(other.paths);
         self.shared_files.extend(other.shared_files);
         self.disks.extend(other.disks);
+        self.sizes.extend(other.sizes);
         self.users.extend(other.users);
         self.units.extend(other.units);
         self.markers.extend(other.markers);
@@ -53,6 +57,7 @@ impl FactsRequest {
             ("paths", &self.paths),
             ("shared_files", &self.shared_files),
             ("disks", &self.disks),
+            ("sizes", &self.sizes),
             ("users", &self.users),
             ("units", &self.units),
             ("markers", &self.markers),

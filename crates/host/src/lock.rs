@@ -168,9 +168,8 @@ impl HeldLock {
                 continue;
             }
             let ask = LockRequest::Renew(self.owner.clone());
-            let asked = ask_all_hosts(&self.connected_hosts, &self.state_paths, &ask);
-            let asked = tokio::time::timeout(RENEW_EVERY, asked).await;
-            let answers = asked.unwrap_or_default();
+            let answers =
+                ask_hosts_within(&self.connected_hosts, &self.state_paths, &ask, RENEW_EVERY).await;
             let count_responses = |is: fn(&LockResponse) -> bool| {
                 let answers = answers
                     .iter()
@@ -301,6 +300,17 @@ pub async fn ask_all_hosts(
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     request: &LockRequest,
 ) -> Vec<(HostName, Result<LockResponse, HostError>)> {
+    // The request has a time limit of its own.
+    ask_hosts_within(connected_hosts, state_paths, request, Duration::MAX).await
+}
+
+/// The limit is for each host by itself, so that one that hangs does not hide what the others say.
+async fn ask_hosts_within(
+    connected_hosts: &ConnectedHosts,
+    state_paths: &BTreeMap<HostName, HostStatePaths>,
+    request: &LockRequest,
+    within: Duration,
+) -> Vec<(HostName, Result<LockResponse, HostError>)> {
     let mut tasks = JoinSet::new();
     for (host, at) in state_paths {
         let (hosts, host, at, ask) = (
@@ -311,7 +321,9 @@ pub async fn ask_all_hosts(
         );
         tasks.spawn(async move {
             let answer = match hosts.get(&host) {
-                Some(remote) => remote.request_lock(&at, &ask).await,
+                Some(remote) => tokio::time::timeout(within, remote.request_lock(&at, &ask))
+                    .await
+                    .unwrap_or(Err(HostError::TimedOut(within))),
                 None => Err(HostError::Unreachable("it is not connected".to_owned())),
             };
             (host, answer)

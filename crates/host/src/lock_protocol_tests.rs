@@ -251,6 +251,25 @@ async fn a_run_that_lost_its_lock_is_asked_to_stop() {
     assert_eq!(fixture.held_by("h1").as_deref(), Some("other"));
 }
 
+#[tokio::test]
+async fn a_host_that_hangs_does_not_hide_a_lost_lock() {
+    let fixture = three_hosts();
+    let guard = fixture.take("mine").await.unwrap();
+    fixture.hold(&["h1", "h2"], &remote_owner(), 1);
+    fixture
+        .world
+        .lock()
+        .unwrap()
+        .hosts
+        .get_mut("h3")
+        .unwrap()
+        .hangs = true;
+
+    wait_for_stop(&fixture.stop).await;
+
+    assert!(guard.loss_reason().is_some());
+}
+
 /// Runs the lock script in a real shell, and parses its response.
 fn run_lock_script(state: &std::path::Path, request: &LockRequest) -> LockResponse {
     let paths = HostStatePaths {

@@ -126,6 +126,7 @@ impl RemoteHost {
     ) -> Result<LockResponse, HostError> {
         match self {
             Self::Shell(shell) => shell.request_lock(state_paths, request).await,
+            Self::Fake(fake) if fake.hangs() => std::future::pending().await,
             Self::Fake(fake) => fake.request_lock(request),
         }
     }

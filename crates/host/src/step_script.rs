@@ -144,6 +144,7 @@ fn write_step_call(
             )
         }
         Step::Remove { path, .. } => format!("remove {}", quote(path)),
+        Step::RequireEmpty { path, .. } => format!("require_empty {}", quote(path)),
         Step::RemoveEmpty { path } => format!("remove_empty {}", quote(path)),
         Step::GiveBack { path, mode, owner } => {
             format!("give_back {} {} {}", quote(path), quote(mode), quote(owner))

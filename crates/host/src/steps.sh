@@ -356,6 +356,12 @@ clear_around_mounts() { # folder owner
   done
 }
 
+require_empty() { # folder
+  [ -d "$1" ] && [ -n "$(find "$1/" -mindepth 1 -maxdepth 1 ! -name lost+found | head -n 1)" ] || return 100
+  echo "$1 has data now" >&2
+  return 101
+}
+
 remove_empty() { # folder or file
   if [ -f "$1" ]; then [ ! -s "$1" ] && rm -f "$1"; else [ ! -e "$1" ] || rmdir "$1" 2>/dev/null; fi || return 100
   disclaim path "$1"

@@ -47,15 +47,15 @@ impl KafkaClient {
     /// Creates a client with these bootstrap brokers. It connects when the first request is sent.
     pub fn new(dialer: Arc<dyn Dialer>, bootstrap: Vec<BrokerEndpoint>) -> Self {
         Self {
+            limit: REQUEST * dialer.patience(),
             dialer,
             bootstrap,
             identity: None,
-            limit: REQUEST,
             state: Mutex::default(),
         }
     }
 
-    /// Sets the time limit of a single request, which is 10 s by default.
+    /// Sets the time limit of a single request, which by default is 10 s times the dialer's patience.
     #[must_use]
     pub fn with_timeout(mut self, limit: Duration) -> Self {
         self.limit = limit;

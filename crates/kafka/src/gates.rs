@@ -86,7 +86,7 @@ async fn is_broker_at(
     endpoint: &BrokerEndpoint,
 ) -> bool {
     let client = KafkaClient::new(Arc::clone(driver_request.dialer), vec![endpoint.clone()])
-        .with_timeout(REQUEST);
+        .with_timeout(REQUEST * driver_request.dialer.patience());
     client
         .describe_configs(&[ConfigResource::Broker(id)], &[])
         .await

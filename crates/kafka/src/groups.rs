@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
     DeleteGroupsRequest, FindCoordinatorRequest, GroupId, OffsetCommitRequest, OffsetFetchRequest,
 };
 
-use sdtd_driver::messaging::{PartitionOffsets, TopicPartition};
+use sdtd_driver::messaging::{OffsetMetadata, PartitionOffsets, TopicPartition};
 
 use super::client::{KafkaClient, to_str_bytes, topic_name};
 use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
@@ -44,6 +44,7 @@ impl KafkaClient {
         let request = build_commit_request(
             group,
             &[(TopicPartition::new(topic, partition), offset)].into(),
+            &OffsetMetadata::new(),
         );
         let coordinator = self.group_coordinator(group).await?;
         let answer = self
@@ -120,13 +121,20 @@ impl KafkaClient {
 }
 
 /// Builds the request by which a client that is not a member commits offsets of a group.
-pub(crate) fn build_commit_request(group: &str, offsets: &PartitionOffsets) -> OffsetCommitRequest {
+pub(crate) fn build_commit_request(
+    group: &str,
+    offsets: &PartitionOffsets,
+    metadata: &OffsetMetadata,
+) -> OffsetCommitRequest {
     let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for (id, offset) in offsets {
         topics.entry(&id.topic).or_default().push(
             OffsetCommitRequestPartition::default()
                 .with_partition_index(id.partition)
-                .with_committed_offset(*offset),
+                .with_committed_offset(*offset)
+                .with_committed_metadata(Some(to_str_bytes(
+                    metadata.get(id).map_or("", String::as_str),
+                ))),
         );
     }
     let topics = topics.into_iter().map(|(name, partitions)| {

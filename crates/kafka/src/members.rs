@@ -55,7 +55,7 @@ pub(super) fn client_of_brokers<'a>(
     // If sdtd has no certificate, the dialer says why.
     let identity = driver_request.credentials.identity().unwrap_or_default();
     KafkaClient::new(Arc::clone(driver_request.dialer), bootstrap)
-        .with_timeout(REQUEST)
+        .with_timeout(REQUEST * driver_request.dialer.patience())
         .with_identity(identity.cloned())
 }
 

@@ -103,7 +103,8 @@ async fn probe_certificate_at(
 
 /// Creates a client that has this endpoint as its only bootstrap server.
 fn client_at(dialer: Arc<dyn Dialer>, endpoint: &BrokerEndpoint) -> KafkaClient {
-    KafkaClient::new(dialer, vec![endpoint.clone()]).with_timeout(REQUEST)
+    let limit = REQUEST * dialer.patience();
+    KafkaClient::new(dialer, vec![endpoint.clone()]).with_timeout(limit)
 }
 
 /// Describes what is wrong if the metadata lists the broker with another address or not at all; else `None`.

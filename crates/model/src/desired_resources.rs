@@ -1,11 +1,14 @@
 //! Topics and jobs as the inventory asks for them. Plans and drivers pass them on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
 use crate::id::ServiceName;
+
+/// The keys of settings, by the name of their topic.
+pub type TopicKeys = BTreeMap<String, BTreeSet<String>>;
 
 /// The number of partitions and replicas that a topic should have, and its settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -23,4 +23,9 @@ pub trait Dialer: Send + Sync {
     /// # Errors
     /// When the host is unknown or unreachable, or nothing listens on the port.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream>;
+
+    /// Returns the factor by which clients multiply their usual time limits on these streams.
+    fn patience(&self) -> u32 {
+        1
+    }
 }

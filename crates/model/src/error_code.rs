@@ -507,6 +507,11 @@ error_codes! {
         cause: "A deploy removes such a service, but keeps its data with its hosts, numbers, version and fixed settings.",
         remedy: "Put the service back to use the data again, or delete them with `sdtd deploy --delete-data SERVICE`.",
     }
+    DataWouldBeDeleted "SDTD-PLAN-17" {
+        title: "The change would delete data that no other instance has",
+        cause: "An app or a service leaves a host on which it keeps data of its own, such as the files in `$APP_DATA`.",
+        remedy: "Back them up if you need them, and add `--delete-data NAME` to `sdtd deploy`. `--yes` alone does not delete them.",
+    }
 
     DataMissing "SDTD-DATA-01" {
         title: "The data of an instance are missing",
@@ -877,15 +882,25 @@ error_codes! {
         cause: "A store is not empty. Apps and jobs write from the deploy on, and an interrupted restore leaves data too.",
         remedy: "Add `--replace` if these data may be lost. Otherwise back them up first.",
     }
-    RestoredCountsDiffer "SDTD-BACKUP-06" {
-        title: "A restored store has other counts than the backup",
-        cause: "A program that sdtd does not know has written to the store, or records have expired since the restore.",
+    RestoredDataDiffer "SDTD-BACKUP-06" {
+        title: "Restored data differ from the backup",
+        cause: "The store has changed what it was given, or a program that sdtd does not know has written to it since.",
         remedy: "Stop that program and restore again with `--replace`. If the data are right, start the clients as the summary says.",
     }
     BackupIncomplete "SDTD-BACKUP-07" {
         title: "A backup or a restore leaves something out",
         cause: "A service has data but no backup hook, or a store could not save or restore something as it was.",
         remedy: "If you need it, save it with the service's own tools. `docs/backup.md` lists what backups hold.",
+    }
+    RestoreUnfinished "SDTD-BACKUP-08" {
+        title: "A restore was cut off while it replaced a store's data",
+        cause: "sdtd was killed, or the store failed. The store may have only a part of the backup. What it had before was saved.",
+        remedy: "Run the restore again, or restore the saved data; the message names both.",
+    }
+    StoreInUse "SDTD-BACKUP-09" {
+        title: "Other programs use the topics of a restore",
+        cause: "A consumer or producer that is not in the inventory runs. It would read half a topic, or write between its messages.",
+        remedy: "Stop it, and run the restore again. A consumer that was killed stays listed for up to 45 seconds.",
     }
 
     SecurityChangeRefused "SDTD-SECURITY-01" {

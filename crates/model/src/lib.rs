@@ -17,6 +17,6 @@ mod stop;
 pub mod text_for_people;
 
 pub use clock::unix_time_seconds;
-pub use desired_resources::{DesiredJob, DesiredTopic, JobDefinition};
+pub use desired_resources::{DesiredJob, DesiredTopic, JobDefinition, TopicKeys};
 pub use outside_address::OutsideAddress;
 pub use stop::StopSignal;

@@ -33,12 +33,15 @@ pub enum AlertKind {
     MetricAboveLimit,
     /// A data disk is nearly full, or will be full within a day.
     DiskFilling,
-    /// A consumer group has not read what was written a while ago, and its lag has grown.
+    /// A consumer group has not read what was written a while ago, and its lag has grown; or it
+    /// runs, and does not advance in a partition.
     GroupFallsBehind,
     /// The CPU of a host is nearly always busy.
     HostOverloaded,
     /// A deploy would change something.
     ClusterDrifted,
+    /// No plan could be made, so it is not known whether a deploy would change something.
+    DriftUnknown,
     /// The last scheduled backup has failed.
     BackupFailed,
 }
@@ -56,7 +59,7 @@ pub struct AlertDefinition {
 
 impl AlertKind {
     /// All kinds, causes first.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 14] = [
         Self::HostDown,
         Self::HostRefuses,
         Self::InstanceDown,
@@ -69,6 +72,7 @@ impl AlertKind {
         Self::GroupFallsBehind,
         Self::HostOverloaded,
         Self::ClusterDrifted,
+        Self::DriftUnknown,
         Self::BackupFailed,
     ];
 
@@ -135,6 +139,11 @@ impl AlertKind {
                 0,
                 "The cluster differs from its inventory",
                 "`sdtd plan` shows the differences, and `sdtd deploy` removes them.",
+            ),
+            Self::DriftUnknown => (
+                0,
+                "The cluster could not be compared with its inventory",
+                "`sdtd plan` shows why.",
             ),
             Self::BackupFailed => (
                 0,

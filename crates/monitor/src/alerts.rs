@@ -197,6 +197,9 @@ pub struct AlertTracker {
     free_space: BTreeMap<HostName, VecDeque<(u64, u64)>>,
     /// The baseline of each group, by its name.
     lag_baselines: BTreeMap<String, LagBaseline>,
+    /// By group and partition: an offset with unread messages after it, and since when it stands.
+    #[serde(default)]
+    stalls: BTreeMap<String, BTreeMap<String, (Option<i64>, u64)>>,
 }
 
 impl AlertTracker {
@@ -226,12 +229,15 @@ impl AlertTracker {
         self.lag_baselines.retain(|name, _| {
             !snapshot.has_all_groups() || snapshot.groups.iter().any(|group| group.name == *name)
         });
-        alerts.extend(
-            snapshot
-                .groups
-                .iter()
-                .filter_map(|group| self.track_group_lag(group, now)),
-        );
+        self.stalls
+            .retain(|name, _| self.lag_baselines.contains_key(name));
+        for group in &snapshot.groups {
+            let both = [
+                self.track_group_lag(group, now),
+                self.track_stalls(group, now),
+            ];
+            alerts.extend(both.into_iter().flatten().min_by_key(|alert| alert.since));
+        }
         alerts.sort_by_key(|alert| alert.kind);
         self.alerts = alerts;
     }
@@ -241,17 +247,18 @@ impl AlertTracker {
         self.alerts
             .retain(|alert| !alert.kind.is_expected_during_runs());
         self.lag_baselines.clear();
+        self.stalls.clear();
     }
 
     /// Moves a group's baseline once it has read that far; returns an alert if its lag is above the baseline's.
     /// Rates can't tell that: a group that commits every 30 seconds stands still most of the time.
     fn track_group_lag(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
         let lag = group.lag?;
-        let partitions = group
+        let end = group
             .partitions
             .iter()
-            .filter(|partition| partition.committed.is_some());
-        let end = partitions.filter_map(|partition| partition.end).sum();
+            .filter_map(|partition| partition.end)
+            .sum();
         let present = LagBaseline {
             time: now,
             lag,
@@ -272,6 +279,31 @@ impl AlertTracker {
         (lag > baseline.lag).then(|| Alert {
             value: lag.unsigned_abs(),
             since: baseline.time,
+            ..Alert::new(AlertKind::GroupFallsBehind, &group.name)
+        })
+    }
+
+    /// Returns an alert if a running group does not advance in a partition with unread messages.
+    /// The sum of its lags can't tell that: it need not grow, and other partitions may be busy.
+    fn track_stalls(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
+        let lag = group.lag?;
+        let earlier = self.stalls.remove(&group.name).unwrap_or_default();
+        let mut stalls = BTreeMap::new();
+        for partition in &group.partitions {
+            if partition.lag > Some(0) && !group.members.is_empty() {
+                let name = partition.id.to_string();
+                let same = earlier
+                    .get(&name)
+                    .filter(|(offset, _)| *offset == partition.committed);
+                stalls.insert(name, *same.unwrap_or(&(partition.committed, now)));
+            }
+        }
+
+        let since = stalls.values().map(|(_, since)| *since).min()?;
+        self.stalls.insert(group.name.clone(), stalls);
+        Some(Alert {
+            value: lag.unsigned_abs(),
+            since,
             ..Alert::new(AlertKind::GroupFallsBehind, &group.name)
         })
     }

@@ -195,6 +195,37 @@ fn list_lag_changes(step_s: usize, committed_at: fn(i64) -> i64) -> Vec<i64> {
 }
 
 #[test]
+fn a_running_group_that_is_stuck_in_one_partition_falls_behind() {
+    let mut snapshot = healthy_snapshot();
+    let group = &mut snapshot.groups[0];
+    group.members.push(sdtd_driver::messaging::GroupMember {
+        id: String::new(),
+        client: String::new(),
+        address: String::new(),
+        partitions: Vec::new(),
+    });
+    group.partitions.push(GroupPartition {
+        id: TopicPartition::new("clicks", 1),
+        committed: None,
+        end: Some(2500),
+        lag: Some(2500),
+        read_per_s: None,
+    });
+    group.lag = Some(2504);
+
+    let mut tracker = AlertTracker::default();
+    for time in (0..=900).step_by(300) {
+        let busy = &mut snapshot.groups[0].partitions[0];
+        busy.committed = Some(time * 100);
+        busy.end = Some(time * 100 + 4);
+        tracker.add_snapshot(&snapshot, time as u64);
+    }
+
+    let mut alerts = tracker.current_alerts().iter();
+    assert!(alerts.any(|alert| alert.value == 2504 && alert.has_lasted(900, 900)));
+}
+
+#[test]
 fn a_group_falls_behind_however_seldom_it_commits_or_is_checked() {
     for step_s in [5, 307] {
         assert_eq!(

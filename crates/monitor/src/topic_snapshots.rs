@@ -13,7 +13,14 @@ use sdtd_driver::messaging::{
 use sdtd_driver::{PartitionInfo, TopicInfo};
 
 use crate::broker_sampler::BrokerSampler;
-use crate::sample_history::{SLOW_INTERVAL, SampleWindow};
+use crate::sample_history::SampleWindow;
+
+/// The seconds of new messages by which a consumer that keeps up can seem to lag. Most commit every
+/// 5 seconds what they had read a poll earlier, and its offsets and the ends are sampled apart.
+const COMMIT_DELAY_S: f64 = 12.0;
+/// How much faster than messages arrive a group must read for a forecast. The rate of its commits
+/// is too uneven to tell less.
+const CLEARLY_FASTER: f64 = 1.1;
 
 /// A topic with its size, its rate of new messages, and its partitions.
 #[derive(Debug, Clone, Serialize)]
@@ -55,7 +62,7 @@ pub struct GroupSnapshot {
     pub state: String,
     /// Its members.
     pub members: Vec<GroupMember>,
-    /// The unread messages in the partitions in which it has committed an offset; also `None` without any.
+    /// The unread messages in its partitions; also `None` without any partition.
     pub lag: Option<i64>,
     /// How fast its committed offsets advance.
     pub read_per_s: Option<f64>,
@@ -63,7 +70,7 @@ pub struct GroupSnapshot {
     pub written_per_s: Option<f64>,
     /// The seconds until it has caught up at these rates; also `None` if the lag does not shrink.
     pub catch_up_s: Option<f64>,
-    /// The partitions that are assigned to it or have an offset of it.
+    /// All partitions of the topics in which it has an offset or an assignment.
     pub partitions: Vec<GroupPartition>,
 }
 
@@ -77,7 +84,7 @@ pub struct GroupPartition {
     pub committed: Option<i64>,
     /// The offset after the newest message.
     pub end: Option<i64>,
-    /// The stored messages from the group's offset on.
+    /// The stored messages from the group's offset on; all of them if it has none.
     pub lag: Option<i64>,
     /// How fast the group's offset advances.
     pub read_per_s: Option<f64>,
@@ -195,10 +202,12 @@ impl BrokerWindows {
     pub fn build_group_snapshots(&self) -> Vec<GroupSnapshot> {
         let mut groups = BTreeMap::new();
         for window in &self.full {
+            let earlier = window.oldest.groups.iter();
+            let earlier = earlier.map(|group| (group.name.as_str(), group)).collect();
             for group in &window.newest.groups {
                 groups
                     .entry(&group.name)
-                    .or_insert_with(|| self.group_snapshot(group, window));
+                    .or_insert_with(|| self.group_snapshot(group, window, &earlier));
             }
         }
         groups.into_values().collect()
@@ -209,51 +218,50 @@ impl BrokerWindows {
         &self,
         group: &ConsumerGroup,
         coordinator: &SampleWindow<BrokerSample>,
+        earlier_groups: &BTreeMap<&str, &ConsumerGroup>,
     ) -> GroupSnapshot {
-        let assigned = group.members.iter().flat_map(|member| &member.partitions);
+        let earlier = earlier_groups.get(group.name.as_str());
         let mut partitions = Vec::new();
-        for id in assigned
-            .chain(group.committed.keys())
-            .collect::<BTreeSet<_>>()
-        {
-            let (committed, stored) = (group.committed.get(id).copied(), self.stored_offsets(id));
+        for id in list_partitions_of(group, &coordinator.newest.topics) {
+            let committed = group.committed.get(&id).copied();
+            let stored = self.stored_offsets(&id);
+            let before = earlier.map(|earlier| earlier.committed.get(&id).copied());
+            let read = match (before, committed) {
+                (Some(Some(before)), Some(now)) if now >= before => Some(now - before),
+                (Some(None), None) => Some(0),
+                _ => None,
+            };
             partitions.push(GroupPartition {
-                id: id.clone(),
                 committed,
                 end: stored.map(|range| range.end),
-                lag: committed
-                    .zip(stored)
-                    .map(|(offset, range)| (range.end - offset.max(range.start)).max(0)),
-                read_per_s: coordinator.rate_of(|sample| {
-                    let same = sample
-                        .groups
-                        .iter()
-                        .find(|other| other.name == group.name)?;
-                    Some(*same.committed.get(id)? as f64)
+                lag: stored.map(|range| {
+                    let end = self.message_end(&id).unwrap_or(range.end);
+                    (end - committed.unwrap_or(0).max(range.start)).max(0)
                 }),
+                read_per_s: (read.filter(|_| coordinator.seconds > 0.0))
+                    .map(|read| read as f64 / coordinator.seconds),
+                id,
             });
         }
-        let committed = partitions
-            .iter()
-            .filter(|partition| partition.committed.is_some());
-        let lag: Option<i64> = committed.clone().map(|partition| partition.lag).sum();
-        let lag = lag.filter(|_| !group.committed.is_empty());
-        let read_per_s: Option<f64> = committed
-            .clone()
-            .map(|partition| partition.read_per_s)
-            .sum();
-        let written_per_s: Option<f64> = committed
-            .map(|partition| self.write_rate(&partition.id))
-            .sum();
+
+        let lag: Option<i64> = partitions.iter().map(|partition| partition.lag).sum();
+        let lag = lag.filter(|_| !partitions.is_empty());
+        let read_per_s: Option<f64> = partitions.iter().map(|one| one.read_per_s).sum();
+        let written_per_s: Option<f64> =
+            partitions.iter().map(|one| self.write_rate(&one.id)).sum();
+        let is_running = !group.members.is_empty() || read_per_s.is_some_and(|read| read > 0.0);
+        // Each partition by itself: a busy one must not hide one that is stuck.
+        let keeps_up = partitions.iter().all(|one| {
+            let allowed = self.write_rate(&one.id).unwrap_or(0.0) * COMMIT_DELAY_S;
+            one.lag.is_some_and(|lag| lag as f64 <= allowed)
+        });
+        let is_stuck = (partitions.iter()).any(|one| one.committed.is_none() && one.lag > Some(0));
         let catch_up_s = match (lag, read_per_s, written_per_s) {
             (Some(0), ..) => Some(0.0),
-            // A consumer that keeps up still lags by what it reads between two commits.
+            (Some(_), ..) if is_running && keeps_up => Some(0.0),
             (Some(lag), Some(read), Some(written))
-                if lag as f64 <= read.min(written) * SLOW_INTERVAL.as_secs_f64() =>
+                if !is_stuck && read > written * CLEARLY_FASTER =>
             {
-                Some(0.0)
-            }
-            (Some(lag), Some(read), Some(written)) if read > written => {
                 Some(lag as f64 / (read - written))
             }
             _ => None,
@@ -277,6 +285,13 @@ impl BrokerWindows {
             .find_map(|window| window.newest.offsets.get(id))
     }
 
+    /// Returns the offset after a partition's newest message, if markers of transactions follow it.
+    fn message_end(&self, id: &TopicPartition) -> Option<i64> {
+        let mut samples = self.full.iter().map(|window| &window.newest);
+        let of_leader = samples.find(|sample| sample.offsets.contains_key(id))?;
+        of_leader.message_ends.get(id).copied()
+    }
+
     /// Returns a partition's new messages per second between its leader's full samples; `None` without two of them.
     fn write_rate(&self, id: &TopicPartition) -> Option<f64> {
         self.full
@@ -285,14 +300,69 @@ impl BrokerWindows {
     }
 }
 
+/// Returns all partitions of the topics that a group reads.
+///
+/// One in which it has never committed counts too: its consumer may be stuck at the first message.
+fn list_partitions_of(group: &ConsumerGroup, topics: &[TopicInfo]) -> BTreeSet<TopicPartition> {
+    let assigned = group.members.iter().flat_map(|member| &member.partitions);
+    let mut ids: BTreeSet<TopicPartition> =
+        assigned.chain(group.committed.keys()).cloned().collect();
+    for topic in topics {
+        let first = ids.range(TopicPartition::new(&topic.name, 0)..).next();
+        if first.is_some_and(|id| id.topic == topic.name) {
+            let all = topic.partitions.iter();
+            ids.extend(all.map(|partition| TopicPartition::new(&topic.name, partition.index)));
+        }
+    }
+    ids
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Returns a group with one member in the partitions 0 and 1, from two samples 5 seconds apart.
+    /// Each has the group's offset in partition 0, and the ends of both.
+    fn running_group(samples: [(i64, [i64; 2]); 2]) -> GroupSnapshot {
+        let ids = [0, 1].map(|index| TopicPartition::new("jobs", index));
+        let member = GroupMember {
+            id: String::new(),
+            client: String::new(),
+            address: String::new(),
+            partitions: ids.to_vec(),
+        };
+        group_of_samples(samples.map(|(committed, ends)| {
+            Arc::new(BrokerSample {
+                offsets: ids.iter().cloned().zip(ends.map(|end| 0..end)).collect(),
+                groups: vec![ConsumerGroup {
+                    members: vec![member.clone()],
+                    committed: [(ids[0].clone(), committed)].into(),
+                    ..ConsumerGroup::default()
+                }],
+                ..BrokerSample::default()
+            })
+        }))
+    }
+
+    #[test]
+    fn a_partition_without_a_commit_is_unread_however_busy_the_others_are() {
+        let group = running_group([(0, [0, 2500]), (50_000, [50_000, 2500])]);
+        assert_eq!((group.lag, group.catch_up_s), (Some(2500), None));
+    }
+
+    #[test]
+    fn a_consumer_that_keeps_up_is_up_to_date_whenever_it_commits() {
+        // 100 messages per second; the samples fall just before or just after a commit.
+        for (before, now) in [(1000, 1000), (500, 1500), (500, 999), (450, 980)] {
+            let group = running_group([(before, [1000, 0]), (now, [1500, 0])]);
+            assert_eq!(group.catch_up_s, Some(0.0), "{before} to {now}");
+        }
+    }
+
     /// Returns the group after 5 seconds in which its offset went from 100 to `committed`, and the end from 1000 on.
     fn group_after(committed: i64, stored: Option<Range<i64>>) -> GroupSnapshot {
         let id = TopicPartition::new("clicks", 0);
-        let [oldest, newest] =
+        group_of_samples(
             [(100, Some(0..1000)), (committed, stored)].map(|(committed, stored)| {
                 Arc::new(BrokerSample {
                     offsets: stored
@@ -305,7 +375,11 @@ mod tests {
                     }],
                     ..BrokerSample::default()
                 })
-            });
+            }),
+        )
+    }
+
+    fn group_of_samples([oldest, newest]: [Arc<BrokerSample>; 2]) -> GroupSnapshot {
         let window = SampleWindow {
             oldest,
             newest,

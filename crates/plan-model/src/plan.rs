@@ -46,6 +46,9 @@ pub struct Plan {
     /// The instances of the view that the cluster did not have before.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub new_instances: BTreeSet<InstanceId>,
+    /// The bytes in the folders whose data it deletes, by host and path, as far as they are known.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub deleted_bytes: BTreeMap<HostName, BTreeMap<String, u64>>,
 }
 
 impl Plan {
@@ -385,6 +388,14 @@ pub enum Step {
         /// Whether it holds a user's data.
         data: bool,
     },
+    /// Fails if a folder has anything in it. It comes before the removal of a folder whose data no
+    /// other instance has, unless the user has asked for their deletion.
+    RequireEmpty {
+        /// Where.
+        path: String,
+        /// The service whose data the folder is for.
+        service: ServiceName,
+    },
     /// Removes a folder if nothing is left in it; others may use it, too.
     RemoveEmpty {
         /// Where.
@@ -496,6 +507,7 @@ impl fmt::Display for Step {
             Self::Once { name, .. } => write!(f, "{name} (once)"),
             Self::Unit { unit, to, .. } => write!(f, "{to} {unit}"),
             Self::Remove { path, .. } => write!(f, "remove {path}"),
+            Self::RequireEmpty { path, .. } => write!(f, "check that {path} has no data"),
             Self::RemoveEmpty { path } => write!(f, "remove {path} if it is empty"),
             Self::GiveBack { path, .. } => {
                 write!(f, "empty {path} and keep it: it is older than the cluster")
@@ -649,6 +661,9 @@ pub struct RoleView {
     pub ready_within: u64,
     /// The seconds that it may take to stop.
     pub stop_within: u64,
+    /// Whether an instance that has ended is not started again while it is waited for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub starts_once: bool,
     /// Patterns of lines that probes leave in its log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hidden_log_lines: Vec<String>,

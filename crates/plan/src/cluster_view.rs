@@ -102,6 +102,7 @@ fn role_view(
         ready: role_spec.ready.clone(),
         ready_within: role_spec.run.ready_within,
         stop_within: role_spec.run.stop_within,
+        starts_once: role_spec.run.starts_once,
         hidden_log_lines: role_spec.hidden_log_lines.clone(),
     }
 }

@@ -90,6 +90,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         paths.incoming_folder(),
         paths.initialized_data_file(),
         paths.moves_file(),
+        paths.unfinished_restores_file(),
         paths.secrets_file(),
         paths.previous_state_file(),
         paths.relay_folder(),

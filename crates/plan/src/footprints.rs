@@ -65,6 +65,19 @@ impl FootprintSource<'_> {
         Ok(footprints)
     }
 
+    /// Returns the folders outside its roles' data in which a service of the inventory keeps data
+    /// on the host. No other host has these data.
+    pub(super) fn local_data_folders(self, name: &ServiceName) -> BTreeSet<String> {
+        let described = self.cluster.services.get(name).and_then(|service| {
+            let folder = self.catalog.service_folder(name)?;
+            // A path that can't be rendered fails the plan where the records are made.
+            self.describe_service(name, folder, &service.settings).ok()
+        });
+        described
+            .map(|footprint| footprint.data)
+            .unwrap_or_default()
+    }
+
     /// Returns the footprint of a service that the host's record names.
     pub(super) fn recorded_footprint(
         self,

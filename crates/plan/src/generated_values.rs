@@ -161,6 +161,7 @@ mod tests {
             host: name.parse().unwrap(),
             placement: Arc::default(),
             numbers: BTreeMap::new(),
+            topic_keys: BTreeMap::new(),
             versions: BTreeMap::new(),
             fixed: Arc::new(BTreeMap::from([("log.id".to_owned(), id.to_owned())])),
             has_ledger: true,

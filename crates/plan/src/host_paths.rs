@@ -94,6 +94,12 @@ impl HostPaths {
         format!("{}/moving", self.state_folder())
     }
 
+    /// Returns the path of the list of stores whose restore has not ended.
+    #[must_use]
+    pub fn unfinished_restores_file(&self) -> String {
+        format!("{}/restoring.json", self.state_folder())
+    }
+
     /// Returns the path of the file that keeps the state before the last change, for a rollback.
     #[must_use]
     pub fn previous_state_file(&self) -> String {

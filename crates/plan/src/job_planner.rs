@@ -113,6 +113,7 @@ pub fn plan_job_action(
         left: Vec::new(),
         memory: Vec::new(),
         new_instances: std::collections::BTreeSet::new(),
+        deleted_bytes: std::collections::BTreeMap::new(),
     }
 }
 

@@ -79,7 +79,8 @@ mod stage_planner;
 pub mod start_stop;
 pub mod sudoers;
 mod template_values;
-mod unlisted_topics;
+pub mod unfinished_restores;
+pub mod unlisted_topics;
 pub mod version_advice;
 pub mod versions;
 

@@ -240,22 +240,31 @@ pub(crate) fn describe_width(width: Option<u16>) -> String {
 
 fn deletion_lines(plan: &Plan) -> Vec<String> {
     let mut hosts_by_loss = HostsBy::default();
+    let mut bytes_by_loss: IndexMap<String, u64> = IndexMap::new();
     let mut external = Vec::new();
     for (_, host, step) in steps_of(plan) {
-        let loss = match step {
-            Step::Remove { path, data: true } => format!("the data in {path}"),
-            Step::GiveBack { path, .. } => format!("everything in {path}"),
+        let (loss, path) = match step {
+            Step::Remove { path, data: true } => (format!("the data in {path}"), path),
+            Step::GiveBack { path, .. } => (format!("everything in {path}"), path),
             Step::Once { name, env, .. } if env.contains_key(hook_environment::PATHS) => {
                 external.push(name.trim_start_matches("delete ").to_owned());
                 continue;
             }
             _ => continue,
         };
-        hosts_by_loss.insert(without_root(plan, host, &loss), host);
+        let loss = without_root(plan, host, &loss);
+        let measured = plan.deleted_bytes.get(host).and_then(|all| all.get(path));
+        if let Some(bytes) = measured {
+            *bytes_by_loss.entry(loss.clone()).or_default() += bytes;
+        }
+        hosts_by_loss.insert(loss, host);
     }
     let losses = hosts_by_loss.into_lists();
     losses
-        .map(|(loss, hosts)| format!("{loss} on {hosts}"))
+        .map(|(loss, hosts)| match bytes_by_loss.get(&loss) {
+            Some(bytes) => format!("{loss} on {hosts} ({})", format_bytes(*bytes)),
+            None => format!("{loss} on {hosts}"),
+        })
         .chain(external)
         .collect()
 }

@@ -211,6 +211,7 @@ fn least_detail(plan: &Plan, batch: &Batch, step: &Step) -> PlanDetail {
         | Step::Link { before: None, .. }
         | Step::Package { .. }
         | Step::Distribution { .. }
+        | Step::RequireEmpty { .. }
         | Step::RemoveEmpty { .. } => PlanDetail::Steps,
         Step::Remove { path, data: false } if is_below_state_folder(plan, path) => {
             PlanDetail::Steps
@@ -287,6 +288,7 @@ fn write_step(out: &mut String, step: &Step, detail: PlanDetail) {
         | Step::GiveBack { .. }
         | Step::RemoveUser { .. } => _ = writeln!(out, "- {step}"),
         Step::User { .. }
+        | Step::RequireEmpty { .. }
         | Step::Dir { .. }
         | Step::Link { .. }
         | Step::Distribution { .. }

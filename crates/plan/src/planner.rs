@@ -1,7 +1,7 @@
 //! Creates plans from the inventory, the facts, the catalog and the packages.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::{Facts, HostFacts};
@@ -257,6 +257,7 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
         left,
         memory: memory_budgets(&render_context(then, &placement, &PackageTrees::new())),
         new_instances: unrecorded_instances(input, &placement),
+        deleted_bytes: BTreeMap::new(),
     }
 }
 

@@ -116,6 +116,7 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
         Step::Once { marker, .. } => _ = host.markers.insert(marker.clone()),
         Step::Remove { path, .. } => remove_path(host, path),
         // Nothing else may be in it by then.
+        Step::RequireEmpty { .. } => {}
         Step::RemoveEmpty { path } => _ = host.dirs.remove(path),
         Step::GiveBack { path, mode, owner } => {
             remove_path(host, path);

@@ -25,7 +25,7 @@ use crate::removed_services::{carry_over, find_removed_services};
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 use crate::security_steps::security_record_during;
-use crate::unlisted_topics::topics_to_record;
+use crate::unlisted_topics::{topic_keys_to_record, topics_to_record};
 
 /// The end of the key under which an instance's first data folder is recorded.
 const FIRST_FOLDER: &str = " first data folder";
@@ -226,6 +226,7 @@ pub(super) fn new_records(
         .collect();
     let removed = find_removed_services(input);
     let topics = topics_to_record(input);
+    let topic_keys = topic_keys_to_record(input, is_stage_end);
     let mut on: BTreeMap<&HostName, Vec<&DesiredInstance>> = BTreeMap::new();
     for one in desired {
         on.entry(&one.member.id.host).or_default().push(one);
@@ -268,6 +269,7 @@ pub(super) fn new_records(
             replaced: replaced.clone(),
             renamed: input.cluster.renamed.clone(),
             topics: topics.clone(),
+            topic_keys: topic_keys.clone(),
             services,
         };
         if let Some(old) = input.facts.get(host).and_then(|one| one.record.as_ref()) {

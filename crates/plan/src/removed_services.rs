@@ -12,16 +12,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sdtd_facts::{ExternalPath, Facts, HostRecord, ServiceFootprint};
+use sdtd_facts::{ExternalPath, Facts, FactsRequest, HostRecord, ServiceFootprint};
 use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 
 use crate::current_instances::{recorded_placement, valid_records};
-use crate::footprints::FootprintSource;
+use crate::footprints::{FootprintSource, is_recorded_app};
 use crate::host_paths::HostPaths;
 use crate::initialized_data::InitializedData;
+use crate::placement::place_instances;
 use crate::plan_input::PlanInput;
 
 /// A service that has left the inventory, and what the hosts have of it.
@@ -73,8 +74,31 @@ impl RemovedService {
         footprints.flat_map(|one| &one.needs).collect()
     }
 
-    /// Returns its data folders that sdtd created on a host.
+    /// Returns its data folders that sdtd created on a host, without those of [`Self::unused_data_on`].
     pub(super) fn data_on<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
+        let unused = self.unused_data_on(host, facts);
+        let mut folders = self.own_data_folders(host, facts);
+        folders.retain(|folder| !unused.contains(folder));
+        folders
+    }
+
+    /// Returns the data folder of an app if the facts show that it is empty, as that of most apps is.
+    pub(super) fn unused_data_on<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
+        let mut folders = self.own_data_folders(host, facts);
+        folders.retain(|folder| {
+            // Facts have the folder above it only if they were asked for both.
+            let facts = &facts[host];
+            facts
+                .record
+                .iter()
+                .any(|record| is_recorded_app(record, &self.name))
+                && facts.dirs.contains_key(parent_of(folder))
+                && (facts.empty.contains(*folder) || !facts.has_path(folder))
+        });
+        folders
+    }
+
+    fn own_data_folders<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
         let Some((footprint, facts)) = self.footprints.get(host).zip(facts.get(host)) else {
             return Vec::new();
         };
@@ -245,21 +269,39 @@ pub(super) fn complete_removal(service: &RemovedService, record: &mut HostRecord
     Arc::make_mut(&mut record.fixed).retain(|key, _| !is_key_of(key, name));
 }
 
-/// Returns the units of services that have left the inventory, by host.
+fn parent_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(parent, _)| parent)
+}
+
+/// Returns what each host must be asked about services that have left the inventory.
 ///
-/// Facts must be asked for them too: the packages of any other unit count as another cluster's.
+/// These are their units, since the packages of any other unit count as another cluster's, and the
+/// data folders of apps.
 #[must_use]
-pub fn removed_units(input: PlanInput<'_>) -> BTreeMap<HostName, BTreeSet<String>> {
-    let mut units: BTreeMap<HostName, BTreeSet<String>> = BTreeMap::new();
+pub fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName, FactsRequest> {
+    let mut requests: BTreeMap<HostName, FactsRequest> = BTreeMap::new();
     let services = find_removed_services(input);
-    let installed = services.iter().filter(|service| service.is_installed());
-    for id in installed.flat_map(|service| &service.instances) {
-        if let Some(host) = input.cluster.hosts.get(&id.host) {
-            let unit = HostPaths::new(input.cluster, host).unit_name(id);
-            units.entry(id.host.clone()).or_default().insert(unit);
+    for service in services.iter().filter(|service| service.is_installed()) {
+        for id in &service.instances {
+            let Some(host) = input.cluster.hosts.get(&id.host) else {
+                continue;
+            };
+            let request = requests.entry(id.host.clone()).or_default();
+            request
+                .units
+                .insert(HostPaths::new(input.cluster, host).unit_name(id));
+            if valid_records(input.cluster, input.facts)
+                .any(|record| is_recorded_app(record, &service.name))
+            {
+                for folder in service.own_data_folders(&id.host, input.facts) {
+                    request
+                        .paths
+                        .extend([folder.clone(), parent_of(folder).to_owned()]);
+                }
+            }
         }
     }
-    units
+    requests
 }
 
 /// Returns a note for each service that hosts have although the inventory does not, or whose data
@@ -286,7 +328,7 @@ pub fn removed_service_notes(input: PlanInput<'_>) -> Vec<Problem> {
 pub(super) fn removal_refusals(input: PlanInput<'_>, removed: &[RemovedService]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for name in &input.options.data_to_delete {
-        if !removed.iter().any(|service| &service.name == name) {
+        if !removed.iter().any(|service| &service.name == name) && !leaves_a_host(input, name) {
             problems.push(nothing_to_delete(input.cluster, name, removed));
         }
     }
@@ -295,6 +337,16 @@ pub(super) fn removal_refusals(input: PlanInput<'_>, removed: &[RemovedService])
         problems.extend(store_refusals(service, removed));
     }
     problems
+}
+
+/// Whether a service of the inventory loses an instance, or may have had one on a host that leaves.
+fn leaves_a_host(input: PlanInput<'_>, name: &ServiceName) -> bool {
+    let records = Vec::from_iter(valid_records(input.cluster, input.facts));
+    let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
+    let placement = place_instances(input.cluster, input.catalog, &records, &initialized_data);
+    input.cluster.services.contains_key(name)
+        && (placement.leaving.iter().any(|(id, _)| &id.service == name)
+            || input.cluster.leaving_hosts().next().is_some())
 }
 
 fn nothing_to_delete(cluster: &Cluster, name: &ServiceName, removed: &[RemovedService]) -> Problem {

@@ -393,7 +393,17 @@ impl HostCleaner<'_> {
 
         let mut kept = self.recorded_data();
         kept.extend(data);
-        let mut steps = self.removal_steps(&places, &kept);
+        // The app has run since its folder was seen to be empty.
+        let unused = service.unused_data_on(&self.host.name, self.input.facts);
+        let guards = unused
+            .into_iter()
+            .filter(|_| !service.deletes_data)
+            .map(|path| Step::RequireEmpty {
+                path: path.clone(),
+                service: service.name.clone(),
+            });
+        let mut steps: Vec<Step> = guards.collect();
+        steps.extend(self.removal_steps(&places, &kept));
         steps.extend(state_steps);
         steps.push(remove_step(self.paths.hooks_folder(&service.name)));
         steps
@@ -405,12 +415,14 @@ impl HostCleaner<'_> {
         let mut steps = Vec::new();
         let mut places = Vec::new();
         let mut data = Vec::new();
+        let mut empty = Vec::new();
         let mut unused: BTreeMap<&ServiceName, &ServiceFootprint> = BTreeMap::new();
         for service in all {
             let Some(footprint) = service.footprints.get(&self.host.name) else {
                 continue;
             };
             let data_here = service.data_on(&self.host.name, self.input.facts);
+            empty.extend(service.unused_data_on(&self.host.name, self.input.facts));
             if !service.keeps_data() || data_here.is_empty() {
                 unused.insert(&service.name, footprint);
             }
@@ -461,7 +473,7 @@ impl HostCleaner<'_> {
         });
 
         let mut kept = self.recorded_data();
-        kept.retain(|folder| !data.contains(folder));
+        kept.retain(|folder| !data.contains(folder) && !empty.contains(folder));
         for step in self.removal_steps(&places, &kept) {
             steps.push(match step {
                 // The ledger may only have a folder above the data.

@@ -14,6 +14,7 @@ use crate::check;
 use crate::check::{CheckVerdict, HostCheck};
 use crate::desired::DesiredInstance;
 use crate::empty_data_guard::EmptyDataGuard;
+use crate::footprints::FootprintSource;
 use crate::host_replacement;
 use crate::initialized_data::InitializedData;
 use crate::missing_data;
@@ -43,6 +44,7 @@ use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 use crate::scaling_stages::ScalingStage;
 use crate::start_stop::{DataRemoval, removal_batch};
+use crate::unlisted_topics::topic_keys_to_record;
 
 /// Warns of an outage if a stage restarts members to scale a role from or to at most two members; else `None`.
 /// Of two members neither can do without the other, and of three the new one does not count until all know it.
@@ -344,7 +346,7 @@ fn allows_rollback(stage: &StageContext<'_>) -> bool {
         && (find_removed_services(input).iter()).all(|one| one.is_package() || !one.is_installed())
 }
 
-/// Returns the title of the stage's last record update; `None` unless members or hosts go, or a transition ends.
+/// Returns the title of the stage's last record update; `None` unless members, hosts or keys of topics go, or a transition ends.
 /// A transition is a security step or a phase of a migration.
 fn final_records_title(stage: &StageContext<'_>) -> Option<&'static str> {
     let is_final = stage.stage.is_final();
@@ -355,7 +357,12 @@ fn final_records_title(stage: &StageContext<'_>) -> Option<&'static str> {
     if is_final && stage.input.cluster.security.previous.is_some() {
         return Some("record the new state");
     }
-    (is_final && stage.input.transition.is_some()).then_some("record the state of the migration")
+    if is_final && stage.input.transition.is_some() {
+        return Some("record the state of the migration");
+    }
+    let resets_keys =
+        topic_keys_to_record(stage.input, false) != topic_keys_to_record(stage.input, true);
+    (is_final && resets_keys).then_some("record the settings of topics")
 }
 
 /// Returns the role whose start creates an instance's data: its own, unless the descriptor names another one.
@@ -377,10 +384,34 @@ fn are_hosts_dropped_from_records(cluster: &Cluster) -> bool {
 
 /// Returns the batches that remove the cluster, with its data, from hosts that the inventory no longer lists.
 fn leaving_host_cleanup(input: PlanInput<'_>) -> Vec<Batch> {
-    let hosts = input.cluster.leaving_hosts();
-    hosts
-        .filter_map(|(_, host)| removal_batch(input, host, DataRemoval::Delete))
-        .collect()
+    let mut batches = Vec::new();
+    for (name, host) in input.cluster.leaving_hosts() {
+        let Some(mut batch) = removal_batch(input, host, DataRemoval::Delete) else {
+            continue;
+        };
+
+        // A replaced host that has come back still has what apps kept only there.
+        let source = FootprintSource {
+            cluster: input.cluster,
+            catalog: input.catalog,
+            host,
+        };
+        let services = input.cluster.services.keys();
+        for service in services.filter(|one| !input.options.data_to_delete.contains(*one)) {
+            for path in source.local_data_folders(service) {
+                if input
+                    .facts
+                    .get(name)
+                    .is_some_and(|facts| facts.owns_path(&path))
+                {
+                    let service = service.clone();
+                    batch.steps.insert(0, Step::RequireEmpty { path, service });
+                }
+            }
+        }
+        batches.push(batch);
+    }
+    batches
 }
 
 /// Whether an instance never had data and its role has exactly two members, as when it joins a single one.

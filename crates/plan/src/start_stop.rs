@@ -465,5 +465,6 @@ pub(super) fn plan_in_sequence(
         memory: Vec::new(),
         new_instances: BTreeSet::new(),
         left: Vec::new(),
+        deleted_bytes: std::collections::BTreeMap::new(),
     }
 }

@@ -9,8 +9,8 @@ use sdtd_driver::messaging::MessageContent;
 /// The condition that a field of a JSON value equals a text, written `user.name=ada`.
 #[derive(Debug, Clone)]
 pub struct FieldCondition {
-    /// The field as a JSON pointer (RFC 6901).
-    pointer: String,
+    /// The field's names, with dots between them.
+    path: String,
     text: String,
     /// The text as a JSON number, boolean or the like, if it is one.
     literal: Option<Value>,
@@ -26,16 +26,40 @@ impl FromStr for FieldCondition {
             .split_once('=')
             .filter(|(path, _)| !path.is_empty() && !path.ends_with(['<', '>', '!']))
             .ok_or("write FIELD=VALUE, such as user.name=ada; only equality is tested")?;
-        let path = path
-            .trim_start_matches('.')
-            .replace('~', "~0")
-            .replace('/', "~1");
         Ok(Self {
-            pointer: format!("/{}", path.replace('.', "/")),
+            path: path.to_owned(),
             text: text.to_owned(),
             literal: text.parse().ok(),
         })
     }
+}
+
+impl FieldCondition {
+    /// Whether the field at `path` below `value` has the wanted value. A dot in the path may
+    /// separate two names or be part of one, as in `container.id`.
+    fn holds_below(&self, value: &Value, path: &str) -> bool {
+        let child = |name: &str| match value {
+            Value::Array(items) => items.get(name.parse::<usize>().ok()?),
+            _ => value.get(name),
+        };
+        let is_wanted = |field: &Value| *field == self.text || Some(field) == self.literal.as_ref();
+
+        child(path).is_some_and(is_wanted)
+            || path.match_indices('.').any(|(dot, _)| {
+                child(&path[..dot]).is_some_and(|inner| self.holds_below(inner, &path[dot + 1..]))
+            })
+    }
+}
+
+/// What a filter makes of a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FilterVerdict {
+    /// It meets all conditions.
+    Match,
+    /// It fails one.
+    Mismatch,
+    /// It meets the others, but those on fields can't be tested, since its value is not JSON.
+    NotJson,
 }
 
 /// Conditions on the key and value of a message, all of which must hold.
@@ -53,29 +77,54 @@ pub struct MessageFilter {
 }
 
 impl MessageFilter {
-    /// Whether a message meets all conditions. One that is not JSON meets no condition on a field.
+    /// Tests a message.
     #[must_use]
-    pub fn matches(&self, message: &MessageContent) -> bool {
+    pub fn judge_message(&self, message: &MessageContent) -> FilterVerdict {
         let value = message.value.as_deref().unwrap_or_default();
-        self.key
-            .as_ref()
-            .is_none_or(|key| message.key.as_deref() == Some(key.as_bytes()))
-            && self
+        let has_key =
+            (self.key.as_ref()).is_none_or(|key| message.key.as_deref() == Some(key.as_bytes()));
+        if !has_key
+            || !self
                 .contains
                 .as_ref()
-                .is_none_or(|text| memchr::memmem::find(value, text.as_bytes()).is_some())
-            && (self.fields.is_empty()
-                || serde_json::from_slice(value)
-                    .is_ok_and(|document| self.has_all_fields(&document)))
-    }
+                .is_none_or(|text| contains_text(value, text))
+        {
+            return FilterVerdict::Mismatch;
+        }
+        if self.fields.is_empty() {
+            return FilterVerdict::Match;
+        }
 
-    /// Whether a JSON document meets all conditions on fields.
-    fn has_all_fields(&self, document: &Value) -> bool {
-        self.fields.iter().all(|condition| {
-            document.pointer(&condition.pointer).is_some_and(|field| {
-                *field == condition.text || Some(field) == condition.literal.as_ref()
-            })
-        })
+        let Ok(document) = serde_json::from_slice::<Value>(value) else {
+            return FilterVerdict::NotJson;
+        };
+        // jq's paths begin with a dot.
+        let has_fields = self.fields.iter().all(|field| {
+            field.holds_below(&document, &field.path)
+                || field.holds_below(&document, field.path.trim_start_matches('.'))
+        });
+        match has_fields {
+            true => FilterVerdict::Match,
+            false => FilterVerdict::Mismatch,
+        }
+    }
+}
+
+/// Whether a value contains a text as it is, or in a JSON string with escapes such as `\u00f6`.
+fn contains_text(value: &[u8], text: &str) -> bool {
+    memchr::memmem::find(value, text.as_bytes()).is_some()
+        || memchr::memchr(b'\\', value).is_some()
+            && serde_json::from_slice(value).is_ok_and(|document| has_string_with(&document, text))
+}
+
+fn has_string_with(value: &Value, text: &str) -> bool {
+    match value {
+        Value::String(string) => string.contains(text),
+        Value::Array(items) => items.iter().any(|item| has_string_with(item, text)),
+        Value::Object(fields) => {
+            (fields.iter()).any(|(name, field)| name.contains(text) || has_string_with(field, text))
+        }
+        _ => false,
     }
 }
 
@@ -101,7 +150,38 @@ mod tests {
                 fields: vec![condition.parse().unwrap()],
                 ..MessageFilter::default()
             };
-            assert_eq!(filter.matches(&message), expected, "{condition}");
+            let is_match = filter.judge_message(&message) == FilterVerdict::Match;
+            assert_eq!(is_match, expected, "{condition}");
+        }
+    }
+
+    #[test]
+    fn dotted_names_and_escaped_texts_are_found_and_other_formats_are_told() {
+        let filter = MessageFilter {
+            contains: Some("Jörg".to_owned()),
+            fields: vec!["k8s.container.id=abc".parse().unwrap()],
+            ..MessageFilter::default()
+        };
+        for (value, expected) in [
+            (
+                r#"{"k8s.container.id": "abc", "by": "J\u00f6rg"}"#,
+                FilterVerdict::Match,
+            ),
+            (
+                r#"{"k8s": {"container.id": "abc"}, "Jörg": 1}"#,
+                FilterVerdict::Match,
+            ),
+            (
+                r#"{"k8s.container.id": "abc", "by": "J\u00f8rg"}"#,
+                FilterVerdict::Mismatch,
+            ),
+            ("Jörg,abc", FilterVerdict::NotJson),
+        ] {
+            let message = MessageContent {
+                value: Some(value.into()),
+                ..MessageContent::default()
+            };
+            assert_eq!(filter.judge_message(&message), expected, "{value}");
         }
     }
 }

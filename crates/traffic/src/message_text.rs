@@ -71,7 +71,7 @@ struct JsonMessage {
     #[serde(deserialize_with = "Option::deserialize")]
     value: Option<JsonBytes>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    headers: Vec<(String, Option<JsonBytes>)>,
+    headers: Vec<(JsonBytes, Option<JsonBytes>)>,
 }
 
 /// A message that was parsed from a line, with the partition that the line names.
@@ -159,10 +159,12 @@ fn can_disturb_terminal(character: char) -> bool {
 /// Appends a message to `line` as JSON, and also escapes the control characters that JSON itself allows.
 fn write_json(message: &StoredMessage, line: &mut String) {
     let content = &message.content;
-    let headers = content
-        .headers
-        .iter()
-        .map(|(name, value)| (name.clone(), value.as_ref().map(JsonBytes::encode)));
+    let headers = content.headers.iter().map(|(name, value)| {
+        (
+            JsonBytes::encode(name),
+            value.as_ref().map(JsonBytes::encode),
+        )
+    });
     let document = JsonMessage {
         partition: Some(message.partition),
         offset: Some(message.offset),
@@ -195,7 +197,7 @@ fn parse_json(line: &[u8]) -> Result<ParsedMessage, String> {
     let headers = document
         .headers
         .into_iter()
-        .map(|(name, value)| Ok((name, value.map(JsonBytes::decode).transpose()?)));
+        .map(|(name, value)| Ok((name.decode()?, value.map(JsonBytes::decode).transpose()?)));
     let content = MessageContent {
         key: document.key.map(JsonBytes::decode).transpose()?,
         value: document.value.map(JsonBytes::decode).transpose()?,
@@ -234,7 +236,7 @@ mod tests {
             let value = value.map(Bytes::from_static);
             let content = MessageContent {
                 key: value.clone(),
-                headers: vec![("h".to_owned(), value.clone())],
+                headers: vec![(value.clone().unwrap_or_default(), value.clone())],
                 value,
                 timestamp_ms: 7,
             };

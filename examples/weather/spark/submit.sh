@@ -6,7 +6,7 @@ program=$PWD/$1
 shift
 
 # Spark needs a working folder that it can write, and leaves files there if it is killed.
-export TMPDIR="$APP_DATA/spark"
+export TMPDIR="$TMPDIR/spark"
 rm -rf "$TMPDIR"
 mkdir "$TMPDIR"
 cd "$TMPDIR"

@@ -63,8 +63,8 @@ fn changed_settings_are_written_to_zookeeper_once() {
     test.write_program("patronictl", patronictl);
     let apply = |ttl: u32| {
         let program = format!(
-            "control.read_settings = lambda name: {{'bootstrap': {{'dcs': {{'ttl': {ttl}}}}}}}
-server = {{'scope': 'c', 'postgresql': {{'data_dir': 'server/main'}}}}
+            "server = {{'scope': 'c', 'postgresql': {{'data_dir': 'server/main'}}}}
+server['bootstrap'] = {{'dcs': {{'ttl': {ttl}}}}}
 print(control.apply_shared_settings(server))
 "
         );

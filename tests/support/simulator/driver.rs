@@ -310,6 +310,7 @@ impl Topics for FakeDriver {
         &self,
         request: DriverRequest<'_>,
         topics: &BTreeMap<String, DesiredTopic>,
+        _: &sdtd_model::TopicKeys,
     ) -> Result<Vec<ResourceChange>, Problem> {
         let existing = self.services.lock().unwrap().topics.clone();
         let mut changes = Vec::new();
@@ -345,6 +346,18 @@ impl Topics for FakeDriver {
 
     async fn list_topics(&self, _: DriverRequest<'_>) -> Result<Vec<TopicInfo>, Problem> {
         Ok(Vec::new())
+    }
+
+    fn loading_settings(&self, _: DriverRequest<'_>) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
+
+    async fn fetch_retention(
+        &self,
+        _: DriverRequest<'_>,
+        _: &BTreeMap<String, String>,
+    ) -> Result<Option<std::time::Duration>, Problem> {
+        Ok(None)
     }
 
     async fn delete_topics(&self, _: DriverRequest<'_>, _: &[String]) -> Result<(), Problem> {

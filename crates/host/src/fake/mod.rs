@@ -75,6 +75,8 @@ pub struct FakeCluster {
 pub struct FakeHostState {
     /// Whether it is off.
     pub dead: bool,
+    /// Whether it never answers a request for the lock.
+    pub hangs: bool,
     /// Its memory in megabytes.
     pub memory_mb: u64,
     /// Its clock, in seconds since 1970.
@@ -254,6 +256,10 @@ impl FakeHost {
                 .filter(|path| is_requested(path) && state.is_empty(path))
                 .cloned()
                 .collect(),
+            sizes: (request.sizes.iter())
+                .filter(|path| state.dirs.contains_key(*path))
+                .map(|path| (path.clone(), state.bytes_below(path)))
+                .collect(),
             links: state
                 .links
                 .iter()
@@ -416,6 +422,14 @@ impl FakeHost {
             .hooks
             .clone()
             .map_or(yes, |hooks| hooks(&cluster, &self.host, &path))
+    }
+
+    /// Whether the host never answers a request for the lock.
+    pub(crate) fn hangs(&self) -> bool {
+        self.lock_cluster()
+            .hosts
+            .get(&self.host)
+            .is_some_and(|state| state.hangs)
     }
 
     /// Takes, renews, releases or breaks the lock on the fake host, as real hosts do.

@@ -124,6 +124,10 @@ impl FakeHostState {
                 return changed_if(self.files.insert(marker.clone(), file).is_none());
             }
             Step::Unit { unit, to, .. } => self.change_unit(state_paths, unit, *to),
+            Step::RequireEmpty { path, .. } if self.is_empty(path) => return StepResult::Ok,
+            Step::RequireEmpty { path, .. } => {
+                return StepResult::Stale(vec![format!("{path} has data now")]);
+            }
             Step::Remove { .. }
             | Step::RemoveEmpty { .. }
             | Step::GiveBack { .. }
@@ -278,6 +282,13 @@ impl FakeHostState {
             && !self.dirs.keys().any(is_inside)
             && !self.links.keys().any(is_inside)
             && (self.store.is_empty() || !"/opt/sdtd/store/".starts_with(&below))
+    }
+
+    /// Returns the size of the files below a fake folder, in bytes.
+    pub(super) fn bytes_below(&self, folder: &str) -> u64 {
+        let below = format!("{folder}/");
+        let inside = self.files.iter().filter(|(p, _)| p.starts_with(&below));
+        inside.map(|(_, file)| file.text.len() as u64).sum()
     }
 
     /// Removes a fake path with all below it, also units and packages, and updates the ledger; true if it existed.

@@ -1,8 +1,8 @@
 //! Connections to the brokers that the inventory names, used so that a frozen broker delays no other.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -10,7 +10,7 @@ use futures_util::stream::FuturesUnordered;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::protocol::Request;
 
-use sdtd_driver::messaging::BrokerAddress;
+use sdtd_driver::messaging::{BrokerAddress, TopicPartition};
 use sdtd_model::dialer::Dialer;
 use sdtd_model::error_code::ErrorCode;
 
@@ -26,6 +26,9 @@ const HEDGE_DELAY: Duration = Duration::from_millis(200);
 /// The pause before a failed request is sent again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+/// For each partition, its end offset and the offset after its newest message at that time.
+pub(super) type MessageEnds = BTreeMap<TopicPartition, (i64, i64)>;
+
 /// A pool with one lazily opened connection to each broker, for asking one broker or the first that answers.
 /// Clones share the connections.
 #[derive(Clone)]
@@ -35,6 +38,8 @@ pub(crate) struct BrokerPool {
     client: Arc<KafkaClient>,
     /// Rotates the broker that is asked first, so that one with outdated metadata is not asked for ever.
     turn: Arc<AtomicUsize>,
+    /// What was last found in the partitions of each broker.
+    message_ends: Arc<Mutex<BTreeMap<i32, MessageEnds>>>,
     /// The isolation level of offset lookups: with 1, a partition ends before its first open transaction.
     pub isolation_level: i8,
 }
@@ -47,11 +52,13 @@ impl BrokerPool {
             .map(|broker| (broker.id, BrokerEndpoint::new(&broker.address, broker.port)));
         Self {
             client: Arc::new(
-                KafkaClient::new(Arc::clone(&dialer), Vec::new()).with_timeout(QUICK_REQUEST),
+                KafkaClient::new(Arc::clone(&dialer), Vec::new())
+                    .with_timeout(QUICK_REQUEST * dialer.patience()),
             ),
             dialer,
             endpoints: Arc::new(endpoints.collect()),
             turn: Arc::default(),
+            message_ends: Arc::default(),
             isolation_level: 0,
         }
     }
@@ -63,6 +70,18 @@ impl BrokerPool {
             client: Arc::new(client),
             ..self.clone()
         }
+    }
+
+    pub(super) fn known_message_ends(&self, broker: i32) -> MessageEnds {
+        let all = self.message_ends.lock();
+        let all = all.unwrap_or_else(PoisonError::into_inner);
+        all.get(&broker).cloned().unwrap_or_default()
+    }
+
+    pub(super) fn remember_message_ends(&self, broker: i32, ends: MessageEnds) {
+        let all = self.message_ends.lock();
+        all.unwrap_or_else(PoisonError::into_inner)
+            .insert(broker, ends);
     }
 
     /// Sends a request to one broker, in no version above `max_version`.

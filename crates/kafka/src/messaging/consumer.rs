@@ -4,6 +4,8 @@
 //! 2. Unless the consumer follows, it stops fetching at the end that a partition had in the first response.
 //! 3. An offset is committed only after the sink has delivered the messages before it: at least once.
 //! 4. A partition that stays unavailable is reported; the others are still read.
+//! 5. So are offsets behind an open transaction: at the end, or while following once it has been
+//!    open for the time limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -32,13 +34,14 @@ use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
 use crate::exchange::BY_NAME;
 
 /// The most bytes in a response, unless its first batch is larger (KIP-74).
-const FETCH_BYTES: i32 = 2 << 20;
+pub(super) const FETCH_BYTES: i32 = 2 << 20;
 /// How long a broker holds back a request while it has no new messages.
 const FETCH_WAIT_MS: i32 = 200;
 /// How long a response is passed to a slow sink before offsets are committed; the rest is fetched again.
 const DELIVERY_TIME: Duration = Duration::from_secs(1);
 /// The isolation level that hides messages of open transactions and lists aborted ones.
-const READ_COMMITTED: i8 = 1;
+pub(super) const READ_COMMITTED: i8 = 1;
+pub(super) const READ_UNCOMMITTED: i8 = 0;
 
 /// What a consumer does if the offset that it wants does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -117,6 +120,11 @@ struct PartitionCursor {
     next: NextRead,
     /// The offset at which reading ends; unknown before the first response, and while following.
     end: Option<i64>,
+    /// The end of the log at that time, which is later if a transaction was open.
+    log_end: Option<i64>,
+    /// While following: the offset at which an open transaction holds it up, and since when. The
+    /// time is `None` once that was reported.
+    held_up: Option<(i64, Option<Instant>)>,
     /// Whether a response of `last_leader` is awaited.
     is_in_flight: bool,
     /// The broker that was asked last.
@@ -272,6 +280,8 @@ impl TopicConsumer<'_> {
             PartitionCursor {
                 next,
                 end: None,
+                log_end: None,
+                held_up: None,
                 is_in_flight: false,
                 last_leader: None,
                 failure: None,
@@ -313,6 +323,16 @@ impl TopicConsumer<'_> {
             }
         }
         let topic = &self.options.topic;
+        for (partition, cursor) in &self.cursors {
+            if let (NextRead::Fetch(next), Some(log_end)) = (cursor.next, cursor.log_end)
+                && next < log_end
+                && cursor.failure.is_none()
+            {
+                let id = TopicPartition::new(topic, *partition);
+                self.sink.note_open_transaction(&id, next..log_end);
+            }
+        }
+
         let missing = self.cursors.iter().filter_map(|(partition, cursor)| {
             Some(format!(
                 "{topic}-{partition}: {}",
@@ -460,6 +480,17 @@ impl TopicConsumer<'_> {
                     }
                     if !self.options.is_following {
                         cursor.end.get_or_insert(data.last_stable_offset);
+                        cursor.log_end.get_or_insert(data.high_watermark);
+                    } else if (data.last_stable_offset..data.high_watermark).contains(offset) {
+                        cursor.held_up.take_if(|(at, _)| at != offset);
+                        let (_, since) =
+                            (cursor.held_up).get_or_insert((*offset, Some(Instant::now())));
+                        if since
+                            .take_if(|since| since.elapsed() >= self.options.timeout)
+                            .is_some()
+                        {
+                            (self.sink).note_open_transaction(&id, *offset..data.high_watermark);
+                        }
                     }
                     let flow =
                         deliver_records(*data, offset, until, self.sink).map_err(|error| {
@@ -530,11 +561,7 @@ fn deliver_records(
     until: Instant,
     sink: &mut dyn MessageSink,
 ) -> anyhow::Result<ControlFlow<()>> {
-    let mut reader = BatchReader::new(
-        data.partition_index,
-        data.records.unwrap_or_default(),
-        data.aborted_transactions.unwrap_or_default(),
-    );
+    let mut reader = BatchReader::of_fetched(data);
     while let Some(batch) = reader.read_batch()? {
         for message in &batch.messages {
             if message.offset < *offset {

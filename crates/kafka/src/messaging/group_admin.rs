@@ -1,13 +1,18 @@
 //! Describes consumer groups of both protocols, classic and KIP-848, and reads and commits their offsets.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest,
     FindCoordinatorRequest, GroupId, ListGroupsRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use sdtd_driver::messaging::{ConsumerGroup, GroupMember, PartitionOffsets, TopicPartition};
+use sdtd_driver::messaging::{
+    ConsumerGroup, GroupMember, OffsetMetadata, PartitionOffsets, TopicPartition,
+};
 
 use super::broker_pool::BrokerPool;
 use crate::client::to_str_bytes;
@@ -19,6 +24,11 @@ use crate::groups::{
 
 /// The protocol type of consumers, and also the type of groups that use KIP-848.
 pub(super) const CONSUMER: &str = "consumer";
+/// The type of Kafka Streams' own groups (KIP-1071). Their offsets are read, but not their members.
+const STREAMS: &str = "streams";
+/// The first version of `OffsetFetch` that asks for several groups (KIP-709, Kafka 3.0).
+const FETCH_MANY_GROUPS: i16 = 8;
+const GROUPS_PER_REQUEST: usize = 1000;
 
 /// The group, coordinator, member ID and generation with which a client sends group requests.
 #[derive(Debug, Clone)]
@@ -64,10 +74,10 @@ impl BrokerPool {
         )])?;
         let (mut groups, mut classic, mut incremental) = (Vec::new(), Vec::new(), Vec::new());
         for group in listed.groups {
-            if !["", CONSUMER].contains(&group.protocol_type.as_str()) {
+            if !["", CONSUMER, STREAMS].contains(&group.protocol_type.as_str()) {
                 continue;
             }
-            if group.group_state.as_str() == "Empty" {
+            if group.group_state.as_str() == "Empty" || group.protocol_type.as_str() == STREAMS {
                 groups.push(group_without_members(&group.group_id, &group.group_state));
             } else if group.group_type.eq_ignore_ascii_case(CONSUMER) {
                 incremental.push(group.group_id);
@@ -84,10 +94,49 @@ impl BrokerPool {
                     .await?,
             );
         }
-        for group in &mut groups {
-            group.committed = self.fetch_committed_offsets(broker, &group.name).await?;
+        for some in groups.chunks_mut(GROUPS_PER_REQUEST) {
+            match self.add_offsets_of_many(broker, some).await {
+                // An older broker. Any other cause shows again.
+                Err(error) if !error.is_retriable() => {
+                    for group in some {
+                        self.add_offsets(broker, group).await?;
+                    }
+                }
+                result => result?,
+            }
         }
         Ok(groups)
+    }
+
+    /// Fetches the committed offsets of several groups in one request.
+    async fn add_offsets_of_many(&self, broker: i32, groups: &mut [ConsumerGroup]) -> Result<()> {
+        let wanted = groups.iter().map(|group| {
+            OffsetFetchRequestGroup::default()
+                .with_group_id(group_id(&group.name))
+                .with_topics(None)
+        });
+        let request = OffsetFetchRequest::default().with_groups(wanted.collect());
+        let response = self
+            .send_to_broker(broker, &request, FETCH_MANY_GROUPS)
+            .await?;
+
+        let answers = response.groups.iter();
+        let answers: BTreeMap<&str, _> = answers.map(|one| (one.group_id.as_str(), one)).collect();
+        for group in groups {
+            let Some(answer) = answers.get(group.name.as_str()) else {
+                self.add_offsets(broker, group).await?;
+                continue;
+            };
+            check_group_error(&group.name, answer.error_code)?;
+            for topic in &answer.topics {
+                for one in &topic.partitions {
+                    check_group_error(&group.name, one.error_code)?;
+                    let id = TopicPartition::new(&topic.name, one.partition_index);
+                    add_offset(group, id, one.committed_offset, one.metadata.as_deref());
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Fetches state and members of groups with the classic protocol; leaves out groups that the broker refuses.
@@ -157,26 +206,27 @@ impl BrokerPool {
         coordinator: i32,
         group: &str,
     ) -> Result<PartitionOffsets> {
+        let mut group = group_without_members(group, "");
+        self.add_offsets(coordinator, &mut group).await?;
+        Ok(group.committed)
+    }
+
+    async fn add_offsets(&self, coordinator: i32, group: &mut ConsumerGroup) -> Result<()> {
         let request = OffsetFetchRequest::default()
-            .with_group_id(group_id(group))
+            .with_group_id(group_id(&group.name))
             .with_topics(None);
         let response = self
             .send_to_broker(coordinator, &request, FETCH_ONE_GROUP)
             .await?;
-        check_group_error(group, response.error_code)?;
-        let mut offsets = PartitionOffsets::new();
+        check_group_error(&group.name, response.error_code)?;
         for topic in &response.topics {
-            for partition in &topic.partitions {
-                check_group_error(group, partition.error_code)?;
-                if partition.committed_offset >= 0 {
-                    offsets.insert(
-                        TopicPartition::new(&topic.name, partition.partition_index),
-                        partition.committed_offset,
-                    );
-                }
+            for one in &topic.partitions {
+                check_group_error(&group.name, one.error_code)?;
+                let id = TopicPartition::new(&topic.name, one.partition_index);
+                add_offset(group, id, one.committed_offset, one.metadata.as_deref());
             }
         }
-        Ok(offsets)
+        Ok(())
     }
 
     /// Commits offsets of a group in one request.
@@ -184,8 +234,9 @@ impl BrokerPool {
         &self,
         identity: &MemberIdentity,
         offsets: &PartitionOffsets,
+        metadata: &OffsetMetadata,
     ) -> Result<()> {
-        let request = build_commit_request(&identity.group, offsets)
+        let request = build_commit_request(&identity.group, offsets, metadata)
             .with_member_id(identity.member_id.clone())
             .with_generation_id_or_member_epoch(identity.generation);
         let response = self
@@ -195,6 +246,17 @@ impl BrokerPool {
         partitions
             .try_for_each(|partition| check_group_error(&identity.group, partition.error_code))
     }
+}
+
+/// A negative offset means that the group has none.
+fn add_offset(group: &mut ConsumerGroup, id: TopicPartition, offset: i64, metadata: Option<&str>) {
+    if offset < 0 {
+        return;
+    }
+    if let Some(text) = metadata.filter(|text| !text.is_empty()) {
+        group.metadata.insert(id.clone(), text.to_owned());
+    }
+    group.committed.insert(id, offset);
 }
 
 /// Creates a group with a name and a state, but without members or offsets.

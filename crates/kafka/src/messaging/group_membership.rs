@@ -16,7 +16,7 @@ use kafka_protocol::protocol::Encodable;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use sdtd_driver::messaging::PartitionOffsets;
+use sdtd_driver::messaging::{OffsetMetadata, PartitionOffsets};
 use sdtd_model::StopSignal;
 
 use super::broker_pool::{BrokerPool, RETRY_PAUSE};
@@ -226,6 +226,7 @@ impl GroupMembership {
                         ..self.identity.clone()
                     },
                     &offsets,
+                    &OffsetMetadata::new(),
                 )
                 .await
         })
@@ -269,7 +270,8 @@ async fn send_heartbeats(
         check_group_error(&identity.group, response.error_code)?;
         let offsets = delivered.borrow().clone();
         if offsets != committed {
-            pool.commit_offsets(&identity, &offsets).await?;
+            pool.commit_offsets(&identity, &offsets, &OffsetMetadata::new())
+                .await?;
             committed = offsets;
         }
     }

@@ -7,11 +7,14 @@ pub(crate) mod broker_pool;
 pub(crate) mod consumer;
 mod group_admin;
 mod group_membership;
+mod log_tail;
 mod offset_lookup;
 mod partition_leaders;
 pub(crate) mod producer;
 mod record_batches;
+mod record_codec;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,11 +23,12 @@ use tokio::sync::mpsc;
 
 use sdtd_driver::messaging::{
     AcknowledgementHandler, BrokerAddress, BrokerSample, ConsumerOptions, LogPosition,
-    MessageClient, MessageSink, Messaging, PartitionOffsets, ProducerOptions, QueuedMessage,
-    TemporaryTopic, TopicPartition,
+    MessageClient, MessageSink, Messaging, OffsetMetadata, PartitionOffsets, ProducerOptions,
+    QueuedMessage, TemporaryTopic, TopicPartition,
 };
 use sdtd_driver::{DriverRequest, TopicInfo};
 use sdtd_model::dialer::Dialer;
+use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan_model::InstanceView;
 
@@ -36,6 +40,7 @@ use crate::metadata::{ClusterMetadata, TopicMetadata};
 use crate::topics::topic_list::build_topic_info;
 use broker_pool::BrokerPool;
 use group_admin::MemberIdentity;
+use log_tail::LeaderLog;
 
 /// How long a request may take while a benchmark's topic is created. A broker with little CPU needs over 10 s.
 const TOPIC_CREATION: Duration = Duration::from_secs(60);
@@ -91,11 +96,19 @@ impl MessageClient for BrokerPool {
             .filter(|(_, partition)| partition.leader == Some(broker))
             .map(|(topic, partition)| TopicPartition::new(topic, partition.index))
             .collect();
+        let topics: Vec<TopicInfo> = metadata.topics.iter().map(topic_without_settings).collect();
+        let groups =
+            Self::retry_temporary_errors(COORDINATOR_LOAD, || self.describe_groups(broker)).await?;
+        let offsets = self.fetch_offset_ranges(broker, &led).await?;
+
+        let internal: Vec<&TopicInfo> = topics.iter().filter(|topic| topic.internal).collect();
+        let mut of_users = offsets.clone();
+        of_users.retain(|id, _| internal.iter().all(|topic| topic.name != id.topic));
         Ok(BrokerSample {
-            topics: metadata.topics.iter().map(topic_without_settings).collect(),
-            groups: Self::retry_temporary_errors(COORDINATOR_LOAD, || self.describe_groups(broker))
-                .await?,
-            offsets: self.fetch_offset_ranges(broker, &led).await?,
+            message_ends: self.find_message_ends(broker, &of_users).await,
+            topics,
+            groups,
+            offsets,
             topic_bytes: self.fetch_topic_sizes(broker).await?,
         })
     }
@@ -111,9 +124,14 @@ impl MessageClient for BrokerPool {
     }
 
     /// Sets committed offsets of a consumer group. The coordinator refuses that while the group has members.
-    async fn reset_group(&self, group: &str, offsets: &PartitionOffsets) -> Result<(), Problem> {
+    async fn reset_group(
+        &self,
+        group: &str,
+        offsets: &PartitionOffsets,
+        metadata: &OffsetMetadata,
+    ) -> Result<(), Problem> {
         let identity = MemberIdentity::outside_group(group, self.find_coordinator(group).await?);
-        Ok(self.commit_offsets(&identity, offsets).await?)
+        Ok(self.commit_offsets(&identity, offsets, metadata).await?)
     }
 
     /// Deletes a consumer group with its offsets. The coordinator refuses that while the group has members.
@@ -141,6 +159,30 @@ impl MessageClient for BrokerPool {
         sink: &mut dyn MessageSink,
     ) -> Result<(), Problem> {
         consumer::consume_topic(self, options, consumer::MissingOffset::Skip, sink).await
+    }
+
+    async fn consume_behind_open_transaction(
+        &self,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+        timeout: Duration,
+        sink: &mut dyn MessageSink,
+    ) -> Result<(), Problem> {
+        let metadata = self.fetch_metadata(Some(&[&partition.topic])).await?;
+        let found = metadata
+            .partitions()
+            .find(|(_, one)| one.index == partition.partition);
+        let log = LeaderLog {
+            pool: &self.with_own_connections(timeout),
+            broker: found.and_then(|(_, one)| one.leader).ok_or_else(|| {
+                Problem::new(
+                    ErrorCode::PartitionUnavailable,
+                    format!("{partition} has no leader"),
+                )
+            })?,
+            partition,
+        };
+        Ok(log.read_committed_messages(&offsets, sink).await?)
     }
 
     /// Creates a topic whose messages expire, and waits until its partitions have leaders.

@@ -9,6 +9,8 @@ use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
 use sdtd_driver::messaging::{LogPosition, PartitionOffsets, TopicPartition};
 
 use super::broker_pool::BrokerPool;
+use super::consumer::READ_UNCOMMITTED;
+use super::log_tail::LeaderLog;
 use crate::client::topic_name;
 use crate::error::Result;
 
@@ -18,6 +20,8 @@ const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 /// The last version of `ListOffsets` without the additions for tiered storage.
 const LIST_OFFSETS_VERSION: i16 = 7;
+/// The most messages that are counted back from the end, which takes reading them.
+const MOST_COUNTED: i64 = 10_000;
 
 impl BrokerPool {
     /// Asks a broker for the offset of a position in each of these partitions it leads, clamped to the stored range.
@@ -33,7 +37,12 @@ impl BrokerPool {
             _ => PartitionOffsets::new(),
         };
         // The ends come first: a message that arrives between the two requests must not be skipped.
-        let ranges = self.fetch_offset_ranges(broker, partitions).await?;
+        let mut pool = self.clone();
+        if matches!(position, LogPosition::Offset(_)) {
+            // An offset behind an open transaction exists, though it can't be read yet.
+            pool.isolation_level = READ_UNCOMMITTED;
+        }
+        let ranges = pool.fetch_offset_ranges(broker, partitions).await?;
         let by_time = match position {
             LogPosition::Time(time) => self.list_offsets(broker, partitions, time.max(0)).await?,
             _ => PartitionOffsets::new(),
@@ -41,6 +50,16 @@ impl BrokerPool {
         for (partition, range) in ranges {
             let wanted = match (position, by_time.get(&partition)) {
                 (LogPosition::Offset(offset), _) => offset,
+                (LogPosition::BeforeEnd(count @ ..=MOST_COUNTED), _) => {
+                    let log = LeaderLog {
+                        pool: self,
+                        broker,
+                        partition: &partition,
+                    };
+                    // If the messages can't be read, the consumer says why.
+                    let found = log.find_last_messages(&range, count).await;
+                    found.unwrap_or(range.end - count)
+                }
                 (LogPosition::BeforeEnd(count), _) => range.end.saturating_sub(count),
                 // No message is that new.
                 (_, Some(..0)) => range.end,

@@ -6,21 +6,22 @@ use std::io::{Read, Write};
 use anyhow::{Context, Result, ensure};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::compression::{Decompressor, Snappy};
-use kafka_protocol::messages::fetch_response::AbortedTransaction;
+use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use kafka_protocol::records::{
     Compression, NO_PARTITION_LEADER_EPOCH, Record, RecordBatchDecoder, RecordBatchEncoder,
     RecordEncodeOptions, TimestampType,
 };
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
-use sdtd_driver::messaging::{BatchCompression, MessageContent, QueuedMessage, StoredMessage};
+use sdtd_driver::messaging::{BatchCompression, QueuedMessage, StoredMessage};
 
-use crate::client::to_str_bytes;
+use super::record_codec::{read_record, write_record};
 use crate::exchange::take_complete_batch;
 
 // Places of fields in a batch's header that the library does not expose.
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const MAX_TIMESTAMP_AT: usize = 35;
+const RECORDS_AT: usize = 61;
 /// The most bytes to which a batch may expand.
 const DECOMPRESSED_LIMIT: u64 = 128 << 20;
 /// The beginning of Snappy data as Java clients write them: in blocks, each after its length.
@@ -40,13 +41,10 @@ pub(super) fn encode_batch(
     identity: BatchIdentity,
     compression: BatchCompression,
 ) -> Result<Bytes> {
-    let mut records = Vec::with_capacity(messages.len());
-    for (index, QueuedMessage { content, .. }) in (0..).zip(messages) {
-        let headers = content
-            .headers
-            .iter()
-            .map(|(name, value)| (to_str_bytes(name), value.clone()));
-        records.push(Record {
+    // The library writes the batch's header, for which it needs only the offsets and times.
+    let mut outlines = Vec::with_capacity(messages.len());
+    for (index, message) in (0..).zip(messages) {
+        outlines.push(Record {
             transactional: false,
             control: false,
             delete_horizon: false,
@@ -56,22 +54,38 @@ pub(super) fn encode_batch(
             timestamp_type: TimestampType::Creation,
             offset: i64::from(index),
             sequence: identity.sequence.wrapping_add(index),
-            timestamp: content.timestamp_ms,
-            key: content.key.clone(),
-            value: content.value.clone(),
-            headers: headers.collect(),
+            timestamp: message.content.timestamp_ms,
+            key: None,
+            value: None,
+            headers: Default::default(),
         });
     }
-    let (compression, compressor) = match compression {
-        BatchCompression::None => (Compression::None, None),
-        BatchCompression::Lz4 => (Compression::Lz4, Some(compress_lz4)),
-    };
-    let mut batch = BytesMut::with_capacity(messages.iter().map(estimate_encoded_size).sum());
+
+    let size = messages.iter().map(estimate_encoded_size).sum();
+    let mut records = Vec::with_capacity(size);
+    let oldest = outlines.iter().map(|outline| outline.timestamp).min();
+    for (index, message) in (0..).zip(messages) {
+        write_record(&mut records, index, oldest.unwrap_or(0), &message.content);
+    }
+
     let options = RecordEncodeOptions {
         version: 2,
-        compression,
+        compression: match compression {
+            BatchCompression::None => Compression::None,
+            BatchCompression::Lz4 => Compression::Lz4,
+        },
     };
-    RecordBatchEncoder::encode_with_custom_compression(&mut batch, &records, &options, compressor)?;
+    let write_records = |_: &mut BytesMut, batch: &mut BytesMut, _| match compression {
+        BatchCompression::None => Ok(batch.writer().write_all(&records)?),
+        BatchCompression::Lz4 => compress_lz4(&records, batch),
+    };
+    let mut batch = BytesMut::with_capacity(size + RECORDS_AT);
+    RecordBatchEncoder::encode_with_custom_compression(
+        &mut batch,
+        &outlines,
+        &options,
+        Some(write_records),
+    )?;
     Ok(batch.freeze())
 }
 
@@ -90,7 +104,7 @@ pub(super) fn estimate_encoded_size(message: &QueuedMessage) -> usize {
 }
 
 /// Appends `records` to `batch` as an LZ4 frame.
-fn compress_lz4(records: &mut BytesMut, batch: &mut BytesMut, _: Compression) -> Result<()> {
+fn compress_lz4(records: &[u8], batch: &mut BytesMut) -> Result<()> {
     let mut encoder = FrameEncoder::with_frame_info(
         FrameInfo::new().block_size(BlockSize::Max64KB),
         batch.writer(),
@@ -147,8 +161,30 @@ fn read_snappy_size(records: &[u8]) -> Result<u64> {
 /// The messages of a record batch that a consumer may see, and the offset at which it continues.
 pub(super) struct DecodedBatch {
     pub messages: Vec<StoredMessage>,
+    pub first_offset: i64,
     /// It can be well after the last message, since compaction keeps a batch's range of offsets.
     pub next_offset: i64,
+    /// The ID of its producer, if it is part of a transaction.
+    pub transactional_producer: Option<i64>,
+    /// How that transaction has ended, if this batch says so. It has no messages then.
+    pub marker: Option<TransactionMarker>,
+}
+
+/// The control record that ends a transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum TransactionMarker {
+    Abort,
+    Commit,
+}
+
+impl TransactionMarker {
+    /// The key has a version and a type, of two bytes each.
+    fn of_key(key: Option<&[u8]>) -> Self {
+        match key {
+            Some([_, _, 0, 1, ..]) => Self::Commit,
+            _ => Self::Abort,
+        }
+    }
 }
 
 /// Decodes the fetched records of a partition batch by batch, and hides aborted transactions and their markers.
@@ -172,55 +208,63 @@ impl BatchReader {
         }
     }
 
+    /// Creates a reader for a partition's part of a fetch response.
+    pub fn of_fetched(data: PartitionData) -> Self {
+        Self::new(
+            data.partition_index,
+            data.records.unwrap_or_default(),
+            data.aborted_transactions.unwrap_or_default(),
+        )
+    }
+
     /// Decodes the next batch without aborted messages and transaction markers; `None` if no complete batch is left.
     pub fn read_batch(&mut self) -> Result<Option<DecodedBatch>> {
         let Some(batch) = take_complete_batch(&mut self.records).map_err(anyhow::Error::msg)?
         else {
             return Ok(None);
         };
-        let decoded = RecordBatchDecoder::decode_with_custom_compression(
-            &mut batch.clone(),
-            Some(decompress),
-        )?;
+        let header = RecordBatchDecoder::decode_batch_info(&mut batch.clone())?
+            .pop()
+            .context("they have a format from before Kafka 0.11")?;
         let next_offset =
-            (&batch[..]).get_i64() + i64::from((&batch[LAST_OFFSET_DELTA_AT..]).get_i32()) + 1;
+            header.min_offset + i64::from((&batch[LAST_OFFSET_DELTA_AT..]).get_i32()) + 1;
         let begun = self
             .aborted
             .extract_if(.., |transaction| transaction.first_offset < next_offset);
         self.aborting_producers
             .extend(begun.map(|transaction| transaction.producer_id.0));
-        let mut messages = Vec::with_capacity(decoded.records.len());
-        for record in decoded.records {
-            if record.control {
-                self.aborting_producers.remove(&record.producer_id);
+
+        let mut decoded = DecodedBatch {
+            messages: Vec::new(),
+            first_offset: header.min_offset,
+            next_offset,
+            transactional_producer: header.transactional.then_some(header.producer_id),
+            marker: None,
+        };
+        let is_aborted =
+            header.transactional && self.aborting_producers.contains(&header.producer_id);
+        if is_aborted && !header.control {
+            return Ok(Some(decoded));
+        }
+
+        let mut records = decompress(&mut batch.slice(RECORDS_AT..), header.compression)?;
+        for _ in 0..header.record_count {
+            let (offset_delta, mut content) = read_record(&mut records, header.min_timestamp)?;
+            if header.control {
+                self.aborting_producers.remove(&header.producer_id);
+                decoded.marker = Some(TransactionMarker::of_key(content.key.as_deref()));
                 continue;
             }
-            if record.transactional && self.aborting_producers.contains(&record.producer_id) {
-                continue;
+            if header.timestamp_type == TimestampType::LogAppend {
+                content.timestamp_ms = (&batch[MAX_TIMESTAMP_AT..]).get_i64();
             }
-            let content = MessageContent {
-                key: record.key,
-                value: record.value,
-                headers: record
-                    .headers
-                    .into_iter()
-                    .map(|(name, value)| (name.to_string(), value))
-                    .collect(),
-                timestamp_ms: match record.timestamp_type {
-                    TimestampType::Creation => record.timestamp,
-                    TimestampType::LogAppend => (&batch[MAX_TIMESTAMP_AT..]).get_i64(),
-                },
-            };
-            messages.push(StoredMessage {
+            decoded.messages.push(StoredMessage {
                 partition: self.partition,
-                offset: record.offset,
+                offset: header.min_offset + offset_delta,
                 content,
             });
         }
-        Ok(Some(DecodedBatch {
-            messages,
-            next_offset,
-        }))
+        Ok(Some(decoded))
     }
 }
 
@@ -267,6 +311,38 @@ mod tests {
             next_offset = batch.next_offset;
         }
         assert_eq!((offsets, next_offset), (vec![1, 3], 5));
+    }
+
+    #[test]
+    fn repeated_and_binary_headers_and_odd_times_come_back() {
+        let message = |timestamp_ms| QueuedMessage {
+            partition: None,
+            due: std::time::Instant::now(),
+            content: sdtd_driver::messaging::MessageContent {
+                key: Some(Bytes::new()),
+                value: None,
+                headers: vec![
+                    ("reason".into(), Some("timeout".into())),
+                    (Bytes::from_static(b"gr\xf6\xdfe"), None),
+                    ("reason".into(), Some("refused".into())),
+                ],
+                timestamp_ms,
+            },
+        };
+        let messages = [message(1 << 60), message(-1), message(0)];
+        let identity = BatchIdentity {
+            producer_id: 1,
+            epoch: 0,
+            sequence: 0,
+        };
+
+        for compression in [BatchCompression::None, BatchCompression::Lz4] {
+            let batch = encode_batch(&messages, identity, compression).unwrap();
+            let batch = BatchReader::new(0, batch, Vec::new()).read_batch();
+            let read = batch.unwrap().unwrap().messages;
+            let read = read.iter().map(|message| &message.content);
+            assert!(read.eq(messages.iter().map(|message| &message.content)));
+        }
     }
 
     #[test]

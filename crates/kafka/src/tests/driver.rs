@@ -75,7 +75,10 @@ async fn planned(live: bool) -> Vec<String> {
     };
     let topics = BTreeMap::from([("velib".to_owned(), topic)]);
     let changes = match live {
-        true => KafkaDriver.compare_topics(call, &topics).await.unwrap(),
+        true => KafkaDriver
+            .compare_topics(call, &topics, &Default::default())
+            .await
+            .unwrap(),
         false => KafkaDriver.plan_new_topics(call, &topics),
     };
     changes.into_iter().map(|change| change.text).collect()

@@ -4,17 +4,19 @@
 
 mod apply;
 mod comparison;
+mod loading;
 pub(crate) mod topic_list;
 mod value;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use async_trait::async_trait;
 
 use sdtd_driver::{DriverRequest, TopicInfo, Topics};
-use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::{DesiredTopic, TopicKeys};
 use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
@@ -38,6 +40,7 @@ impl Topics for KafkaDriver {
         &self,
         request: DriverRequest<'_>,
         topics: &BTreeMap<String, DesiredTopic>,
+        managed: &TopicKeys,
     ) -> Result<Vec<ResourceChange>, Problem> {
         let specs = topic_specs(topics);
         let findings = match apply::find_differences(&client_of_service(request), &specs).await {
@@ -53,7 +56,15 @@ impl Topics for KafkaDriver {
             match finding {
                 TopicFinding::Change(change) => changes.push(change),
                 TopicFinding::Refused { .. } => refused.push(finding.to_string()),
-                TopicFinding::Leftover { .. } => {}
+                TopicFinding::Leftover { topic, key, value } => {
+                    if managed.get(&topic).is_some_and(|keys| keys.contains(&key)) {
+                        changes.push(TopicChange::RemoveConfig {
+                            topic,
+                            key,
+                            from: value,
+                        });
+                    }
+                }
             }
         }
         if refused.is_empty() {
@@ -73,6 +84,19 @@ impl Topics for KafkaDriver {
     ) -> Vec<ResourceChange> {
         let created = topic_specs(topics).into_iter().map(TopicChange::Create);
         topic_changes(request, created)
+    }
+
+    fn loading_settings(&self, request: DriverRequest<'_>) -> BTreeMap<String, String> {
+        let mut instances = request.view.instances_of_service(request.service);
+        loading::loading_settings(instances.any(|instance| instance.version.starts_with("2.")))
+    }
+
+    async fn fetch_retention(
+        &self,
+        request: DriverRequest<'_>,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<Option<Duration>, Problem> {
+        Ok(loading::fetch_retention(&client_of_service(request), settings).await?)
     }
 
     /// Deletes topics with all their messages, and waits until no broker lists them.

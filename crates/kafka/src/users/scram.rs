@@ -150,4 +150,8 @@ impl Dialer for LoginDialer {
             .map_err(io::Error::other)?
             .into_stream())
     }
+
+    fn patience(&self) -> u32 {
+        self.inner.patience()
+    }
 }

@@ -233,9 +233,7 @@ fn add_group_metrics(families: &mut MetricFamilies, prefix: &str, group: &GroupS
         .add_sample("members", "Members of the group", members);
     let mut sums: BTreeMap<&str, (f64, Option<f64>)> = BTreeMap::new();
     for partition in &group.partitions {
-        let Some(offset) = partition.committed else {
-            continue;
-        };
+        let offset = partition.committed.map(|offset| offset as f64);
         let (id, lag) = (&partition.id, partition.lag.map(|lag| lag as f64));
         let labels = [
             label,
@@ -246,11 +244,11 @@ fn add_group_metrics(families: &mut MetricFamilies, prefix: &str, group: &GroupS
         writer.add_sample(
             "current_offset",
             "Committed offset in the partition",
-            offset as f64,
+            offset,
         );
         writer.add_sample("lag", "Unread messages in the partition", lag);
         let (offset_sum, lag_sum) = sums.entry(&id.topic).or_insert((0.0, Some(0.0)));
-        *offset_sum += offset as f64;
+        *offset_sum += offset.unwrap_or(0.0);
         *lag_sum = lag_sum.zip(lag).map(|(sum, lag)| sum + lag);
     }
     for (topic, (offset_sum, lag_sum)) in sums {

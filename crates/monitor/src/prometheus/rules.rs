@@ -106,8 +106,14 @@ fn format_promql_condition(
                 format!("{lag} offset {delay_s}s"),
                 format!("{committed} - {committed} offset {delay_s}s"),
             );
+            let group = format!("{}_consumergroup", service.unwrap_or_default());
+            let is_stuck = format!(
+                "{lag} and on (consumergroup, topic) (min_over_time({group}_lag[{delay_s}s]) > 0 \
+                 and {group}_lag offset {delay_s}s unless changes({group}_current_offset[{delay_s}s]) > 0) \
+                 and on (consumergroup) {group}_members > 0"
+            );
             service.and(Some((
-                format!("{lag} > {earlier_lag} and {progress} < {earlier_lag}"),
+                format!("({lag} > {earlier_lag} and {progress} < {earlier_lag}) or ({is_stuck})"),
                 "consumergroup",
             )))?
         }
@@ -118,7 +124,10 @@ fn format_promql_condition(
             ),
             "host",
         ),
-        AlertKind::HostRefuses | AlertKind::ClusterDrifted | AlertKind::BackupFailed => {
+        AlertKind::HostRefuses
+        | AlertKind::ClusterDrifted
+        | AlertKind::DriftUnknown
+        | AlertKind::BackupFailed => {
             return None;
         }
     })

@@ -7,6 +7,7 @@ use sdtd_model::id::ServiceName;
 use sdtd_plan_model::{Batch, Step, UnitChange, Wave, ledger_removals};
 
 use crate::desired::DesiredInstance;
+use crate::footprints::FootprintSource;
 use crate::host_paths::{HostPaths, is_within};
 use crate::packages;
 
@@ -90,7 +91,7 @@ impl RoleContext<'_> {
         let mut batch = unit_batch(
             desired,
             UnitChange::Stop,
-            "it is no longer in the inventory",
+            "the inventory no longer places it on this host",
         );
         if !desired.data.is_empty() {
             batch.because.push(format!(
@@ -126,6 +127,7 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
         to: UnitChange::Disable,
         within: desired.stop_within,
     }];
+    steps.extend(unshared_data_steps(stage, desired, is_last));
     let files = desired.files.iter().map(|file| file.path.clone());
     let files = files.filter(|path| !used_files.contains(path.as_str()));
     let mut places: Vec<String> = desired.data.iter().cloned().chain(files).collect();
@@ -175,4 +177,47 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
     let own_paths = own_paths.into_iter();
     steps.extend(own_paths.map(|path| Step::Remove { path, data: false }));
     steps
+}
+
+/// Returns the steps for the data of a leaving instance that no other one has: their deletion if
+/// the user has asked for it, else the check that there are none.
+fn unshared_data_steps(
+    stage: &StageContext<'_>,
+    desired: &DesiredInstance,
+    is_last: bool,
+) -> Vec<Step> {
+    let id = &desired.member.id;
+    let context = stage.context;
+    let may_delete = stage.input.options.data_to_delete.contains(&id.service);
+    let source = FootprintSource {
+        cluster: context.cluster,
+        catalog: context.catalog,
+        host: &context.cluster.hosts[&id.host],
+    };
+
+    let mut folders = BTreeSet::new();
+    if is_last {
+        folders = source.local_data_folders(&id.service);
+    }
+    // The role's own data folders are among the usual removals.
+    let role = context.catalog.role_spec(&id.service, &id.role);
+    if !may_delete && role.is_some_and(|role| role.data.as_ref().is_some_and(|data| data.unshared))
+    {
+        folders.extend(desired.data.iter().cloned());
+    }
+    folders.retain(|folder| {
+        context
+            .facts
+            .get(&id.host)
+            .is_some_and(|facts| facts.owns_path(folder))
+    });
+
+    let step_for = |path| match may_delete {
+        true => Step::Remove { path, data: true },
+        false => Step::RequireEmpty {
+            path,
+            service: id.service.clone(),
+        },
+    };
+    folders.into_iter().map(step_for).collect()
 }

@@ -247,7 +247,10 @@ impl Executor {
             problems += self.apply_resource_changes(wave, completion).await;
             problems += self.apply_job_changes(wave, completion).await;
         }
-        if problems > 0 && self.is_stopped() {
+        // An interruption ends the wait for instances that start together, so they may not be ready.
+        let may_be_unready =
+            wave.width.is_none() && wave.batches.iter().any(Batch::starts_instance);
+        if (problems > 0 || may_be_unready) && self.is_stopped() {
             let reason = "the run was interrupted before its end".to_owned();
             return Outcome::Skipped { reason };
         }
@@ -570,6 +573,7 @@ mod tests {
             basis: String::new(),
             memory: Vec::new(),
             new_instances: std::collections::BTreeSet::new(),
+            deleted_bytes: std::collections::BTreeMap::new(),
             view: view.clone(),
             waves: waves.into(),
             unchanged: 0,

@@ -264,7 +264,9 @@ impl Executor {
         if since.elapsed() > DEAD_AFTER {
             return true;
         }
+        let role = self.prober.view.role_view(&member.id);
         if !unit.active
+            && !role.is_some_and(|role| role.starts_once)
             && self
                 .state_paths
                 .get(&member.id.host)

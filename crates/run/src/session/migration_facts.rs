@@ -12,7 +12,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan::extra_files::removed_extra_files;
-use sdtd_plan::removed_services::removed_units;
+use sdtd_plan::removed_services::removal_facts_requests;
 use sdtd_plan::{facts_requests, migrations};
 
 use super::{Facts, Session};
@@ -32,9 +32,9 @@ impl Session {
     ) {
         let variants = migrations::clusters_to_ask_about(&self.cluster, &self.catalog, facts);
         let no_longer_added = removed_extra_files(&self.cluster, &self.catalog, facts);
-        let units = removed_units(self.plan_input(facts));
+        let of_removed = removal_facts_requests(self.plan_input(facts));
         // The usual case: return before the requests are computed again.
-        if variants.is_empty() && no_longer_added.is_empty() && units.is_empty() {
+        if variants.is_empty() && no_longer_added.is_empty() && of_removed.is_empty() {
             return;
         }
         let first = facts_requests::facts_requests(&self.cluster, &self.catalog);
@@ -47,8 +47,8 @@ impl Session {
         for (host, paths) in no_longer_added {
             all.entry(host).or_default().paths.extend(paths);
         }
-        for (host, units) in units {
-            all.entry(host).or_default().units.extend(units);
+        for (host, request) in of_removed {
+            all.entry(host).or_default().merge(request);
         }
         if all == first {
             return;

@@ -4,6 +4,7 @@ mod apt_availability;
 mod connect;
 pub mod connections;
 mod data_moves;
+mod deleted_data;
 mod dynamic_drift;
 mod failure_rollback;
 mod feature_raise;

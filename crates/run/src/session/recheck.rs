@@ -1,8 +1,6 @@
 //! Checks before a plan is applied whether the hosts have changed since it was made. Minutes may pass in between: the
 //! user reads the plan, packages are downloaded, or another run has the lock.
 
-use std::time::Duration;
-
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -11,8 +9,6 @@ use sdtd_plan::drift::describe_drift;
 use super::package_search::PackagePolicy;
 use super::{PreparedPlan, Session};
 
-/// The age from which facts are read again.
-const FRESH_FOR: Duration = Duration::from_secs(5);
 /// How many changes of a host are named.
 const NAMED: usize = 3;
 
@@ -38,18 +34,10 @@ pub enum RecheckedPlan {
     },
 }
 
-impl PreparedPlan {
-    /// Whether the plan's facts were read less than five seconds ago.
-    ///
-    /// It reads the wall clock, which goes on while this machine sleeps.
-    fn has_fresh_facts(&self) -> bool {
-        let age = self.read_at.elapsed();
-        age.is_ok_and(|age| age < FRESH_FOR)
-    }
-}
-
 impl Session {
-    /// Rereads a plan's facts if over 5 s old; if hosts have changed, plans again or fails, as its drift policy says.
+    /// Rereads a plan's facts; if hosts have changed, plans again or fails, as its drift policy says.
+    ///
+    /// No facts are young enough to go without this: another run may have ended a moment ago.
     ///
     /// # Errors
     /// When they changed and this plan can't be made again, or there is no plan any more.
@@ -57,9 +45,6 @@ impl Session {
         &mut self,
         planned: PreparedPlan,
     ) -> Result<RecheckedPlan, CommandFailure> {
-        if planned.has_fresh_facts() {
-            return Ok(RecheckedPlan::Valid(planned));
-        }
         let changes = self.find_changes_since(&planned).await;
         if changes.is_empty() {
             return Ok(RecheckedPlan::Valid(planned));

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::SystemTime;
 
 use sdtd_host::HostError;
 use sdtd_inventory::HostReplacement;
@@ -40,8 +39,6 @@ pub struct PreparedPlan {
     pub files: BTreeMap<String, PathBuf>,
     /// The facts that the plan was made from.
     pub facts: Facts,
-    /// When the facts were read.
-    pub read_at: SystemTime,
     /// What happens if the hosts change before the plan is applied.
     pub on_drift: DriftPolicy,
     /// Unreachable hosts of the inventory, which the plan leaves as they are.
@@ -51,7 +48,7 @@ pub struct PreparedPlan {
 }
 
 impl PreparedPlan {
-    /// Creates a prepared plan that uploads nothing. Its facts count as read now, and it is refused if hosts change.
+    /// Creates a prepared plan that uploads nothing. It is refused if hosts change.
     #[must_use]
     pub fn without_packages(request: Request, plan: Plan, facts: Facts) -> Self {
         Self {
@@ -59,7 +56,6 @@ impl PreparedPlan {
             plan,
             files: BTreeMap::new(),
             facts,
-            read_at: SystemTime::now(),
             on_drift: DriftPolicy::Refuse,
             missing: Vec::new(),
             lost: Vec::new(),
@@ -75,6 +71,16 @@ impl Session {
     /// # Errors
     /// When a host can't be asked, a package is found nowhere, or there is no safe plan.
     pub async fn prepare_plan(
+        &mut self,
+        request: &Request,
+        package_policy: PackagePolicy,
+    ) -> Result<PreparedPlan, CommandFailure> {
+        let mut prepared = self.plan_action(request, package_policy).await?;
+        self.measure_deleted_data(&mut prepared.plan).await?;
+        Ok(prepared)
+    }
+
+    async fn plan_action(
         &mut self,
         request: &Request,
         package_policy: PackagePolicy,
@@ -123,7 +129,6 @@ impl Session {
             let replaced = &mut self.cluster.replaced;
             replaced.entry(host.clone()).or_insert(replacement);
         }
-        let read_at = SystemTime::now();
         let (mut facts, missing) = self.fetch_facts_within_reach().await?;
         let refused = planner::removal_refusals(RequestPlanner::new(self, request, &facts).input());
         if !refused.is_empty() {
@@ -141,7 +146,6 @@ impl Session {
         let (plan, files) = planner.plan(package_policy).await?;
         Ok(PreparedPlan {
             files,
-            read_at,
             on_drift: DriftPolicy::PlanAgain,
             missing,
             ..PreparedPlan::without_packages(request.clone(), plan, facts)

@@ -1,6 +1,7 @@
 //! Compares what a running cluster stores itself with the inventory: topics, settings and feature levels.
 
 use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_plan::unlisted_topics::recorded_topic_keys;
 use sdtd_plan_model::ResourceChange;
 
 use super::request_planner::RequestPlanner;
@@ -52,7 +53,10 @@ impl RequestPlanner<'_> {
                 if !live {
                     return Ok(topics.plan_new_topics(driver_request, wanted));
                 }
-                let found = topics.compare_topics(driver_request, wanted).await;
+                let managed = recorded_topic_keys(self.input());
+                let found = topics
+                    .compare_topics(driver_request, wanted, &managed)
+                    .await;
                 found.map_err(to_refusal)
             };
             let (kept, topics) = tokio::try_join!(settings, topics)?;

@@ -68,6 +68,7 @@ impl Prober {
             view: Arc::clone(&view),
             credentials: Arc::clone(&credentials),
             connected_hosts: Arc::clone(&connected_hosts),
+            patience: 1,
         });
         Self {
             view,
@@ -83,7 +84,17 @@ impl Prober {
     /// Returns the prober with its time limits for hooks and network answers multiplied by `patience`.
     #[must_use]
     pub fn with_patience(self, patience: u32) -> Self {
-        Self { patience, ..self }
+        let dialer = Arc::new(ClusterDialer {
+            view: Arc::clone(&self.view),
+            credentials: Arc::clone(&self.credentials),
+            connected_hosts: Arc::clone(&self.connected_hosts),
+            patience,
+        });
+        Self {
+            patience,
+            dialer,
+            ..self
+        }
     }
 
     /// Returns a prober with the same hosts and drivers for another view of the cluster.
@@ -454,6 +465,7 @@ struct ClusterDialer {
     credentials: Arc<Credentials>,
     view: Arc<ClusterView>,
     connected_hosts: ConnectedHosts,
+    patience: u32,
 }
 
 #[async_trait]
@@ -484,6 +496,10 @@ impl Dialer for ClusterDialer {
         }
         Ok(stream)
     }
+
+    fn patience(&self) -> u32 {
+        self.patience
+    }
 }
 
 impl ClusterDialer {
@@ -491,7 +507,8 @@ impl ClusterDialer {
     async fn dial_from_any(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let mut first = None;
         for remote in self.connected_hosts.values() {
-            let dialled = tokio::time::timeout(WITHIN, remote.dial(address, port)).await;
+            let dialled =
+                tokio::time::timeout(WITHIN * self.patience, remote.dial(address, port)).await;
             let error = match dialled {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -641,6 +658,7 @@ mod tests {
             credentials: Arc::default(),
             view,
             connected_hosts,
+            patience: 1,
         };
         let kind = async |port| dial.dial("10.0.0.9", port).await.err().map(|e| e.kind());
         assert_eq!(kind(80).await, None);

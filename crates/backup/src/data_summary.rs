@@ -1,0 +1,140 @@
+//! Counts and digests, by which a dump is compared with what a store gives back.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_model::text_for_people::{group_digits, join_first};
+
+/// The number of records in each table, topic or folder of a store, by its name.
+pub type RecordCounts = BTreeMap<String, u64>;
+
+/// What a dump or a store has in each table, topic or folder.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataSummary {
+    /// The numbers of records.
+    pub counts: RecordCounts,
+    /// The digests of their content. They detect accidents, not forgeries. Each is a sum modulo
+    /// 2^64, so that a store may give its records in any order, and some can be taken out again.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub digests: BTreeMap<String, u64>,
+    /// How many of the records the store may delete by itself at any time. No digest has these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub expiring: RecordCounts,
+}
+
+impl DataSummary {
+    /// Adds records to those of a name.
+    pub(crate) fn add_records(&mut self, name: &str, count: u64, digest: Option<u64>) {
+        *self.counts.entry(name.to_owned()).or_default() += count;
+        if let Some(digest) = digest {
+            let sum = self.digests.entry(name.to_owned()).or_default();
+            *sum = sum.wrapping_add(digest);
+        }
+    }
+
+    /// Returns what remains without some of the records.
+    pub(crate) fn without(&self, gone: &Self) -> Self {
+        let mut rest = self.clone();
+        for (name, count) in &mut rest.counts {
+            *count = count.saturating_sub(value_of(&gone.counts, name));
+        }
+        for (name, digest) in &mut rest.digests {
+            *digest = digest.wrapping_sub(value_of(&gone.digests, name));
+        }
+        rest
+    }
+
+    /// Returns a line for each name under which `found` has something else. Names that only `found`
+    /// has are ignored, and one that it lacks is empty.
+    pub(crate) fn list_differences(&self, found: &Self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (name, expected) in &self.counts {
+            let count = value_of(&found.counts, name);
+            let fewest = expected.saturating_sub(value_of(&self.expiring, name));
+            if !(fewest..=*expected).contains(&count) {
+                lines.push(format!("{name}: {count} instead of {expected}"));
+            } else if (self.digests.get(name))
+                .is_some_and(|digest| *digest != value_of(&found.digests, name))
+            {
+                lines.push(format!("{name}: as many records, but with another content"));
+            }
+        }
+        lines
+    }
+}
+
+fn value_of(values: &BTreeMap<String, u64>, name: &str) -> u64 {
+    values.get(name).copied().unwrap_or(0)
+}
+
+/// Describes the largest counts for people, such as `app.orders: 1,200, app.users: 3`; `empty` if
+/// all are zero.
+#[must_use]
+pub fn describe_counts(counts: &RecordCounts) -> String {
+    let mut filled: Vec<_> = counts.iter().filter(|(_, count)| **count > 0).collect();
+    if filled.is_empty() {
+        return "empty".to_owned();
+    }
+    filled.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+    let texts = filled
+        .into_iter()
+        .map(|(name, count)| format!("{name}: {}", group_digits(*count, ",")));
+    join_first(texts, 3, ", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn summary(entries: &[(&str, u64, u64)]) -> DataSummary {
+        let mut summary = DataSummary::default();
+        for (name, count, digest) in entries {
+            summary.add_records(name, *count, Some(*digest));
+        }
+        summary
+    }
+
+    #[test]
+    fn missing_surplus_and_changed_records_differ_but_other_tables_do_not() {
+        let expected = summary(&[
+            ("changed", 2, 7),
+            ("gone", 1, 7),
+            ("more", 2, 7),
+            ("same", 2, 7),
+        ]);
+        let found = summary(&[
+            ("changed", 2, 8),
+            ("more", 3, 7),
+            ("other", 9, 7),
+            ("same", 2, 7),
+        ]);
+        assert_eq!(
+            expected.list_differences(&found),
+            [
+                "changed: as many records, but with another content",
+                "gone: 0 instead of 1",
+                "more: 3 instead of 2"
+            ]
+        );
+    }
+
+    #[test]
+    fn only_expired_and_expiring_records_may_be_missing() {
+        let mut dumped = summary(&[("t", 8, u64::MAX), ("t", 2, 5)]);
+        dumped.expiring.insert("t".to_owned(), 3);
+        let expected = dumped.without(&summary(&[("t", 2, 5)]));
+
+        for (count, agrees) in [(9, false), (8, true), (5, true), (4, false)] {
+            let differences = expected.list_differences(&summary(&[("t", count, u64::MAX)]));
+            assert_eq!(differences.is_empty(), agrees, "{count}");
+        }
+    }
+
+    #[test]
+    fn the_largest_counts_are_named_first() {
+        assert_eq!(describe_counts(&summary(&[("a", 0, 0)]).counts), "empty");
+        let filled = summary(&[("a", 3, 0), ("b", 1200, 0), ("c", 0, 0)]);
+        assert_eq!(describe_counts(&filled.counts), "b: 1,200, a: 3");
+    }
+}

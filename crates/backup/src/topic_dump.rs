@@ -1,0 +1,307 @@
+//! Writes topics to the files of a backup.
+//!
+//! 1. The positions of groups are read before all dumps, so a restored group may repeat messages,
+//!    but skips none.
+//! 2. Restored partitions begin at offset 0 and have no gaps. So a position becomes the number of
+//!    messages before it.
+//! 3. Committed messages are saved even where an open transaction hides them from consumers.
+//! 4. A topic that can't be read does not cost the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{ControlFlow, Range};
+
+use tokio::sync::mpsc;
+
+use sdtd_driver::TopicInfo;
+use sdtd_driver::messaging::{ConsumerGroup, MessageSink, StoredMessage, TopicPartition};
+use sdtd_model::DesiredTopic;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+
+use crate::data_summary::DataSummary;
+use crate::dump_file::StoreFiles;
+use crate::manifest::{DumpContent, DumpFile, TopicDump};
+use crate::message_line::append_message_line;
+use crate::store_results::DumpedData;
+use crate::topic_store::TopicStore;
+
+/// The end of the topic settings that name brokers during a move of replicas.
+const THROTTLE_SETTINGS: &str = ".throttled.replicas";
+
+impl TopicStore<'_> {
+    /// Writes each selected topic to a file.
+    pub async fn dump(&self, files: &StoreFiles) -> Result<DumpedData, Problem> {
+        let samples = self.sample_leaders().await?;
+        let stored = samples.iter().flat_map(|sample| &sample.offsets);
+        let shortened: BTreeSet<&String> = stored
+            .filter(|(_, range)| range.start > 0)
+            .map(|(id, _)| &id.topic)
+            .collect();
+        let topics = self
+            .driver
+            .require_topics()?
+            .list_topics(self.request)
+            .await?;
+
+        // The service keeps the positions in a topic of its own.
+        let mut failures = Vec::new();
+        let internal = topics
+            .iter()
+            .filter(|topic| topic.internal && topic.name.starts_with("__"));
+        if internal
+            .flat_map(|topic| &topic.partitions)
+            .any(|partition| partition.leader.is_none())
+        {
+            let cause = "the positions of some groups may be missing, since their brokers are down";
+            failures.push(Problem::new(ErrorCode::PartitionUnavailable, cause));
+        }
+
+        let mut dumps = BTreeMap::new();
+        let mut summary = DataSummary::default();
+        for (number, topic) in topics
+            .iter()
+            .filter(|one| self.is_selected(one))
+            .enumerate()
+        {
+            let name = &topic.name;
+            let mut tally = MessageTally::new(name, &self.groups);
+            // Not by its name, which can be too long for a file, or differ from another only in case.
+            let part = format!("topic-{number}");
+            let file = match self.dump_topic(name, files, &part, &mut tally).await {
+                Ok(file) => file,
+                Err(problem) if problem.code == Some(ErrorCode::BackupFolderFailed) => {
+                    return Err(problem);
+                }
+                Err(problem) => {
+                    failures.push(Problem {
+                        cause: format!("the topic {name} is missing: {}", problem.cause),
+                        help: Some("`sdtd status` shows what is down".to_owned()),
+                        ..problem
+                    });
+                    continue;
+                }
+            };
+
+            summary.add_records(name, tally.total(), None);
+            let dump = TopicDump {
+                file,
+                definition: definition_of(topic),
+                positions: tally.translated_positions(),
+                position_metadata: metadata_of(name, &self.groups),
+                oldest_ms: tally.oldest_ms,
+                keeps_offsets: !tally.has_gaps && !shortened.contains(name),
+            };
+            dumps.insert(name.clone(), dump);
+        }
+        Ok(DumpedData {
+            content: DumpContent::Topics(dumps),
+            summary,
+            omissions: Vec::new(),
+            failures,
+        })
+    }
+
+    /// Reads a topic up to its present end into a file, and counts its messages in `tally`.
+    async fn dump_topic(
+        &self,
+        topic: &str,
+        files: &StoreFiles,
+        part: &str,
+        tally: &mut MessageTally,
+    ) -> Result<DumpFile, Problem> {
+        let mut writer = files.create_writer(part).await?;
+        let (sender, mut chunks) = mpsc::channel::<Vec<u8>>(2);
+        // A task of its own, since the sink blocks while the channel is full.
+        let writing = tokio::spawn(async move {
+            while let Some(chunk) = chunks.recv().await {
+                if !writer.write_chunk(&chunk).await {
+                    break;
+                }
+            }
+            writer.finish().await
+        });
+
+        let mut sink = DumpSink {
+            tally,
+            lines: Vec::new(),
+            hidden: Vec::new(),
+            sender,
+        };
+        let mut consumed = self
+            .client
+            .consume(&self.read_options(topic), &mut sink)
+            .await;
+        for (partition, offsets) in std::mem::take(&mut sink.hidden) {
+            let limit = self.time_limit();
+            let rest = (self.client)
+                .consume_behind_open_transaction(&partition, offsets, limit, &mut sink);
+            consumed = consumed.and(rest.await);
+        }
+        // If the file takes no more, its task says why.
+        let _ = sink.flush();
+        drop(sink);
+
+        let written = writing.await;
+        let file = written
+            .map_err(|error| Problem::new(ErrorCode::InternalError, error.to_string()))??;
+        consumed.map(|()| file)
+    }
+}
+
+/// Returns the partition count, replica count and settings of an existing topic, without replication throttles.
+fn definition_of(topic: &TopicInfo) -> DesiredTopic {
+    let mut config = topic.config.clone();
+    config.retain(|key, _| !key.ends_with(THROTTLE_SETTINGS));
+    DesiredTopic {
+        partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+        replication: i16::try_from(topic.replication).unwrap_or(i16::MAX),
+        config,
+    }
+}
+
+/// Returns the texts that groups have committed in a topic, by group and partition.
+fn metadata_of(topic: &str, groups: &[ConsumerGroup]) -> BTreeMap<String, BTreeMap<i32, String>> {
+    let mut all: BTreeMap<String, BTreeMap<i32, String>> = BTreeMap::new();
+    for group in groups {
+        for (id, text) in group.metadata.iter().filter(|(id, _)| id.topic == topic) {
+            all.entry(group.name.clone())
+                .or_default()
+                .insert(id.partition, text.clone());
+        }
+    }
+    all
+}
+
+/// A group's committed offset in a partition, and the number of dumped messages before it.
+struct GroupPosition {
+    group: String,
+    committed: i64,
+    messages_before: i64,
+}
+
+/// Counts the dumped messages of a topic: all, and those before each group's position.
+struct MessageTally {
+    /// The number of messages in each partition.
+    counts: BTreeMap<i32, u64>,
+    /// Whether any message gets another offset in a restore.
+    has_gaps: bool,
+    oldest_ms: Option<i64>,
+    /// The positions in each partition.
+    positions: BTreeMap<i32, Vec<GroupPosition>>,
+}
+
+impl MessageTally {
+    /// Creates an empty tally for the groups that have positions in a topic.
+    fn new(topic: &str, groups: &[ConsumerGroup]) -> Self {
+        let mut positions: BTreeMap<i32, Vec<GroupPosition>> = BTreeMap::new();
+        for group in groups {
+            for (id, committed) in group.committed.iter().filter(|(id, _)| id.topic == topic) {
+                let of_partition = positions.entry(id.partition).or_default();
+                of_partition.push(GroupPosition {
+                    group: group.name.clone(),
+                    committed: *committed,
+                    messages_before: 0,
+                });
+            }
+        }
+        Self {
+            counts: BTreeMap::new(),
+            has_gaps: false,
+            oldest_ms: None,
+            positions,
+        }
+    }
+
+    /// Counts a message for its partition and for each group that has already read it, and notes a gap in the offsets.
+    fn add_message(&mut self, partition: i32, offset: i64) {
+        let count = self.counts.entry(partition).or_default();
+        self.has_gaps |= offset.unsigned_abs() != *count;
+        *count += 1;
+        for position in self.positions.get_mut(&partition).into_iter().flatten() {
+            position.messages_before += i64::from(offset < position.committed);
+        }
+    }
+
+    /// Returns the number of all messages.
+    fn total(&self) -> u64 {
+        self.counts.values().sum()
+    }
+
+    /// Returns the offsets that the groups have in the restored topic, by group and partition.
+    fn translated_positions(&self) -> BTreeMap<String, BTreeMap<i32, i64>> {
+        let mut groups: BTreeMap<String, BTreeMap<i32, i64>> = BTreeMap::new();
+        for (partition, positions) in &self.positions {
+            for position in positions {
+                let offsets = groups.entry(position.group.clone()).or_default();
+                offsets.insert(*partition, position.messages_before);
+            }
+        }
+        groups
+    }
+}
+
+/// Counts a consumer's messages, and passes them as lines to the task that writes the file.
+struct DumpSink<'a> {
+    tally: &'a mut MessageTally,
+    lines: Vec<u8>,
+    /// The offsets that the consumer could not read because of open transactions.
+    hidden: Vec<(TopicPartition, Range<i64>)>,
+    sender: mpsc::Sender<Vec<u8>>,
+}
+
+impl MessageSink for DumpSink<'_> {
+    /// Counts a message, and keeps its line until the next flush.
+    fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
+        self.tally.add_message(message.partition, message.offset);
+        let time = message.content.timestamp_ms;
+        if time >= 0 && self.tally.oldest_ms.is_none_or(|oldest| time < oldest) {
+            self.tally.oldest_ms = Some(time);
+        }
+        append_message_line(&mut self.lines, message);
+        ControlFlow::Continue(())
+    }
+
+    /// Passes the buffered lines to the task that writes the file, blocking while it is busy; `Break` if it has failed.
+    fn flush(&mut self) -> ControlFlow<()> {
+        let lines = std::mem::take(&mut self.lines);
+        match tokio::task::block_in_place(|| self.sender.blocking_send(lines)) {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(_) => ControlFlow::Break(()),
+        }
+    }
+
+    /// Does nothing: a consumer's notes for the user, such as on expired messages, don't matter for a backup.
+    fn show_note(&mut self, _text: &str) {}
+
+    fn note_open_transaction(&mut self, partition: &TopicPartition, hidden: Range<i64>) {
+        self.hidden.push((partition.clone(), hidden));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn positions_skip_deleted_messages_and_gaps() {
+        let group = |name: &str, offset: i64| ConsumerGroup {
+            name: name.to_owned(),
+            committed: [
+                (TopicPartition::new("events", 1), offset),
+                (TopicPartition::new("other", 0), 5),
+            ]
+            .into(),
+            ..ConsumerGroup::default()
+        };
+        let groups = [group("behind", 3), group("amid", 104), group("done", 108)];
+        let mut tally = MessageTally::new("events", &groups);
+        for (partition, offset) in [(1, 100), (0, 0), (1, 101), (1, 104), (1, 106)] {
+            tally.add_message(partition, offset);
+        }
+        let positions = tally.translated_positions();
+        assert_eq!((tally.total(), tally.has_gaps), (5, true));
+        for (name, offset) in [("behind", 0), ("amid", 2), ("done", 4)] {
+            assert_eq!(positions[name], BTreeMap::from([(1, offset)]), "{name}");
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Looks into the end of a partition, where offsets alone don't tell what a consumer gets.
+//!
+//! 1. Markers of transactions, aborted messages and compacted ones all take offsets. So the last
+//!    messages of a partition are found by reading ever more of it from its end.
+//! 2. An open transaction hides all that follows its first message from those who read committed
+//!    messages. That part is read twice without isolation: for its markers, then for its messages.
+
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+
+use kafka_protocol::messages::FetchRequest;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+
+use sdtd_driver::messaging::{MessageSink, PartitionOffsets, TopicPartition};
+
+use super::broker_pool::BrokerPool;
+use super::consumer::{FETCH_BYTES, READ_COMMITTED, READ_UNCOMMITTED};
+use super::record_batches::{BatchReader, DecodedBatch, TransactionMarker};
+use crate::client::topic_name;
+use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use crate::exchange::BY_NAME;
+
+/// The most offsets that are read to find the last messages.
+const LONGEST_TAIL: i64 = 200_000;
+/// Enough for a batch with a marker, which has 78 bytes. Brokers leave out larger ones, except the
+/// first of a response.
+const MARKER_BYTES: i32 = 128;
+
+/// A partition and the broker that leads it.
+#[derive(Clone, Copy)]
+pub(super) struct LeaderLog<'a> {
+    pub pool: &'a BrokerPool,
+    pub broker: i32,
+    pub partition: &'a TopicPartition,
+}
+
+impl LeaderLog<'_> {
+    /// Returns the offset of the message that is `count` before the end of `stored`. If there are
+    /// fewer, it returns the lowest offset that it has looked at.
+    pub async fn find_last_messages(self, stored: &Range<i64>, count: i64) -> Result<i64> {
+        let (mut from, mut missing) = (stored.end, count);
+        let mut step = count;
+        while missing > 0 && from > stored.start && stored.end - from < LONGEST_TAIL {
+            let part = (from - step).max(stored.start)..from;
+            let mut offsets = Vec::new();
+            self.scan(&part, READ_COMMITTED, |batch| {
+                offsets.extend(batch.messages.iter().map(|message| message.offset));
+                ControlFlow::Continue(())
+            })
+            .await?;
+
+            if let Some(offset) = offsets.iter().rev().nth(missing as usize - 1) {
+                return Ok(*offset);
+            }
+            missing -= offsets.len() as i64;
+            from = part.start;
+            step *= 4;
+        }
+        Ok(from)
+    }
+
+    /// Passes the messages at `offsets` to the sink, except those of transactions that are not
+    /// committed within these offsets.
+    pub async fn read_committed_messages(
+        self,
+        offsets: &Range<i64>,
+        sink: &mut dyn MessageSink,
+    ) -> Result<()> {
+        // By producer: where its open transaction began, and the offsets of its committed ones.
+        let mut begun: BTreeMap<i64, i64> = BTreeMap::new();
+        let mut committed: BTreeMap<i64, Vec<Range<i64>>> = BTreeMap::new();
+        self.scan(offsets, READ_UNCOMMITTED, |batch| {
+            if let Some(producer) = batch.transactional_producer {
+                let first = *begun.entry(producer).or_insert(batch.first_offset);
+                if batch.marker.is_some() {
+                    begun.remove(&producer);
+                }
+                if batch.marker == Some(TransactionMarker::Commit) {
+                    let ranges = committed.entry(producer).or_default();
+                    ranges.push(first..batch.next_offset);
+                }
+            }
+            ControlFlow::Continue(())
+        })
+        .await?;
+
+        self.scan(offsets, READ_UNCOMMITTED, |batch| {
+            if let Some(producer) = batch.transactional_producer {
+                let ranges = committed.get(&producer).map_or(&[][..], Vec::as_slice);
+                let next = ranges.partition_point(|range| range.end <= batch.first_offset);
+                if (ranges.get(next)).is_none_or(|range| !range.contains(&batch.first_offset)) {
+                    return ControlFlow::Continue(());
+                }
+            }
+            for message in &batch.messages {
+                sink.accept_message(message)?;
+            }
+            sink.flush()
+        })
+        .await
+    }
+
+    /// Calls `visit` with each batch at these offsets, without its messages outside them. With
+    /// isolation, it ends at an open transaction.
+    async fn scan(
+        self,
+        offsets: &Range<i64>,
+        isolation_level: i8,
+        mut visit: impl FnMut(DecodedBatch) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let id = self.partition;
+        let mut next = offsets.start;
+        while next < offsets.end {
+            let wanted = PartitionOffsets::from([(id.clone(), next)]);
+            let fetching = (self.pool).fetch(self.broker, &wanted, FETCH_BYTES, isolation_level);
+            let data = fetching.await?.remove(id).unwrap_or_default();
+            check_refusals([BrokerRefusal::from_code(
+                id.to_string(),
+                data.error_code,
+                None,
+            )])?;
+            if isolation_level == READ_COMMITTED && next >= data.last_stable_offset {
+                return Ok(());
+            }
+
+            let asked = next;
+            let mut reader = BatchReader::of_fetched(data);
+            let undecodable = |why: &dyn std::fmt::Display| {
+                BrokerError::Exchange(format!("{id}: offset {asked} can't be read: {why}"))
+            };
+            while next < offsets.end
+                && let Some(mut batch) = reader.read_batch().map_err(|why| undecodable(&why))?
+            {
+                next = next.max(batch.next_offset);
+                (batch.messages).retain(|message| offsets.contains(&message.offset));
+                if visit(batch).is_break() {
+                    return Ok(());
+                }
+            }
+            if next == asked {
+                return Err(undecodable(&"the broker sends nothing"));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl BrokerPool {
+    /// Returns the offset after the newest message of each of a broker's partitions that ends with
+    /// the marker of a transaction. A partition is only read when its end has moved.
+    ///
+    /// A partition that can't be read is left out. Its lag is then too high, never too low.
+    pub(super) async fn find_message_ends(
+        &self,
+        broker: i32,
+        stored: &BTreeMap<TopicPartition, Range<i64>>,
+    ) -> PartitionOffsets {
+        let mut known = self.known_message_ends(broker);
+        known.retain(|id, (end, _)| stored.get(id).is_some_and(|range| range.end == *end));
+        let last_offsets: PartitionOffsets = stored
+            .iter()
+            .filter(|(id, range)| !range.is_empty() && !known.contains_key(id))
+            .map(|(id, range)| (id.clone(), range.end - 1))
+            .collect();
+
+        let fetched = self.fetch(broker, &last_offsets, MARKER_BYTES, READ_UNCOMMITTED);
+        for (id, data) in fetched.await.unwrap_or_default() {
+            let Some(range) = stored.get(&id) else {
+                continue;
+            };
+            let has_open_transaction = data.last_stable_offset < range.end;
+            let last_batch = BatchReader::of_fetched(data).read_batch();
+            let mut end = range.end;
+            if matches!(last_batch, Ok(Some(batch)) if batch.marker.is_some()) {
+                let log = LeaderLog {
+                    pool: self,
+                    broker,
+                    partition: &id,
+                };
+                match log.find_last_messages(range, 1).await {
+                    Ok(last) if !has_open_transaction => end = last + 1,
+                    _ => continue,
+                }
+            }
+            known.insert(id, (range.end, end));
+        }
+
+        let differing = known
+            .iter()
+            .filter(|(_, (end, of_messages))| end != of_messages);
+        let ends = differing.map(|(id, (_, end))| (id.clone(), *end)).collect();
+        self.remember_message_ends(broker, known);
+        ends
+    }
+
+    /// Fetches up to `bytes` of each partition from its offset on, without waiting for new messages.
+    async fn fetch(
+        &self,
+        broker: i32,
+        offsets: &PartitionOffsets,
+        bytes: i32,
+        isolation_level: i8,
+    ) -> Result<BTreeMap<TopicPartition, PartitionData>> {
+        let mut partitions: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
+        for (id, offset) in offsets {
+            partitions.entry(&id.topic).or_default().push(
+                FetchPartition::default()
+                    .with_partition(id.partition)
+                    .with_fetch_offset(*offset)
+                    .with_partition_max_bytes(bytes),
+            );
+        }
+        let mut fetched = BTreeMap::new();
+        if partitions.is_empty() {
+            return Ok(fetched);
+        }
+
+        let topics = partitions.into_iter().map(|(name, partitions)| {
+            FetchTopic::default()
+                .with_topic(topic_name(name))
+                .with_partitions(partitions)
+        });
+        let request = FetchRequest::default()
+            .with_isolation_level(isolation_level)
+            .with_topics(topics.collect());
+        for topic in self
+            .send_to_broker(broker, &request, BY_NAME)
+            .await?
+            .responses
+        {
+            for data in topic.partitions {
+                fetched.insert(
+                    TopicPartition::new(&topic.topic, data.partition_index),
+                    data,
+                );
+            }
+        }
+        Ok(fetched)
+    }
+}

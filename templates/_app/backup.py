@@ -1,0 +1,187 @@
+#!/usr/bin/python3
+# Written by sdtd; it is overwritten by the next deploy.
+"""Dumps, counts or replaces the folder $APP_DATA of this instance: backup.py dump | count | stage | swap | discard
+
+The dump is a tar file. The app goes on meanwhile, so an SQLite database is copied by SQLite, as it was at one moment.
+"""
+
+import contextlib
+import ctypes
+import hashlib
+import json
+import os
+import shutil
+import sqlite3
+import stat
+import sys
+import tarfile
+import tempfile
+import urllib.parse
+
+with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "instance.json"), encoding="utf-8") as settings:
+    DATA = json.load(settings)["data"]
+# The folder may be a link to another disk.
+FILES = os.path.realpath(os.path.join(DATA, "files"))
+STAGED = FILES + ".staged"
+SQLITE_HEADER = b"SQLite format 3\0"
+# Of renameat2(2).
+AT_FDCWD, RENAME_EXCHANGE = -100, 2
+
+
+def warn(text):
+    """Tells sdtd of something that the dump leaves out."""
+    print("@warning", ascii(text)[1:-1], file=sys.stderr)
+
+
+class FixedSizeReader:
+    """Reads a file as if it kept its size, and hashes what it reads."""
+
+    def __init__(self, file, content_hash):
+        self.file, self.content_hash = file, content_hash
+
+    def read(self, size):
+        chunk = self.file.read(size).ljust(size, b"\0")
+        self.content_hash.update(chunk)
+        return chunk
+
+
+def is_database(path):
+    """Whether a path is a file of SQLite."""
+    if os.path.islink(path) or not os.path.isfile(path):
+        return False
+    with open(path, "rb") as file:
+        return file.read(len(SQLITE_HEADER)) == SQLITE_HEADER
+
+
+def list_paths(folder):
+    """Yields everything below a folder, parents first, without the journals of SQLite's databases."""
+    for name in sorted(os.listdir(folder)) if os.path.isdir(folder) else []:
+        path = os.path.join(folder, name)
+        database, _, ending = path.rpartition("-")
+        if ending in ("wal", "shm", "journal") and is_database(database):
+            continue
+        yield path
+        if not os.path.islink(path):
+            yield from list_paths(path)
+
+
+def add_database(archive, path, entry, content_hash):
+    """Adds a copy of an SQLite database."""
+    with tempfile.NamedTemporaryFile(dir=os.path.join(DATA, "tmp")) as copy:
+        source = sqlite3.connect("file:%s?mode=rw" % urllib.parse.quote(os.fsencode(path)), uri=True, timeout=60)
+        with contextlib.closing(source), contextlib.closing(sqlite3.connect(copy.name)) as target:
+            # A copy would wait for ever for a lock that this gives up.
+            source.execute("select count(*) from sqlite_master").fetchall()
+            source.backup(target)
+        entry.size = os.path.getsize(copy.name)
+        # The header counts changes, so it differs in each copy.
+        copy.seek(100)
+        for chunk in iter(lambda: copy.read(1 << 16), b""):
+            content_hash.update(chunk)
+        copy.seek(0)
+        archive.addfile(entry, copy)
+
+
+def warn_of_lost_traits(path, name, status):
+    """Tells sdtd what a file will not have after a restore."""
+    if stat.S_ISREG(status.st_mode) and status.st_nlink > 1:
+        warn(f"{name} is a hard link, and comes back as a copy")
+    if stat.S_ISREG(status.st_mode) and status.st_size > 2 * 512 * status.st_blocks + (16 << 20):
+        warn(f"{name} takes less room than its size, and comes back with all of its {status.st_size} bytes")
+    with contextlib.suppress(OSError):  # not every file system has them
+        if any(attribute.startswith("user.") for attribute in os.listxattr(path)):
+            warn(f"the extended attributes of {name} are left out")
+
+
+def add_path(archive, root, path):
+    """Adds a file, folder or link to the archive, and returns its digest; nothing if it is of another kind."""
+    before = os.lstat(path)
+    entry = tarfile.TarInfo(os.path.relpath(path, root))
+    entry.mode, entry.mtime = stat.S_IMODE(before.st_mode), before.st_mtime
+    if stat.S_ISLNK(before.st_mode):
+        entry.type, entry.linkname = tarfile.SYMTYPE, os.readlink(path)
+    elif stat.S_ISDIR(before.st_mode):
+        entry.type = tarfile.DIRTYPE
+    elif not stat.S_ISREG(before.st_mode):
+        return None  # a socket or a pipe has no data
+    if not entry.issym():
+        warn_of_lost_traits(path, entry.name, before)
+    content_hash = hashlib.sha256(ascii((entry.name, entry.type, entry.mode, entry.linkname)).encode())
+
+    if not entry.isfile():
+        archive.addfile(entry)
+        return content_hash.digest()
+    if is_database(path):
+        try:
+            add_database(archive, path, entry, content_hash)
+            return content_hash.digest()
+        except sqlite3.Error as error:
+            warn(f"{entry.name} is saved as a plain file without its journal, since SQLite can't read it: {error}")
+
+    with open(path, "rb") as file:
+        entry.size = before.st_size
+        archive.addfile(entry, FixedSizeReader(file, content_hash))
+        if os.fstat(file.fileno()).st_mtime_ns != before.st_mtime_ns:
+            warn(f"{entry.name} has changed while it was saved")
+    return content_hash.digest()
+
+
+def dump(root, output):
+    """Writes a folder as a tar file, and reports its entries."""
+    count = total = 0
+    with tarfile.open(fileobj=output, mode="w|") as archive:
+        for path in list_paths(root):
+            with contextlib.suppress(FileNotFoundError):  # the app has deleted it meanwhile
+                digest = add_path(archive, root, path)
+                if digest:
+                    count, total = count + 1, total + int.from_bytes(digest[:8], "big")
+    output.flush()
+    print(f"@count {count}:{total % 2**64:x} files", file=sys.stderr)
+
+
+def stage():
+    """Unpacks the dump on the standard input beside the folder, and reports what has arrived."""
+    discard()
+    os.makedirs(FILES, exist_ok=True)
+    os.mkdir(STAGED)
+    shutil.copymode(FILES, STAGED)
+    with tarfile.open(fileobj=sys.stdin.buffer, mode="r|") as archive:
+        # The usual filter would change permissions, and refuse links that lead out of the folder.
+        archive.extraction_filter = lambda entry, _: entry
+        archive.extractall(STAGED, numeric_owner=True)
+    sys.stdin.buffer.read()
+    with open(os.devnull, "wb") as nowhere:
+        dump(STAGED, nowhere)
+    print("@staged", file=sys.stderr)
+
+
+def swap():
+    """Exchanges the staged folder and the app's, in one step."""
+    os.sync()
+    library = ctypes.CDLL(None, use_errno=True)
+    if library.renameat2(AT_FDCWD, os.fsencode(STAGED), AT_FDCWD, os.fsencode(FILES), RENAME_EXCHANGE) != 0:
+        sys.exit(f"{FILES} can't be exchanged: {os.strerror(ctypes.get_errno())}")
+
+
+def discard():
+    """Deletes the folder that was staged, or put aside."""
+    if os.path.exists(STAGED):
+        # Nothing can be deleted in a folder that is read-only.
+        for folder, _, _ in os.walk(STAGED):
+            os.chmod(folder, 0o700)
+        shutil.rmtree(STAGED)
+
+
+ACTIONS = {
+    "dump": lambda: dump(FILES, sys.stdout.buffer),
+    "count": lambda: print("@count", sum(1 for _ in list_paths(FILES)), "files", file=sys.stderr),
+    "stage": stage,
+    "swap": swap,
+    "discard": discard,
+}
+
+if __name__ == "__main__":
+    try:
+        ACTIONS[sys.argv[1]]()
+    except (OSError, tarfile.TarError) as error:
+        sys.exit(str(error))

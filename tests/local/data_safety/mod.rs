@@ -1,0 +1,97 @@
+//! What other programs have stored survives a backup, a restore and a change of the inventory, and
+//! what sdtd says of it is true. Independent clients write the data and read them back.
+
+pub mod apps;
+pub mod databases;
+pub mod topics;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+
+use super::{DestroyOnDrop, address, cluster_index};
+use crate::support::cli::{Cli, CommandOutput, RunningCommand, run_with_timeout};
+use crate::support::harness::report_progress;
+
+const ROUND_TRIP: &str = "sdtd backup --to bk; sdtd restore --from bk --replace --yes";
+
+/// A case with its name.
+type Case = (&'static str, fn(&Bench));
+
+/// Two local hosts, `n1` and `n2`, and a shell in which `$N1` and `$N2` are their addresses.
+struct Bench {
+    cli: Cli,
+    addresses: [String; 2],
+    /// What each script begins with.
+    prelude: String,
+}
+
+impl Bench {
+    fn new(prelude: &str) -> Self {
+        let cli = Cli::new();
+        let first = 20 + 3 * cluster_index(&cli);
+        let addresses = [1, 2].map(|n| address(first + n, 0));
+        // Cargo's library path would give kcat our own build of librdkafka, which lacks most codecs.
+        let [n1, n2] = &addresses;
+        let prelude = format!("unset LD_LIBRARY_PATH; N1={n1} N2={n2}\n{prelude}");
+        Self {
+            cli,
+            addresses,
+            prelude,
+        }
+    }
+
+    /// Writes the inventory with what follows its hosts.
+    fn write_inventory(&self, rest: &str) -> PathBuf {
+        let [first, second] = &self.addresses;
+        self.cli.write_inventory(&format!(
+            "cluster: tried\nhosts:\n  n1: {{ connection: local, address: {first}, memory: 3G }}\n  \
+             n2: {{ connection: local, address: {second}, memory: 3G }}\n{rest}\n"
+        ))
+    }
+
+    fn deploy(&self, rest: &str) -> DestroyOnDrop<'_> {
+        let cleanup = DestroyOnDrop(&self.cli, self.write_inventory(rest));
+        self.run("sdtd deploy --yes").assert_success();
+        cleanup
+    }
+
+    fn start(&self, script: &str) -> RunningCommand {
+        RunningCommand::start(&mut self.cli.shell(&format!("{}\n{script}", self.prelude)))
+    }
+
+    #[track_caller]
+    fn run(&self, script: &str) -> CommandOutput {
+        run_with_timeout(
+            &mut self.cli.shell(&format!("{}\n{script}", self.prelude)),
+            400,
+        )
+    }
+
+    #[track_caller]
+    fn output(&self, script: &str) -> String {
+        self.run(script).assert_success().stdout
+    }
+
+    /// Runs cases on one cluster, to save its start. One that fails does not hide the others.
+    fn run_cases(&self, cases: &[Case]) {
+        let mut failed = Vec::new();
+        for (name, case) in cases {
+            let result = catch_unwind(AssertUnwindSafe(|| case(self)));
+            report_progress(&format!(
+                "{name}: {}",
+                if result.is_ok() { "ok" } else { "FAILED" }
+            ));
+            if let Err(panic) = result {
+                let message = panic.downcast_ref::<String>().map_or("", String::as_str);
+                failed.push(format!("--- {name}\n{message}"));
+            }
+        }
+        assert!(failed.is_empty(), "{}", failed.join("\n\n"));
+    }
+}
+
+/// Lists functions with their names.
+macro_rules! cases {
+    ($($case:ident),* $(,)?) => { &[$((stringify!($case), $case)),*] };
+}
+use cases;
