@@ -9,6 +9,10 @@
 //!                               └▶ Verify, then plan again: the new plan is empty
 //! ```
 
+// The layout of a whole deploy's future nests deeper than the compiler's default limit. Only a
+// build from scratch notices that.
+#![recursion_limit = "256"]
+
 pub mod authoring;
 pub mod cli;
 pub mod dashboard;

@@ -4,6 +4,9 @@
 //! Tests on real clusters (`local::`, `lab::`) take minutes, so a plain `cargo test` ignores them.
 //! `./test NAME` runs one.
 
+// The layout of a whole deploy's future nests deeper than the compiler's default limit. Only a
+// build from scratch notices that.
+#![recursion_limit = "256"]
 #![allow(
     clippy::panic,
     clippy::unwrap_used,
