@@ -17,5 +17,6 @@ pub mod authoring;
 pub mod cli;
 pub mod dashboard;
 pub mod diagram;
+pub mod exit_code;
 pub mod report;
 pub mod support;

@@ -11,10 +11,12 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
 use sdtd_plan::unfinished_restores::find_unfinished_restores;
+use sdtd_run::observe::observe_majority;
 use sdtd_traffic::quantities::format_local_time;
 
 use crate::report::{count_noun, format_bytes, standard_output};
 
+use super::error::CommandResult;
 use super::live_cluster::{begin_silent_run, create_store_prober};
 use super::questions::usage_error;
 use super::setup::{self, CommandRun, UnreachablePolicy};
@@ -47,23 +49,20 @@ pub struct BackupArgs {
 ///
 /// # Errors
 /// When the folder or a store fails, a rehearsal fails, or another run holds the cluster's lock.
-pub(crate) async fn run_backup_command(
-    global: &GlobalArgs,
-    args: &BackupArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_backup_command(global: &GlobalArgs, args: &BackupArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     if let Some(location) = &args.list {
         let run = begin_silent_run(global, opened, "backup").await?;
         let listed = print_backups(global, &run, location).await;
         run.close().await;
-        return listed;
+        return Ok(listed?);
     }
     let location = match (&args.to, args.verify.as_ref().and_then(Option::as_ref)) {
         (Some(location), None) | (None, Some(location)) => location,
         _ => {
             let help =
                 "write `--to DIR --verify` for a new backup, or `--verify DIR` for one that exists";
-            return Err(usage_error("`--verify` needs exactly one folder", help));
+            return Err(usage_error("`--verify` needs exactly one folder", help).into());
         }
     };
     let options = BackupOptions {
@@ -72,18 +71,18 @@ pub(crate) async fn run_backup_command(
         rehearses: args.verify.is_some(),
     };
 
-    let mut run = setup::begin_run(global, opened, "backup", UnreachablePolicy::OutOfReach).await?;
+    let run = setup::begin_run(global, opened, "backup", UnreachablePolicy::OutOfReach).await?;
     let (done, failed_headline) = if args.to.is_some() {
-        let done = Box::pin(back_up_cluster(global, &mut run, location, &options)).await;
+        let done = Box::pin(back_up_cluster(&run, location, &options)).await;
         let done = done.map(|(backup, failures)| (describe_backup(&backup, location), failures));
         (done, "no backup was made")
     } else {
-        let done = Box::pin(rehearse_backup(global, &mut run, location, &options)).await;
+        let done = Box::pin(rehearse_backup(&run, location, &options)).await;
         (done, "the backup was not rehearsed")
     };
 
     match done {
-        Err(failure) => Err(run.end_with_failure(Some(failure), failed_headline).await),
+        Err(failure) => Err(run.fail(failure, failed_headline).await),
         Ok((headline, problems)) if problems.is_empty() => {
             run.finish_with_summary(RunSummary {
                 headline,
@@ -93,11 +92,8 @@ pub(crate) async fn run_backup_command(
             Ok(())
         }
         Ok((headline, problems)) => {
-            let failure = CommandFailure {
-                kind: FailureKind::Failed,
-                problems,
-            };
-            Err(run.end_with_failure(Some(failure), &headline).await)
+            let failure = CommandFailure::of_problems(FailureKind::Failed, problems);
+            Err(run.fail(failure, &headline).await)
         }
     }
 }
@@ -108,15 +104,14 @@ pub(crate) async fn run_backup_command(
 /// # Errors
 /// When another run holds the cluster's lock, or the folder or all stores fail.
 pub(super) async fn back_up_cluster(
-    global: &GlobalArgs,
-    run: &mut CommandRun,
+    run: &CommandRun,
     location: &BackupLocation,
     options: &BackupOptions,
 ) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
-    let (facts, _) = run.session.fetch_facts_within_reach().await?;
+    let observed = observe_majority(&run.session).await?;
     let destination = BackupFolder::open(&run.session, location)?;
-    let prober = create_store_prober(run, &facts);
-    let unfinished = find_unfinished_restores(run.session.plan_input(&facts));
+    let prober = create_store_prober(run, &observed);
+    let unfinished = find_unfinished_restores(run.session.plan_input(&observed));
     let backing_up = Box::pin(create_backup(
         &run.session,
         &prober,
@@ -127,31 +122,28 @@ pub(super) async fn back_up_cluster(
 
     // The lock keeps repairs waiting, and silences the alerts. Only a rehearsal needs it, since it
     // uses the names under which a restore stages its data.
-    let lock = run.acquire_lock(global).await?;
-    if !options.rehearses {
-        lock.release().await;
-        return backing_up.await;
+    if options.rehearses {
+        return run.with_lock(&observed, async |_| backing_up.await).await?;
     }
-    let done = backing_up.await;
-    lock.release().await;
-    done
+    // Any other backup only waits until no change is under way.
+    run.with_lock(&observed, async |_| ()).await?;
+    backing_up.await
 }
 
 /// Rehearses a backup that exists. Returns the headline, and the problems of the stores that fail.
 async fn rehearse_backup(
-    global: &GlobalArgs,
-    run: &mut CommandRun,
+    run: &CommandRun,
     location: &BackupLocation,
     options: &BackupOptions,
 ) -> Result<(String, Vec<Problem>), CommandFailure> {
-    let (facts, _) = run.session.fetch_facts_within_reach().await?;
+    let observed = observe_majority(&run.session).await?;
     let source = BackupFolder::open(&run.session, location)?;
-    let prober = create_store_prober(run, &facts);
+    let prober = create_store_prober(run, &observed);
     let restore = PreparedRestore::prepare(&run.session, prober, &source, &options.only).await?;
 
-    let lock = run.acquire_lock(global).await?;
-    let failed = restore.rehearse().await;
-    lock.release().await;
+    let failed = run
+        .with_lock(&observed, async |_| restore.rehearse().await)
+        .await?;
 
     let problems: Vec<Problem> = failed?.into_iter().map(|(_, problem)| problem).collect();
     let backup = &restore.folder.location;

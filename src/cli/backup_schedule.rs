@@ -20,6 +20,7 @@ use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
 use crate::report::{format_bytes, standard_output};
 
 use super::backup::{back_up_cluster, describe_gaps};
+use super::error::CommandResult;
 use super::live_cluster::begin_silent_run;
 use super::setup::{self, CommandRun, OpenedInventory};
 use super::{GlobalArgs, InventoryArg, print_text};
@@ -53,7 +54,7 @@ impl BackupSchedule {
         &self,
         global: &GlobalArgs,
         inventory: &InventoryArg,
-    ) -> Result<(), CommandFailure> {
+    ) -> CommandResult {
         let Some(location) = &self.backup_to else {
             return Ok(());
         };
@@ -110,7 +111,7 @@ impl BackupSchedule {
         // A timer with the same interval finds the last backup a little younger than that.
         let recent = self.backup_every.as_secs() - self.backup_every.as_secs() / 20;
         Ok(backups.iter().map(|backup| &backup.manifest).any(|saved| {
-            saved.cluster == run.session.cluster.name
+            saved.cluster == run.session.inventory.name
                 && saved.only.is_empty()
                 && saved.failed_services().is_empty()
                 && (saved.is_rehearsed || !self.backup_verify)
@@ -134,13 +135,8 @@ impl BackupSchedule {
             // The run would print its warnings as text.
             run.session = run.session.without_events();
         }
-        let (backup, problems) = back_up_cluster(global, run, location, &options).await?;
-        if !problems.is_empty() {
-            return Err(CommandFailure {
-                kind: FailureKind::Failed,
-                problems,
-            });
-        }
+        let (backup, problems) = back_up_cluster(run, location, &options).await?;
+        CommandFailure::if_any(FailureKind::Failed, problems)?;
         if global.quiet || global.json {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use clap::Args;
 use sdtd_driver::messaging::BatchCompression;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::SCHEMA;
-use sdtd_run::session::Facts;
+use sdtd_run::Observed;
 use sdtd_traffic::bench::{
     BenchEvent, BenchResult, BenchRun, LoadForecast, LoadPlacement, PayloadKind, Workload,
     run_load_worker,
@@ -19,9 +19,10 @@ use sdtd_traffic::samples::SampleKind;
 
 use crate::report::{StatusLine, bench_text, standard_output};
 
-use super::deploy::ask_to_continue;
+use super::error::{CommandError, CommandResult};
 use super::host_selection::parse_hosts;
 use super::live_cluster::{MessageService, with_reachable_hosts};
+use super::operator::ask_to_continue;
 use super::questions::usage_error;
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
@@ -112,14 +113,15 @@ impl BenchArgs {
 ///
 /// # Errors
 /// When a broker is down, a disk could fill up, or the load fails. A rate that is not reached is no error.
-pub(crate) async fn run_bench_command(
-    global: &GlobalArgs,
-    args: &BenchArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_bench_command(global: &GlobalArgs, args: &BenchArgs) -> CommandResult {
     if !args.history {
-        return with_reachable_hosts(global, &args.inventory, "bench", async |run, facts| {
-            let result = confirm_and_measure(global, args, run, facts).await?;
-            print_and_keep_result(global, &result, &run.state_folder().join(RESULTS_FILE))
+        return with_reachable_hosts(global, &args.inventory, "bench", async |run, observed| {
+            let result = confirm_and_measure(global, args, run, observed).await?;
+            Ok(print_and_keep_result(
+                global,
+                &result,
+                &run.state_folder().join(RESULTS_FILE),
+            )?)
         })
         .await;
     }
@@ -131,11 +133,12 @@ pub(crate) async fn run_bench_command(
             .join(RESULTS_FILE),
     );
     if global.json {
-        return standard_output()
+        return Ok(standard_output()
             .write_json(&serde_json::json!({ "v": SCHEMA, "results": results }))
-            .map_err(output_error);
+            .map_err(output_error)?);
     }
-    print_text(&bench_text::format_history(&results))
+    print_text(&bench_text::format_history(&results))?;
+    Ok(())
 }
 
 /// Prints the expected load per host, refuses it if a disk could fill, asks the user, and runs the benchmark.
@@ -143,17 +146,17 @@ async fn confirm_and_measure(
     global: &GlobalArgs,
     args: &BenchArgs,
     run: &CommandRun,
-    facts: &Facts,
-) -> Result<BenchResult, CommandFailure> {
-    let service = MessageService::find(run, facts)?;
+    observed: &Observed,
+) -> Result<BenchResult, CommandError> {
+    let service = MessageService::find(run, observed)?;
     let workload = args.build_workload(service.brokers.len())?;
-    let placement = match parse_hosts(&run.session.cluster, &args.load_on)? {
+    let placement = match parse_hosts(&run.session.inventory, &args.load_on)? {
         _ if args.load_here => LoadPlacement::ThisMachine,
         hosts if hosts.is_empty() => LoadPlacement::Automatic,
         hosts => LoadPlacement::Hosts(hosts),
     };
     let mut collector = service.start_collector();
-    collector.watch_hosts(&run.session, &service.handle.prober);
+    collector.watch_hosts(&run.session, observed, &service.handle.prober);
     let forecast = LoadForecast::new(
         &workload,
         &service.brokers,
@@ -171,7 +174,7 @@ async fn confirm_and_measure(
     let status = StatusLine::start();
     let bench = BenchRun {
         session: &run.session,
-        facts,
+        observed,
         driver: &service.handle.action.driver,
         client: &*service.client,
         brokers: &service.brokers,
@@ -189,7 +192,7 @@ async fn confirm_and_measure(
         .run(&placement)
         .await
         .map_err(|problem| match run.session.stop.is_requested() {
-            true => CommandFailure::new(FailureKind::Interrupted, problem),
+            true => CommandFailure::new(FailureKind::Interrupted, problem).into(),
             false => problem.into(),
         })
 }

@@ -18,10 +18,12 @@ use sdtd_packages::{PackageCache, PackageError, PackageRequest};
 use sdtd_plan::host_platform::release_with_python;
 use sdtd_plan::host_releases::choose_versions;
 use sdtd_plan::{packages, packages_in_use, planning_context};
-use sdtd_run::session::fetch_packages;
+use sdtd_run::prepare::fetch_packages;
 
+use crate::exit_code::exit_code;
 use crate::report::{count_noun, format_bytes};
 
+use super::error::{CommandError, CommandResult};
 use super::setup::{self, OpenedInventory, RunReporters, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
@@ -46,10 +48,7 @@ pub struct BundleArgs {
 ///
 /// # Errors
 /// When the inventory is wrong, a package is found nowhere, or the file can't be written.
-pub(crate) async fn run_bundle_command(
-    global: &GlobalArgs,
-    args: &BundleArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let archs = requested_architectures(args)?;
     let cluster = &opened.loaded.cluster.name;
@@ -63,7 +62,8 @@ pub(crate) async fn run_bundle_command(
             FailureKind::Usage,
             ErrorCode::LocalFileFailed,
             why,
-        ));
+        )
+        .into());
     }
     let requests = package_requests(&opened, &archs, &args.python)?;
     let cache = Arc::new(setup::package_cache(global, &opened.dirs));
@@ -81,11 +81,7 @@ pub(crate) async fn run_bundle_command(
     let summary = run_summary(&result, &out, &archs);
     let kind = result.err().map(|_| FailureKind::Failed);
     reporters.finish_with_summary(summary).await;
-    // The summary has reported the problems already.
-    kind.map_or(Ok(()), |kind| {
-        let problems = Vec::new();
-        Err(CommandFailure { kind, problems })
-    })
+    kind.map_or(Ok(()), |kind| Err(CommandError::Reported(kind)))
 }
 
 /// Returns the architectures of `--arch`, by default that of this machine; fails if sdtd does not support that one.
@@ -148,11 +144,7 @@ fn package_requests(
             };
             let mut request =
                 packages::package_request(catalog, wanted, platform).map_err(|e| {
-                    CommandFailure::from_cause(
-                        FailureKind::Usage,
-                        ErrorCode::CatalogInvalid,
-                        e.to_string(),
-                    )
+                    CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
                 })?;
             packages_in_use::remove_incomplete_sources(&mut request, cluster);
             if request.sources.is_empty() && request.given.is_none() {
@@ -166,7 +158,7 @@ fn package_requests(
         Ok(requests)
     } else {
         let kind = FailureKind::Usage;
-        Err(CommandFailure { kind, problems })
+        Err(CommandFailure::of_problems(kind, problems))
     }
 }
 
@@ -226,7 +218,7 @@ fn run_summary(
             ..RunSummary::default()
         },
         Err(problems) => RunSummary {
-            exit: FailureKind::Failed.exit_code(),
+            exit: exit_code(FailureKind::Failed),
             headline: "no bundle was written".to_owned(),
             problems: problems.clone(),
             ..RunSummary::default()

@@ -4,7 +4,7 @@ use clap::Args;
 use serde::Serialize;
 
 use sdtd_host::HostError;
-use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error::FailureKind;
 use sdtd_model::error_code::code_suffix;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::HostName;
@@ -14,11 +14,18 @@ use sdtd_plan::check::{
 use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::planner;
 use sdtd_plan::sudoers::{SudoUsers, sudoers_rule};
-use sdtd_run::session::{PackagePolicy, RequestedAction, plan_failure};
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::observe::security::check_certificates;
+use sdtd_run::prepare::connections::check_connections;
+use sdtd_run::prepare::{
+    Request, RequestedAction, check_apt_packages, check_local_tools, plan_failure,
+};
 
 use crate::report::{StatusMark, standard_output};
 
-use super::deploy::confirm_and_apply_plan;
+use super::change::apply_request;
+use super::error::{CommandError, CommandResult};
+use super::history::TimingsArg;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
@@ -49,10 +56,7 @@ struct CheckDocument<'a> {
 ///
 /// # Errors
 /// 1 when a check failed, 6 when something on a host conflicts with the cluster, 3 when a host can't be reached.
-pub(crate) async fn run_check_command(
-    global: &GlobalArgs,
-    args: &CheckArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_check_command(global: &GlobalArgs, args: &CheckArgs) -> CommandResult {
     let mut found = check_hosts(global, args).await?;
     found
         .sudo_users
@@ -81,26 +85,20 @@ struct HostFindings {
     /// The users whose sudo asks for a password that is not in the secrets.
     sudo_users: SudoUsers,
     /// The command's result if nothing is fixed: an error if a check failed or a host was unreachable.
-    result: Result<(), CommandFailure>,
+    result: CommandResult,
 }
 
 /// Connects to the hosts, checks them, prints the results and disconnects; failed checks are returned inside `Ok`.
-async fn check_hosts(
-    global: &GlobalArgs,
-    args: &CheckArgs,
-) -> Result<HostFindings, CommandFailure> {
-    let mut run = setup::begin_unlogged_run(global, &args.inventory, "check").await?;
-    let (facts, failed) = run.session.fetch_reachable_facts().await;
-    let input = run.session.plan_input(&facts);
+async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindings, CommandError> {
+    let run = setup::begin_unlogged_run(global, &args.inventory, "check").await?;
+    let observed = observe_reachable(&run.session).await;
+    let input = run.session.plan_input(&observed);
     let checks = planner::host_checks(input).map_err(plan_failure);
-    let connections = run.session.check_connections(input, |_| true).await;
-    let packages = run
-        .session
-        .check_apt_packages(input, &PackageOffers::new())
-        .await;
-    let certificates = run.session.check_certificates(&facts);
-    let tools = run.session.check_local_tools(input).await;
-    let cluster = run.session.cluster.name.to_string();
+    let connections = check_connections(&run.session, input, |_| true).await;
+    let packages = check_apt_packages(&run.session, input, &PackageOffers::new()).await;
+    let certificates = check_certificates(&run.session, &observed);
+    let tools = check_local_tools(&run.session, input).await;
+    let cluster = run.session.inventory.name.to_string();
     let sudo_users = global
         .sudo_keyring
         .users_not_in(&run.session.secrets.variables);
@@ -116,7 +114,7 @@ async fn check_hosts(
             .iter()
             .map(|(host, user)| sudo_password_check(host, user)),
     );
-    let (unreachable, refused) = setup::split_host_errors(&failed);
+    let (unreachable, refused) = setup::split_host_errors(&observed.missing);
     let verdict = checks.iter().map(|check| check.verdict).max();
     let document = CheckDocument {
         v: SCHEMA,
@@ -130,7 +128,7 @@ async fn check_hosts(
     Ok(HostFindings {
         can_fix: checks.iter().any(|check| check.fix.is_some()),
         sudo_users,
-        result: fail_by_verdict(global, &document, &failed),
+        result: fail_by_verdict(global, &document, &observed.missing),
     })
 }
 
@@ -139,17 +137,14 @@ fn fail_by_verdict(
     global: &GlobalArgs,
     document: &CheckDocument<'_>,
     failed: &[(HostName, HostError)],
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     setup::fail_if_unreachable(global, failed)?;
     let kind = match foreign_thing_problems(document.checks).is_empty() {
         true => FailureKind::Failed,
         false => FailureKind::Refused,
     };
     match document.verdict {
-        CheckVerdict::Fail => Err(CommandFailure {
-            kind,
-            problems: Vec::new(),
-        }),
+        CheckVerdict::Fail => Err(CommandError::Reported(kind)),
         _ => Ok(()),
     }
 }
@@ -159,26 +154,22 @@ async fn apply_fixes(
     global: &GlobalArgs,
     args: &CheckArgs,
     action: RequestedAction,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
-    let mut run = setup::begin_run(
+    let run = setup::begin_run(
         global,
         opened,
         "check --apply",
         UnreachablePolicy::OutOfReach,
     )
     .await?;
-    let request = action.into();
-    let planned = run
-        .session
-        .prepare_plan(&request, PackagePolicy::OnlyName)
-        .await;
-    match planned {
-        Ok(planned) => confirm_and_apply_plan(global, run, planned, None).await,
-        Err(failure) => Err(run
-            .end_with_failure(Some(failure), "nothing was changed")
-            .await),
-    }
+    apply_request(
+        global,
+        run,
+        Request::from(action).into(),
+        &TimingsArg::default(),
+    )
+    .await
 }
 
 /// Prints the host checks grouped by kind, with remedies, or as JSON; `--apply` marks those that sdtd can't fix.

@@ -15,6 +15,7 @@ use sdtd_traffic::quantities::{parse_duration, parse_position};
 
 use crate::report::{MessagePrinter, Output, PrinterOptions};
 
+use super::error::CommandResult;
 use super::live_cluster::{MessageService, with_services};
 use super::{GlobalArgs, InventoryArg, output_error};
 
@@ -95,14 +96,11 @@ impl ConsumeArgs {
 ///
 /// # Errors
 /// When the topic does not exist, partitions can't be read, or it is interrupted before the end.
-pub(crate) async fn run_consume_command(
-    global: &GlobalArgs,
-    args: &ConsumeArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_consume_command(global: &GlobalArgs, args: &ConsumeArgs) -> CommandResult {
     let (mut name, mut inventory) = (args.topic.clone(), args.inventory.clone());
     inventory.separate_from_subject("topic", &mut name)?;
-    with_services(global, &inventory, "consume", async |run, facts| {
-        let mut service = MessageService::find(run, facts)?;
+    with_services(global, &inventory, "consume", async |run, observed| {
+        let mut service = MessageService::find(run, observed)?;
         let topic = service.find_topic(&name, &args.partition).await?;
         if let Some(login) = &args.user {
 service.use_login(login, &name).await?;
@@ -138,7 +136,7 @@ crate::report::print_note("--from applies only where the group has no offset yet
                 FailureKind::Interrupted,
                 ErrorCode::Interrupted,
                 "interrupted before the end of the topic",
-            ));
+            ).into());
         }
         Ok(())
     })

@@ -15,6 +15,9 @@ use sdtd_monitor::prometheus::{format_alerting_rules, format_grafana_dashboard};
 use sdtd_plan::cluster_description::find_topic_service;
 use sdtd_plan::diagram::Diagram;
 use sdtd_plan::memory_budget::planned_memory_budgets;
+use sdtd_run::fleet::Fleet;
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::{RunConfig, Session};
 use sdtd_traffic::quantities::parse_duration;
 
 use crate::dashboard::{
@@ -24,6 +27,7 @@ use crate::dashboard::{
 
 use crate::report::{hide_secrets, print_note, standard_output};
 
+use super::error::CommandResult;
 use super::live_cluster::{
     MessageService, begin_silent_run, create_deployed_prober, start_health_collector,
 };
@@ -81,10 +85,14 @@ enum MonitoringFile {
 pub(crate) async fn run_dashboard_command(
     global: &GlobalArgs,
     args: &DashboardArgs,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     if let Some(file) = args.print {
-        return print_text(&format_monitoring_file(&opened, file, args.alert_after));
+        return Ok(print_text(&format_monitoring_file(
+            &opened,
+            file,
+            args.alert_after,
+        ))?);
     }
     let is_loopback = args.listen.ip().is_loopback();
     let password = find_password(&opened, args.listen.ip())?;
@@ -203,9 +211,9 @@ async fn stay_connected(
     inventory: &InventoryArg,
     opened: OpenedInventory,
     dashboard: &Dashboard,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let mut run = begin_silent_run(global, opened, "dashboard").await?;
-    let connection = open_connection(&mut run).await;
+    let connection = open_connection(&run).await;
     let _ = tokio::time::timeout(FIRST_SAMPLES_WITHIN, connection.collector.first_snapshot()).await;
     dashboard.replace_connection(connection);
     loop {
@@ -216,50 +224,62 @@ async fn stay_connected(
                 "the dashboard keeps the previous inventory: {failure}"
             )),
         }
-        let connection = open_connection(&mut run).await;
+        let connection = open_connection(&run).await;
         // The previous connection serves until the new one knows its rates, so that the charts have no gap.
         connection.collector.snapshot_with_rates().await;
         dashboard.replace_connection(connection);
     }
 }
 
-/// Connects to the hosts of a reread inventory, and replaces the session's connections, cluster, catalog and secrets.
+/// Replaces the run's session by one for an inventory that was read again.
 async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
-    let session = &mut run.session;
+    let connector = run.session.fleet.connector().clone();
     let hosts = opened.loaded.cluster.hosts.values().cloned().collect();
-    let (connected, missing) = session.host_connector.connect(hosts).await;
-    (session.connected_hosts, session.missing, session.lost) =
-        (Arc::new(connected), missing, Vec::new());
-    (session.cluster, session.catalog) = (opened.loaded.cluster, opened.catalog);
-    session.secrets = opened.secret_store.secrets().clone();
+    let config = RunConfig {
+        catalog: opened.catalog,
+        ..RunConfig::clone(&run.session.config)
+    };
+    run.session = Session {
+        config: Arc::new(config),
+        fleet: Fleet::new(connector.connect(hosts).await, connector),
+        inventory: opened.loaded.cluster,
+        secrets: opened.secret_store.secrets().clone(),
+        events: run.events.clone(),
+        stop: run.session.stop.clone(),
+    };
 }
 
 /// Queries the reachable hosts, starts background sampling, and returns the dashboard's live view of the cluster.
-async fn open_connection(run: &mut CommandRun) -> ClusterConnection {
-    let (facts, failed) = run.session.fetch_reachable_facts().await;
+async fn open_connection(run: &CommandRun) -> ClusterConnection {
+    let observed = observe_reachable(&run.session).await;
     let session = &run.session;
-    let prober = create_deployed_prober(run, &facts);
+    let prober = create_deployed_prober(run, &observed);
     let roles = prober.view.roles.iter().map(|role| &role.role);
     let scalable = roles.filter(|role| {
         session
+            .config
             .catalog
             .role_spec(&role.service, &role.role)
             .is_some_and(|spec| spec.scale.is_some())
     });
-    let mut drills = DrillSpec::load_all(&session.catalog).unwrap_or_default();
-    drills.retain(|drill| session.cluster.drills && drill.fault != FaultSpec::Lose);
-    let budgets = planned_memory_budgets(session.plan_input(&facts)).into_iter();
+    let mut drills = DrillSpec::load_all(&session.config.catalog).unwrap_or_default();
+    drills.retain(|drill| session.inventory.drills && drill.fault != FaultSpec::Lose);
+    let budgets = planned_memory_budgets(session.plan_input(&observed)).into_iter();
     ClusterConnection {
-        collector: start_health_collector(run, &facts),
+        collector: start_health_collector(run, &observed),
         peers: PeerDashboards::default(),
-        client: MessageService::find(run, &facts)
+        client: MessageService::find(run, &observed)
             .ok()
             .map(|service| service.client),
-        absent_hosts: failed.into_iter().map(|(host, _)| host).collect(),
+        absent_hosts: observed
+            .missing
+            .iter()
+            .map(|(host, _)| host.clone())
+            .collect(),
         planned_memory_mb: budgets
             .map(|budget| (budget.host, budget.planned_mb))
             .collect(),
-        diagram: Diagram::new(&session.cluster, &session.catalog, &prober.view),
+        diagram: Diagram::new(&observed.cluster, &session.config.catalog, &prober.view),
         scalable_roles: scalable.map(ToString::to_string).collect(),
         drills,
         prober,

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use sdtd_host::PersistentConnections;
 use sdtd_model::error::CommandFailure;
-use sdtd_run::session::ssh_options;
+use sdtd_run::fleet::ssh_options;
 
 use super::{GlobalArgs, InventoryArg, setup, sockets};
 

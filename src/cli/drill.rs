@@ -12,12 +12,14 @@ use sdtd_driver::drill::{
 use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::Problem;
+use sdtd_run::observe::observe_all;
 
 use crate::report::{StatusMark, count_noun, format_duration, standard_output};
 
 use super::drill_event::print_event;
 use super::drill_setup::{find_drill_service, open_for_drills};
 use super::drills::{self, DrillAllArgs, DrillRunArgs};
+use super::error::{CommandError, CommandResult};
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
@@ -109,14 +111,11 @@ struct LoadCheckArgs {
 ///
 /// # Errors
 /// As the exit codes tell: 4 when the verdict is not good, 6 on a cluster that drills are not allowed on.
-pub(crate) async fn run_drill_command(
-    global: &GlobalArgs,
-    args: &DrillArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_drill_command(global: &GlobalArgs, args: &DrillArgs) -> CommandResult {
     match &args.what {
         DrillCommand::Load(args) => run_load(global, args).await,
         DrillCommand::Check(args) => run_check(global, args).await,
-        DrillCommand::List => drills::run_list(global),
+        DrillCommand::List => Ok(drills::run_list(global)?),
         DrillCommand::Run(args) => drills::run_one(global, args).await,
         DrillCommand::All(args) => drills::run_all(global, args).await,
     }
@@ -128,10 +127,10 @@ fn drill_failure(problem: Problem) -> CommandFailure {
 }
 
 /// Runs `sdtd drill load`: writes and reads test messages until stopped, recording each acknowledgement in a file.
-async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> Result<(), CommandFailure> {
+async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> CommandResult {
     let stop = StopSignal::default();
     let opened = open_for_drills(global, &args.inventory)?;
-    let mut run = setup::begin_run_with(
+    let run = setup::begin_run_with(
         &global.without_screen(),
         opened,
         "drill load",
@@ -147,15 +146,17 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> Result<(), CommandFai
     stop_on_signal(&stop).map_err(output_error)?;
     print_start(global, args, &begun)?;
     let sum = loader.run(stop).await.map_err(drill_failure)?;
-    print_end(global, &sum)
+    print_end(global, &sum)?;
+    Ok(())
 }
 
 /// Prepares a drill's test traffic without starting it: creates the topic if it is missing, and checks its settings.
 async fn prepare_load(
-    run: &mut CommandRun,
+    run: &CommandRun,
     args: &LoadArgs,
 ) -> Result<Box<dyn PreparedLoad>, CommandFailure> {
-    let service = find_drill_service(run).await?;
+    let observed = observe_all(&run.session).await?;
+    let service = find_drill_service(run, &observed)?;
     let load = LoadSpec {
         topic: args.topic.clone(),
         partitions: args.partitions,
@@ -234,16 +235,16 @@ fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
 }
 
 /// Runs `sdtd drill check`: prints the verdict on a load; fails if messages are lost or the cluster is unhealthy.
-async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> Result<(), CommandFailure> {
+async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> CommandResult {
     let opened = open_for_drills(global, &args.inventory)?;
-    let mut run = setup::begin_run(
+    let run = setup::begin_run(
         &global.without_screen(),
         opened,
         "drill check",
         UnreachablePolicy::Fatal,
     )
     .await?;
-    let verdict = judge_load(global, args, &mut run).await;
+    let verdict = judge_load(args, &run).await;
     run.close().await;
     let verdict = verdict?;
     if global.json {
@@ -253,20 +254,14 @@ async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> Result<(), Comm
     } else {
         print_verdict(&verdict).map_err(output_error)?;
     }
-    let bad = CommandFailure {
-        kind: FailureKind::Unverified,
-        problems: Vec::new(),
-    };
+    let bad = CommandError::Reported(FailureKind::Unverified);
     if verdict.good { Ok(()) } else { Err(bad) }
 }
 
 /// Checks a finished load for lost messages, moving and restoring leaders under the lock; a bad verdict is `Ok` too.
-async fn judge_load(
-    global: &GlobalArgs,
-    args: &LoadCheckArgs,
-    run: &mut CommandRun,
-) -> Result<LoadVerdict, CommandFailure> {
-    let service = find_drill_service(run).await?;
+async fn judge_load(args: &LoadCheckArgs, run: &CommandRun) -> Result<LoadVerdict, CommandFailure> {
+    let observed = observe_all(&run.session).await?;
+    let service = find_drill_service(run, &observed)?;
     let window = args.from.zip(args.to);
     let ask = LoadCheck {
         record: args.record.clone(),
@@ -276,9 +271,11 @@ async fn judge_load(
         within: Duration::from_secs(args.within),
     };
     let load_test = service.driver.require_load_test().map_err(drill_failure)?;
-    let lock = run.acquire_lock(global).await?;
-    let verdict = load_test.judge_load(service.driver_request(), &ask).await;
-    lock.release().await;
+    let verdict = run
+        .with_lock(&observed, async |_| {
+            load_test.judge_load(service.driver_request(), &ask).await
+        })
+        .await?;
     verdict.map_err(drill_failure)
 }
 

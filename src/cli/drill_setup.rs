@@ -3,6 +3,7 @@
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_run::Observed;
 
 use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, OpenedInventory};
@@ -28,9 +29,10 @@ pub(super) fn open_for_drills(
     ))
 }
 
-/// Queries all hosts, and returns the first service that supports fault drills, with its driver; fails if none does.
-pub(super) async fn find_drill_service(
-    run: &mut CommandRun,
+/// Returns the first service that supports fault drills, with its driver; fails if none does.
+pub(super) fn find_drill_service(
+    run: &CommandRun,
+    observed: &Observed,
 ) -> Result<ServiceHandle, CommandFailure> {
-    ServiceHandle::find_with_action(run, |d| d.drills.as_ref(), "supports drills").await
+    ServiceHandle::find(run, observed, |d| d.drills.as_ref(), "supports drills")
 }

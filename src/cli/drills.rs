@@ -17,13 +17,17 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::text_for_people::group_digits;
 use sdtd_plan::host_paths::HostPaths;
+use sdtd_run::fleet::host_state_paths;
+use sdtd_run::observe::observe_all;
 
+use crate::exit_code::exit_code;
 use crate::report::{
     StatusMark, count_noun, format_duration, is_answered_by_program, standard_output,
 };
 
 use super::drill_event::print_event;
 use super::drill_setup::{find_drill_service, open_for_drills};
+use super::error::{CommandError, CommandResult};
 use super::setup::{self, CommandRun, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
@@ -104,10 +108,7 @@ pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
 ///
 /// # Errors
 /// As the exit codes tell: 4 when the verdict is bad.
-pub(crate) async fn run_one(
-    global: &GlobalArgs,
-    args: &DrillRunArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_one(global: &GlobalArgs, args: &DrillRunArgs) -> CommandResult {
     let (mut name, mut inventory) = (args.drill.clone(), args.inventory.clone());
     inventory.swap_with_subject(&mut name);
     let opened = open_for_drills(global, &inventory)?;
@@ -119,10 +120,7 @@ pub(crate) async fn run_one(
 ///
 /// # Errors
 /// As the exit codes tell: 4 when a verdict is bad.
-pub(crate) async fn run_all(
-    global: &GlobalArgs,
-    args: &DrillAllArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_all(global: &GlobalArgs, args: &DrillAllArgs) -> CommandResult {
     let opened = open_for_drills(global, &args.inventory)?;
     let found = if args.only.is_empty() {
         without_data_loss(load_drills(&opened.catalog)?)
@@ -208,19 +206,19 @@ async fn run_drills(
     opened: OpenedInventory,
     drills: Vec<DrillSpec>,
     slack: u32,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let cluster = opened.loaded.cluster.name.to_string();
-    let mut run = setup::begin_run(global, opened, "drill", UnreachablePolicy::Fatal).await?;
+    let run = setup::begin_run(global, opened, "drill", UnreachablePolicy::Fatal).await?;
     let context = match confirm_drills(global, &run, &drills).await {
-        Ok(()) => drill_context(global, &mut run).await,
+        Ok(()) => drill_context(global, &run)
+            .await
+            .map_err(CommandError::from),
         Err(failure) => Err(failure),
     };
     let context = match context {
         Ok(context) => DrillContext { slack, ..context },
         Err(failure) => {
-            return Err(run
-                .end_with_failure(Some(failure), "no drill was started")
-                .await);
+            return Err(run.fail(failure, "no drill was started").await);
         }
     };
     let mut reports = Vec::new();
@@ -242,7 +240,7 @@ async fn run_drills(
     };
     drop(context);
     let headline = headline(&reports, drills.len());
-    let exit = kind.map_or(0, FailureKind::exit_code);
+    let exit = kind.map_or(0, exit_code);
     run.finish_with_summary(RunSummary {
         exit,
         headline,
@@ -263,11 +261,7 @@ async fn run_drills(
     } else {
         print_reports(&reports).map_err(output_error)?;
     }
-    let silent_failure = |kind| CommandFailure {
-        kind,
-        problems: Vec::new(),
-    };
-    kind.map_or(Ok(()), |kind| Err(silent_failure(kind)))
+    kind.map_or(Ok(()), |kind| Err(CommandError::Reported(kind)))
 }
 
 /// Describes drills and asks for confirmation if a program such as the dashboard started the run; else does nothing.
@@ -276,7 +270,7 @@ async fn confirm_drills(
     global: &GlobalArgs,
     run: &CommandRun,
     drills: &[DrillSpec],
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     if !is_answered_by_program() {
         return Ok(());
     }
@@ -291,7 +285,7 @@ async fn confirm_drills(
             roles.join(" or ")
         ))?;
     }
-    super::deploy::ask_to_continue(global, run).await
+    super::operator::ask_to_continue(global, run).await
 }
 
 /// Returns `Unverified` if a drill failed, `Usage` if none was applicable, and `None` for success.
@@ -347,10 +341,11 @@ fn headline(reports: &[DrillReport], all: usize) -> String {
 /// Reads the hosts' state, creates the local folder for records, and returns the context that this run's drills share.
 async fn drill_context(
     global: &GlobalArgs,
-    run: &mut CommandRun,
+    run: &CommandRun,
 ) -> Result<DrillContext, CommandFailure> {
-    let handle = find_drill_service(run).await?;
-    let cluster = &run.session.cluster;
+    let observed = observe_all(&run.session).await?;
+    let handle = find_drill_service(run, &observed)?;
+    let cluster = &observed.cluster;
     let folder = run
         .dirs
         .cluster_state_folder(cluster.name.as_str())
@@ -374,7 +369,7 @@ async fn drill_context(
         service: handle.service,
         action: handle.action,
         driver: handle.driver,
-        places: run.session.host_state_paths(),
+        places: host_state_paths(cluster),
         fault_folders,
         ssh_ports,
         self_invocation: setup::self_invocation(global, &run.path)?,

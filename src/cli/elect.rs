@@ -6,9 +6,11 @@ use sdtd_driver::LeaderlessPartition;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_run::observe::observe_majority;
 
 use crate::report::{self, standard_output};
 
+use super::error::CommandResult;
 use super::output_error;
 use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, OpenedInventory, UnreachablePolicy};
@@ -56,7 +58,7 @@ pub(crate) async fn run_elect_command(
     global: &GlobalArgs,
     opened: OpenedInventory,
     args: &ElectArgs,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let what = parse_scope(&args.what).map_err(|cause| {
         CommandFailure::from_cause(FailureKind::Usage, ErrorCode::InvalidArgument, cause)
     })?;
@@ -69,26 +71,26 @@ pub(crate) async fn run_elect_command(
         return Err(CommandFailure::new(
             FailureKind::Usage,
             Problem::new(ErrorCode::NotConfirmed, cause).with_help(help),
-        ));
+        )
+        .into());
     }
     let quiet = global.without_screen();
     let policy = UnreachablePolicy::OutOfReach;
-    let mut run =
+    let run =
         setup::begin_run_with(&quiet, opened, "topics", policy, setup::RootNeed::IfFree).await?;
-    let result = elect_leaders(global, &what, &mut run).await;
+    let result = elect_leaders(global, &what, &run).await;
     run.close().await;
-    result
+    Ok(result?)
 }
 
 /// Asks the user, then runs unclean elections for leaderless partitions under the lock; fails if there are none.
 async fn elect_leaders(
     global: &GlobalArgs,
     what: &ElectionScope,
-    run: &mut CommandRun,
+    run: &CommandRun,
 ) -> Result<(), CommandFailure> {
-    let (facts, _) = run.session.fetch_facts_within_reach().await?;
-    let service =
-        ServiceHandle::find_with_facts(run, &facts, |d| d.topics.as_ref(), "supports topics")?;
+    let observed = observe_majority(&run.session).await?;
+    let service = ServiceHandle::find(run, &observed, |d| d.topics.as_ref(), "supports topics")?;
     let ElectionScope { topic, partition } = what;
     service.find_topic(topic).await?;
     let to_refusal = |problem| CommandFailure::new(FailureKind::Refused, problem);
@@ -112,13 +114,13 @@ async fn elect_leaders(
     let change = elections.unclean_election_change(service.driver_request(), topic, &partitions);
     print_planned_leaders(global, &found)?;
     confirm_losses(global, run, topic).await?;
-    let lock = run.lock_for_service_change(global).await?;
-    let done = service
-        .driver
-        .apply_change(service.driver_request(), &change)
-        .await;
-    lock.release().await;
-    done.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
+    run.change_service(&observed, async || {
+        Ok(service
+            .driver
+            .apply_change(service.driver_request(), &change)
+            .await?)
+    })
+    .await?;
     print_new_leaders(global, &service, topic, &partitions).await
 }
 

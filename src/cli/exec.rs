@@ -1,7 +1,6 @@
 //! `sdtd exec` and `sdtd logs`: run scripts on many hosts at once, and print their output.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
@@ -20,11 +19,13 @@ use sdtd_model::id::HostName;
 use sdtd_monitor::instance_logs::{READ_FACTOR, log_choice_script, log_tail_script};
 use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan_model::{ClusterView, InstanceView};
+use sdtd_run::apply::shell_line;
 use sdtd_run::exec::log_excerpt::compile_patterns;
-use sdtd_run::session::command_line;
+use sdtd_run::observe::observe_reachable;
 
 use crate::report::standard_output;
 
+use super::error::CommandResult;
 use super::inventory_arg::InventoryOption;
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error};
@@ -107,13 +108,10 @@ const HALF_A_MINUTE: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// 3 when a host can't be reached, 1 when the command failed on one, 130 after Ctrl-C.
-pub(crate) async fn run_exec_command(
-    global: &GlobalArgs,
-    args: &ExecArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_exec_command(global: &GlobalArgs, args: &ExecArgs) -> CommandResult {
     let (inventory, command) = split_inventory_and_command(args);
     let run = setup::begin_unlogged_run(global, &inventory, "exec").await?;
-    let hosts = run.session.cluster.hosts.keys();
+    let hosts = run.session.inventory.hosts.keys();
     let known: Vec<HostName> = hosts.cloned().collect();
     if let Some(host) = args.only.iter().find(|host| !known.contains(host)) {
         run.close().await;
@@ -121,9 +119,10 @@ pub(crate) async fn run_exec_command(
             FailureKind::Usage,
             ErrorCode::UnknownHost,
             format!("the inventory has no host `{host}`"),
-        ));
+        )
+        .into());
     }
-    let command = command_line(&command);
+    let command = shell_line(&command);
     let within = Duration::from_secs(args.within.max(1));
     let job_for_host = |host: HostName| ScriptJob {
         who: host.to_string(),
@@ -136,10 +135,10 @@ pub(crate) async fn run_exec_command(
         .into_iter()
         .filter(|h| args.only.is_empty() || args.only.contains(h));
     let Some(ended) = run_scripts(global, &run, wanted.map(job_for_host).collect()).await? else {
-        return Err(end_interrupted_run(run).await);
+        return Err(end_interrupted_run(run).await.into());
     };
-    let missing = run.session.missing.clone();
-    finish_run(run, missing, ended).await
+    let missing = run.session.fleet.missing().to_vec();
+    Ok(finish_run(run, missing, ended).await?)
 }
 
 /// Returns the inventory and the command of `sdtd exec`; an existing YAML file before `--` counts as the inventory.
@@ -161,10 +160,10 @@ fn split_inventory_and_command(args: &ExecArgs) -> (InventoryArg, Vec<String>) {
 ///
 /// # Errors
 /// 3 when a host can't be reached.
-pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> Result<(), CommandFailure> {
-    let mut run = setup::begin_unlogged_run(global, &args.inventory, "logs").await?;
-    let (facts, failed) = run.session.fetch_reachable_facts().await;
-    let view = run.session.cluster_view(&facts);
+pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandResult {
+    let run = setup::begin_unlogged_run(global, &args.inventory, "logs").await?;
+    let observed = observe_reachable(&run.session).await;
+    let view = run.session.cluster_view(&observed);
     let selection = InstanceSelection(args.only.clone());
     let wanted = view.members.iter().filter(|m| selection.includes(m));
     let jobs: Vec<ScriptJob> = wanted.map(|member| log_job(&view, member, args)).collect();
@@ -174,15 +173,16 @@ pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> Result<(),
             FailureKind::Usage,
             ErrorCode::UnknownInstance,
             "`--only` matches no instance of this cluster",
-        ));
+        )
+        .into());
     }
     let ended = match run_scripts(global, &run, jobs).await? {
         Some(ended) => ended,
         // Ctrl-C is the usual end of following.
         None if args.follow => Vec::new(),
-        None => return Err(end_interrupted_run(run).await),
+        None => return Err(end_interrupted_run(run).await.into()),
     };
-    finish_run(run, failed, ended).await
+    Ok(finish_run(run, observed.missing, ended).await?)
 }
 
 /// Creates the script that prints or follows the log of an instance. Lines caused by sdtd's own probes are hidden.
@@ -230,7 +230,7 @@ async fn run_scripts(
     let mut tasks = JoinSet::new();
     let width = jobs.iter().map(|job| job.who.len()).max().unwrap_or(0);
     for job in jobs {
-        let (hosts, sender) = (Arc::clone(&run.session.connected_hosts), sender.clone());
+        let (hosts, sender) = (run.session.fleet.hosts(), sender.clone());
         tasks.spawn(async move {
             let remote = hosts.get(&job.host)?;
             let who = job.who.clone();
@@ -349,5 +349,5 @@ async fn finish_run(
     };
     let mut problems = host_problems(&unreachable);
     problems.extend(failed);
-    Err(CommandFailure { kind, problems })
+    Err(CommandFailure::of_problems(kind, problems))
 }

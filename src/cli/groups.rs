@@ -18,8 +18,9 @@ use crate::report::{
     StatusLine, cluster_tables, count_noun, print_note, remove_control_characters, standard_output,
 };
 
-use super::deploy::ask_to_continue;
+use super::error::CommandResult;
 use super::live_cluster::{MessageService, with_services};
+use super::operator::ask_to_continue;
 use super::questions::usage_error;
 use super::setup::CommandRun;
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
@@ -87,7 +88,7 @@ pub struct ResetArgs {
 pub(crate) async fn run_groups_command(
     global: &GlobalArgs,
     command: &GroupsCommand,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let (mut name, mut inventory) = match command {
         GroupsCommand::List(inventory) => (String::new(), inventory.clone()),
         GroupsCommand::Describe(subject)
@@ -97,8 +98,8 @@ pub(crate) async fn run_groups_command(
         }
     };
     inventory.separate_from_subject("group", &mut name)?;
-    with_services(global, &inventory, "groups", async |run, facts| {
-        let service = MessageService::find(run, facts)?;
+    with_services(global, &inventory, "groups", async |run, observed| {
+        let service = MessageService::find(run, observed)?;
         let collector = service.start_collector();
         let snapshot = collector.first_snapshot().await;
         for missing in &snapshot.missing {
@@ -111,8 +112,8 @@ pub(crate) async fn run_groups_command(
             snapshot,
         };
         match command {
-            GroupsCommand::List(_) => context.list_groups(),
-            GroupsCommand::Describe(_) => context.describe_group(&name, &collector).await,
+            GroupsCommand::List(_) => Ok(context.list_groups()?),
+            GroupsCommand::Describe(_) => Ok(context.describe_group(&name, &collector).await?),
             GroupsCommand::Reset(args) => context.reset_group(&name, args).await,
             GroupsCommand::Delete(_) => context.delete_group(&name).await,
         }
@@ -178,7 +179,7 @@ impl GroupsContext<'_> {
     }
 
     /// Shows a group's new offsets, fails if it has members, and commits them after confirmation unless in a dry run.
-    async fn reset_group(&self, name: &str, args: &ResetArgs) -> Result<(), CommandFailure> {
+    async fn reset_group(&self, name: &str, args: &ResetArgs) -> CommandResult {
         let group = self.find_group(name)?;
         let target = match (args.to, &args.to_group) {
             (Some(position), _) => ResetTarget::Position(position),
@@ -191,7 +192,8 @@ impl GroupsContext<'_> {
             return Err(usage_error(
                 "there is no offset to move or to copy in these topics",
                 "choose a topic with `--topic`, and a position with `--to`",
-            ));
+            )
+            .into());
         }
         if self.global.json {
             print_document(
@@ -202,7 +204,7 @@ impl GroupsContext<'_> {
         }
         refuse_members(group)?;
         if args.dry_run {
-            return self.print_unless_json("This was a dry run: nothing was changed.");
+            return Ok(self.print_unless_json("This was a dry run: nothing was changed.")?);
         }
         ask_to_continue(self.global, self.run).await?;
         let offsets = changes
@@ -217,7 +219,8 @@ impl GroupsContext<'_> {
         self.print_unless_json(&format!(
             "Reset {} of group {name}.",
             count_noun(offsets.len(), "offset")
-        ))
+        ))?;
+        Ok(())
     }
 
     /// Returns the partitions of `--topic` and `--partition`, by default all of the group's topics; fails if unknown.
@@ -250,7 +253,7 @@ impl GroupsContext<'_> {
     }
 
     /// Shows a group's offsets, and deletes the group after confirmation; fails first if it has members.
-    async fn delete_group(&self, name: &str) -> Result<(), CommandFailure> {
+    async fn delete_group(&self, name: &str) -> CommandResult {
         let group = self.find_group(name)?;
         refuse_members(group)?;
         self.print_unless_json(&format!(
@@ -264,9 +267,10 @@ impl GroupsContext<'_> {
             .await
             .map_err(add_race_help)?;
         if self.global.json {
-            return print_document(&json!({ "v": SCHEMA, "deleted": group }));
+            return Ok(print_document(&json!({ "v": SCHEMA, "deleted": group }))?);
         }
-        print_text(&format!("Deleted group {name}."))
+        print_text(&format!("Deleted group {name}."))?;
+        Ok(())
     }
 
     /// Returns the group with this name; the error suggests the nearest names, or says that brokers are missing.

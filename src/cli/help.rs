@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use clap::builder::{StyledStr, Styles};
 use clap::{Arg, Command};
 
-use sdtd_model::error::{EXIT_CODES, FailureKind};
+use crate::exit_code::{EXIT_CODES, FAILURE_KINDS, exit_code, meaning};
 
 /// The headings of `sdtd --help` with their commands, in the order in which a new user needs them.
 const GROUPS: [(&str, &[&str]); 8] = [
@@ -234,8 +234,8 @@ which names its cause.
 | 0 | done |
 "
     .to_owned();
-    for kind in FailureKind::ALL {
-        let _ = writeln!(text, "| {} | {} |", kind.exit_code(), kind.meaning());
+    for kind in FAILURE_KINDS {
+        let _ = writeln!(text, "| {} | {} |", exit_code(kind), meaning(kind));
     }
     text
 }
@@ -337,11 +337,8 @@ mod tests {
     #[test]
     fn the_long_help_lists_every_exit_code() {
         let help = help_of("sdtd --help");
-        for kind in FailureKind::ALL {
-            assert!(
-                help.contains(&format!(" {} ", kind.exit_code())),
-                "{kind:?}"
-            );
+        for kind in FAILURE_KINDS {
+            assert!(help.contains(&format!(" {} ", exit_code(kind))), "{kind:?}");
         }
     }
 

@@ -12,6 +12,7 @@ use sdtd_model::event::{Event, Problem, SCHEMA};
 use crate::report;
 use crate::report::{PastRun, PlainReporter, format_duration, phase_timings, standard_output};
 
+use super::error::CommandResult;
 use super::user_folders::UserFolders;
 use super::{GlobalArgs, output_error};
 
@@ -145,7 +146,7 @@ fn replay_run(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {
 }
 
 /// The option `--timings` of commands that change the cluster.
-#[derive(Debug, Clone, Copy, Args)]
+#[derive(Debug, Clone, Copy, Default, Args)]
 pub struct TimingsArg {
     /// Show at the end how long each part took, like `history show --timings`.
     #[arg(long)]
@@ -161,8 +162,8 @@ impl TimingsArg {
         self,
         global: &GlobalArgs,
         log: &Path,
-        done: Result<(), CommandFailure>,
-    ) -> Result<(), CommandFailure> {
+        done: CommandResult,
+    ) -> CommandResult {
         if !self.timings {
             return done;
         }
@@ -182,7 +183,8 @@ impl TimingsArg {
                 };
                 printed.map_err(output_error)
             });
-        done.and(shown)
+        done?;
+        Ok(shown?)
     }
 }
 

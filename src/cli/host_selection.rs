@@ -6,7 +6,8 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan::placement::Placement;
-use sdtd_run::session::Session;
+use sdtd_run::Session;
+use sdtd_run::observe::observe_all;
 
 /// Finds the hosts named with `--on` in the inventory; fails for unknown or repeated names. Contacts no host.
 ///
@@ -46,16 +47,16 @@ fn find_hosts(known: &[&HostName], on: &[String]) -> Result<Vec<HostName>, Comma
 /// # Errors
 /// When the records can't be read, or the hosts are not what the number asks for.
 pub(crate) async fn hosts_after_scaling(
-    session: &mut Session,
+    session: &Session,
     service: &str,
     count_key: &str,
     count: u16,
     new_hosts: &[HostName],
 ) -> Result<Vec<HostName>, CommandFailure> {
-    let facts = session.fetch_all_facts().await?;
-    let placement = session.planned_placement(&facts);
+    let observed = observe_all(session).await?;
+    let placement = session.planned_placement(&observed);
     let is_member = |id: &InstanceId| {
-        let role_spec = session.catalog.role_spec(&id.service, &id.role);
+        let role_spec = session.config.catalog.role_spec(&id.service, &id.role);
         id.service.as_str() == service
             && role_spec.is_some_and(|w| w.count.inventory_key() == Some(count_key))
     };

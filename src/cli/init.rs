@@ -203,10 +203,7 @@ fn parse_local_count(text: &str) -> Result<DraftHosts, CommandFailure> {
 fn parse_ssh_hosts(text: &str) -> Result<DraftHosts, CommandFailure> {
     match parse_host_list(text) {
         Ok(hosts) => Ok(DraftHosts::Ssh { user: None, hosts }),
-        Err(problems) => Err(CommandFailure {
-            kind: FailureKind::Usage,
-            problems,
-        }),
+        Err(problems) => Err(CommandFailure::of_problems(FailureKind::Usage, problems)),
     }
 }
 

@@ -11,12 +11,15 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::JobName;
 use sdtd_plan_model::job_model::{JobAction, JobStart};
-use sdtd_run::session::{PackagePolicy, RequestedAction};
+use sdtd_run::observe::jobs::{observe_jobs, read_job_log};
+use sdtd_run::prepare::{Request, RequestedAction};
 
 use crate::report::job_table::{job_rows, write_job_table};
 use crate::report::{remove_control_characters, standard_output};
 
-use super::deploy::{NO_PLAN, confirm_and_apply_plan};
+use super::change::apply_request;
+use super::error::{CommandError, CommandResult};
+use super::history::TimingsArg;
 use super::live_cluster::with_reachable_hosts;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
@@ -64,10 +67,7 @@ pub struct JobArg {
 ///
 /// # Errors
 /// When the job is unknown, its engine does not answer, or the change fails.
-pub(crate) async fn run_jobs_command(
-    global: &GlobalArgs,
-    command: &JobsCommand,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_jobs_command(global: &GlobalArgs, command: &JobsCommand) -> CommandResult {
     match command {
         JobsCommand::List(inventory) => print_jobs(global, inventory).await,
         JobsCommand::Logs { subject, lines } => {
@@ -98,46 +98,38 @@ pub(crate) async fn run_jobs_command(
 }
 
 /// Prints, as text or JSON, the jobs of the inventory and of the engines; then fails if an engine did not answer.
-async fn print_jobs(global: &GlobalArgs, inventory: &InventoryArg) -> Result<(), CommandFailure> {
-    with_reachable_hosts(global, inventory, "jobs", async |run, facts| {
-        let engines = run.session.observe_jobs(facts).await;
-        let (rows, mut out) = (job_rows(&run.session.cluster, &engines), standard_output());
-        let mut problems: Vec<Problem> = engines.into_values().filter_map(Result::err).collect();
-        let is_complete = problems.is_empty();
+async fn print_jobs(global: &GlobalArgs, inventory: &InventoryArg) -> CommandResult {
+    with_reachable_hosts(global, inventory, "jobs", async |run, observed| {
+        let engines = observe_jobs(&run.session, observed).await;
+        let (rows, mut out) = (
+            job_rows(&run.session.inventory, &engines),
+            standard_output(),
+        );
+        let problems: Vec<Problem> = engines.into_values().filter_map(Result::err).collect();
         let written = if global.json {
-            out.write_json(
-                &json!({ "v": SCHEMA, "jobs": rows, "problems": std::mem::take(&mut problems) }),
-            )
+            out.write_json(&json!({ "v": SCHEMA, "jobs": rows, "problems": problems }))
         } else if rows.is_empty() {
             out.write_line("The inventory has no `jobs:`.")
         } else {
             write_job_table(&mut out, &rows)
         };
         written.map_err(output_error)?;
-        if is_complete {
-            Ok(())
-        } else {
-            Err(CommandFailure {
-                kind: FailureKind::Failed,
-                problems,
-            })
+        if global.json && !problems.is_empty() {
+            return Err(CommandError::Reported(FailureKind::Failed));
         }
+        Ok(CommandFailure::if_any(FailureKind::Failed, problems)?)
     })
     .await
 }
 
 /// Prints, as text or JSON, the last `count` lines of a job's log.
-async fn print_job_log(
-    global: &GlobalArgs,
-    mut subject: JobArg,
-    count: usize,
-) -> Result<(), CommandFailure> {
+async fn print_job_log(global: &GlobalArgs, mut subject: JobArg, count: usize) -> CommandResult {
     subject
         .inventory
         .separate_from_subject("job", &mut subject.job)?;
-    with_reachable_hosts(global, &subject.inventory, "jobs", async |run, facts| {
-        let (name, job) = find_job(&run.session.cluster, &subject.job)?;
-        let log = run.session.read_job_log(facts, &job.engine, name).await?;
+    with_reachable_hosts(global, &subject.inventory, "jobs", async |run, observed| {
+        let (name, job) = find_job(&run.session.inventory, &subject.job)?;
+        let log = read_job_log(&run.session, observed, &job.engine, name).await?;
         let (lines, mut out) = (&log[log.len().saturating_sub(count)..], standard_output());
         let written = if global.json {
             out.write_json(&json!({ "v": SCHEMA, "job": name, "lines": lines }))
@@ -146,7 +138,7 @@ async fn print_job_log(
                 .iter()
                 .try_for_each(|line| out.write_line(&remove_control_characters(line)))
         };
-        written.map_err(output_error)
+        Ok(written.map_err(output_error)?)
     })
     .await
 }
@@ -156,27 +148,19 @@ async fn change_job(
     global: &GlobalArgs,
     mut subject: JobArg,
     create_action: &dyn Fn(&DesiredJob) -> JobAction,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     subject
         .inventory
         .separate_from_subject("job", &mut subject.job)?;
     let opened = setup::open_inventory(global, &subject.inventory)?;
     let (name, job) = find_job(&opened.loaded.cluster, &subject.job)?;
-    let request = RequestedAction::ChangeJob {
+    let request = Request::from(RequestedAction::ChangeJob {
         engine: job.engine.clone(),
         job: name.clone(),
         action: create_action(job),
-    }
-    .into();
-    let mut run = setup::begin_run(global, opened, "jobs", UnreachablePolicy::OutOfReach).await?;
-    match run
-        .session
-        .prepare_plan(&request, PackagePolicy::OnlyName)
-        .await
-    {
-        Ok(planned) => confirm_and_apply_plan(global, run, planned, None).await,
-        Err(failure) => Err(run.end_with_failure(Some(failure), NO_PLAN).await),
-    }
+    });
+    let run = setup::begin_run(global, opened, "jobs", UnreachablePolicy::OutOfReach).await?;
+    apply_request(global, run, request.into(), &TimingsArg::default()).await
 }
 
 /// Finds a job of the inventory by name; the error suggests the nearest names.

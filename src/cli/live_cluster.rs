@@ -10,9 +10,11 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
 use sdtd_monitor::Collector;
 use sdtd_plan_model::ClusterView;
-use sdtd_run::session::Facts;
+use sdtd_run::Observed;
+use sdtd_run::observe::observe_reachable;
 use sdtd_run::verify::Prober;
 
+use super::error::{CommandError, CommandResult};
 use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, OpenedInventory, RootNeed};
 use super::topic_lookup::take_topic;
@@ -23,8 +25,8 @@ pub(crate) async fn with_reachable_hosts(
     global: &GlobalArgs,
     inventory: &InventoryArg,
     command: &str,
-    work: impl AsyncFnOnce(&CommandRun, &Facts) -> Result<(), CommandFailure>,
-) -> Result<(), CommandFailure> {
+    work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
+) -> CommandResult {
     with_hosts(global, inventory, command, RootNeed::Always, work).await
 }
 
@@ -33,8 +35,8 @@ pub(crate) async fn with_services(
     global: &GlobalArgs,
     inventory: &InventoryArg,
     command: &str,
-    work: impl AsyncFnOnce(&CommandRun, &Facts) -> Result<(), CommandFailure>,
-) -> Result<(), CommandFailure> {
+    work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
+) -> CommandResult {
     with_hosts(global, inventory, command, RootNeed::IfFree, work).await
 }
 
@@ -43,15 +45,15 @@ async fn with_hosts(
     inventory: &InventoryArg,
     command: &str,
     root_need: RootNeed,
-    work: impl AsyncFnOnce(&CommandRun, &Facts) -> Result<(), CommandFailure>,
-) -> Result<(), CommandFailure> {
+    work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
+) -> CommandResult {
     let opened = setup::open_inventory(global, inventory)?;
-    let mut run = begin_silent_run_with(global, opened, command, root_need).await?;
-    let (facts, failed) = run.session.fetch_reachable_facts().await;
-    let result = if facts.is_empty() {
-        setup::fail_if_unreachable(&global.without_screen(), &failed)
+    let run = begin_silent_run_with(global, opened, command, root_need).await?;
+    let observed = observe_reachable(&run.session).await;
+    let result = if observed.facts.is_empty() {
+        setup::fail_if_unreachable(&global.without_screen(), &observed.missing)
     } else {
-        work(&run, &facts).await
+        work(&run, &observed).await
     };
     run.close().await;
     result
@@ -62,7 +64,7 @@ pub(crate) async fn begin_silent_run(
     global: &GlobalArgs,
     opened: OpenedInventory,
     command: &str,
-) -> Result<CommandRun, CommandFailure> {
+) -> Result<CommandRun, CommandError> {
     begin_silent_run_with(global, opened, command, RootNeed::Always).await
 }
 
@@ -71,7 +73,7 @@ async fn begin_silent_run_with(
     mut opened: OpenedInventory,
     command: &str,
     root_need: RootNeed,
-) -> Result<CommandRun, CommandFailure> {
+) -> Result<CommandRun, CommandError> {
     // Standard output is for messages and documents alone; `plan` shows these warnings.
     opened.loaded.warnings.findings.clear();
     let policy = setup::UnreachablePolicy::Ignore;
@@ -79,32 +81,32 @@ async fn begin_silent_run_with(
 }
 
 /// Creates a prober (health checker) for the cluster, leaving out new members that are not deployed yet.
-pub fn create_deployed_prober(run: &CommandRun, facts: &Facts) -> Prober {
+pub fn create_deployed_prober(run: &CommandRun, observed: &Observed) -> Prober {
     let (mut view, joining) = (
-        run.session.cluster_view(facts),
-        run.session.planned_placement(facts).joining,
+        run.session.cluster_view(observed),
+        run.session.planned_placement(observed).joining,
     );
     view.members.retain(|member| !joining.contains(&member.id));
     run.session.create_prober(view)
 }
 
 /// Creates a prober for the instances that have the cluster's data: also those that the inventory no longer places.
-pub fn create_store_prober(run: &CommandRun, facts: &Facts) -> Prober {
-    let mut view = ClusterView::clone(&create_deployed_prober(run, facts).view);
+pub fn create_store_prober(run: &CommandRun, observed: &Observed) -> Prober {
+    let mut view = ClusterView::clone(&create_deployed_prober(run, observed).view);
     view.members.append(&mut view.leaving);
     run.session.create_prober(view)
 }
 
 /// Starts background sampling of the metrics and health of all hosts, instances and brokers, even unreachable ones.
-pub fn start_health_collector(run: &CommandRun, facts: &Facts) -> Collector {
-    let (mut collector, prober) = (Collector::default(), create_deployed_prober(run, facts));
-    if let Ok(mut service) = MessageService::find(run, facts) {
+pub fn start_health_collector(run: &CommandRun, observed: &Observed) -> Collector {
+    let (mut collector, prober) = (Collector::default(), create_deployed_prober(run, observed));
+    if let Ok(mut service) = MessageService::find(run, observed) {
         service
             .brokers
             .retain(|broker| prober.view.find_instance(&broker.instance).is_some());
         collector = service.start_collector();
     }
-    collector.watch_hosts(&run.session, &prober);
+    collector.watch_hosts(&run.session, observed, &prober);
     collector.watch_statuses(&prober);
     collector
 }
@@ -118,10 +120,10 @@ pub struct MessageService {
 
 impl MessageService {
     /// Finds the service with topics and creates its client, without contacting a broker; fails if there is none.
-    pub fn find(run: &CommandRun, facts: &Facts) -> Result<Self, CommandFailure> {
-        let handle = ServiceHandle::find_with_facts(
+    pub fn find(run: &CommandRun, observed: &Observed) -> Result<Self, CommandFailure> {
+        let handle = ServiceHandle::find(
             run,
-            facts,
+            observed,
             |descriptor| descriptor.topics.as_ref(),
             "has topics",
         )?;

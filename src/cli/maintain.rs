@@ -1,25 +1,24 @@
 //! `sdtd maintain`: hosts are taken out of the cluster one after another, a command is run, and they come back.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use clap::Args;
 
-use sdtd_host::lock::ClusterLock;
 use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{EventKind, Problem, RunSummary};
+use sdtd_model::event::{Problem, RunSummary};
 use sdtd_model::id::HostName;
-use sdtd_plan::plan_text::warning_text;
-use sdtd_run::session::{MaintenanceTask, OutagePolicy, command_line};
+use sdtd_run::apply::{MaintenanceOutcome, MaintenanceTask, maintain, shell_line};
 
 use crate::report;
 
 use super::GlobalArgs;
-use super::deploy::ask_to_continue;
+use super::change::UNCHANGED;
+use super::error::{CommandError, CommandResult};
 use super::history::TimingsArg;
 use super::inventory_arg::InventoryOption;
+use super::operator::CommandOperator;
 use super::roll_args::AcceptOutageArg;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 
@@ -70,7 +69,7 @@ pub struct MaintainArgs {
 pub(crate) async fn run_maintain_command(
     global: &GlobalArgs,
     args: &MaintainArgs,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let mut names = args.hosts.clone();
     let inventory = args.inventory.take_from(&mut names);
     if names.is_empty() != args.all {
@@ -79,22 +78,57 @@ pub(crate) async fn run_maintain_command(
             FailureKind::Usage,
             ErrorCode::InvalidArgument,
             cause,
-        ));
+        )
+        .into());
     }
     let opened = setup::open_inventory(global, &inventory)?;
     let cluster = &opened.loaded.cluster;
     let hosts = selected_hosts(cluster, &names)?;
-    let how = MaintenanceTask {
-        command: command_line(&args.command),
+    let task = MaintenanceTask {
+        hosts,
+        accepts_outage: args.accept.accept_unavailable,
+        command: shell_line(&args.command),
         within: Duration::from_secs(args.within.max(1)),
         back_within: Duration::from_secs(args.back_within.max(1)),
     };
-    refuse_local_reboot(cluster, &hosts, &how.command)?;
+    refuse_local_reboot(cluster, &task.hosts, &task.command)?;
+
     let run = setup::begin_run(global, opened, "maintain", UnreachablePolicy::Fatal).await?;
+    let mut operator = CommandOperator {
+        global,
+        run: &run,
+        edit: None,
+        remembers_inventory: false,
+    };
+    let outcome = maintain(&run.session, &task, &mut operator).await;
+
     let log = run.log_file();
-    let policy = args.accept.outage_policy(global);
-    let done = maintain_hosts(global, run, &hosts, &how, policy).await;
-    args.timings.show_after_run(global, &log, done)
+    let result = report_maintenance(run, &task, outcome).await;
+    args.timings.show_after_run(global, &log, result)
+}
+
+async fn report_maintenance(
+    run: CommandRun,
+    task: &MaintenanceTask,
+    outcome: MaintenanceOutcome,
+) -> CommandResult {
+    match outcome {
+        MaintenanceOutcome::Declined => Err(run.fail(CommandError::Declined, UNCHANGED).await),
+        MaintenanceOutcome::NotBegun(failure) => Err(run.fail(failure, UNCHANGED).await),
+        MaintenanceOutcome::Incomplete(failure) => {
+            Err(run.fail(failure, "not all hosts were maintained").await)
+        }
+        MaintenanceOutcome::Done => {
+            let hosts = report::count_noun(task.hosts.len(), "host");
+            let summary = RunSummary {
+                headline: format!("{hosts} maintained, and the cluster is healthy"),
+                next: vec![format!("sdtd status {}", run.path.display())],
+                ..RunSummary::default()
+            };
+            run.finish_with_summary(summary).await;
+            Ok(())
+        }
+    }
 }
 
 /// Returns the hosts with these names, each once, or all hosts if none is named; fails for an unknown name.
@@ -151,87 +185,6 @@ fn has_reboot_program(command: &str) -> bool {
         .split(|c: char| c.is_whitespace() || ";&|<>()`'\"\\".contains(c))
         .map(|path| path.rsplit('/').next().unwrap_or_default())
         .any(|program| REBOOT_PROGRAMS.contains(&program))
-}
-
-/// Checks the maintenance for outages, shows what will happen, asks the user, and acquires the cluster's lock.
-async fn confirm_and_lock(
-    global: &GlobalArgs,
-    run: &mut CommandRun,
-    hosts: &[HostName],
-    task: &MaintenanceTask,
-    policy: OutagePolicy,
-) -> Result<ClusterLock, CommandFailure> {
-    let warnings = run.session.assess_maintenance(hosts, policy).await?;
-    run.events.emit(EventKind::Planned {
-        text: describe_maintenance(hosts, &task.command, &warnings),
-        steps: hosts.len(),
-        unchanged: 0,
-    });
-    ask_to_continue(global, run).await?;
-    run.acquire_lock(global).await
-}
-
-/// Asks the user; under the lock, host by host, stops the instances, runs the command and starts them; ends the run.
-async fn maintain_hosts(
-    global: &GlobalArgs,
-    mut run: CommandRun,
-    hosts: &[HostName],
-    task: &MaintenanceTask,
-    policy: OutagePolicy,
-) -> Result<(), CommandFailure> {
-    let lock = match confirm_and_lock(global, &mut run, hosts, task, policy).await {
-        Ok(lock) => lock,
-        Err(failure) => {
-            return Err(run
-                .end_with_failure(Some(failure), "nothing was changed")
-                .await);
-        }
-    };
-    let done = run.session.maintain_hosts(hosts, task, policy).await;
-    let lost = lock.loss_reason();
-    lock.release().await;
-    match done {
-        Err(mut failure) => {
-            failure.problems.extend(lost);
-            Err(run
-                .end_with_failure(Some(failure), "not all hosts were maintained")
-                .await)
-        }
-        Ok(()) => {
-            let summary = RunSummary {
-                headline: format!(
-                    "{} maintained, and the cluster is healthy",
-                    report::count_noun(hosts.len(), "host")
-                ),
-                next: vec![format!("sdtd status {}", run.path.display())],
-                ..RunSummary::default()
-            };
-            run.finish_with_summary(summary).await;
-            Ok(())
-        }
-    }
-}
-
-/// Returns the text that tells the user what will be done on which hosts, preceded by warnings.
-fn describe_maintenance(hosts: &[HostName], command: &str, warnings: &[Problem]) -> String {
-    let mut text: String = warnings.iter().map(warning_text).collect();
-    let names: Vec<&str> = hosts.iter().map(HostName::as_str).collect();
-    let _ = writeln!(text, "on {}:", names.join(", "));
-    let _ = writeln!(text, "  start the instances that do not run");
-    let _ = writeln!(
-        text,
-        "then on each of these hosts, one at a time (leaders last):"
-    );
-    let _ = writeln!(
-        text,
-        "  check that the cluster is healthy; stop the host's instances"
-    );
-    let _ = writeln!(text, "  {command}");
-    let _ = writeln!(
-        text,
-        "  wait for the host; start its instances; wait until the cluster is healthy"
-    );
-    text
 }
 
 #[cfg(test)]

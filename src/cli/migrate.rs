@@ -9,11 +9,13 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
-use sdtd_run::session::RequestedAction;
+use sdtd_run::prepare::RequestedAction;
 
-use super::deploy::{RequestedChange, apply_request, confirm_by_name};
+use super::change::{RequestedChange, apply_request};
+use super::error::CommandResult;
 use super::history::TimingsArg;
 use super::inventory_edit::{self, InventoryEdit};
+use super::operator::confirm_by_name;
 use super::roll_args::RollArgs;
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
@@ -49,10 +51,7 @@ struct AvailableMigration {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub(crate) async fn run_migrate_command(
-    global: &GlobalArgs,
-    args: &MigrateArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_migrate_command(global: &GlobalArgs, args: &MigrateArgs) -> CommandResult {
     let (opened, edit, found) = open_with_migration(global, args)?;
     if !opened.loaded.cluster.services.contains_key(&found.service) {
         let cause = format!("the cluster has no service `{}`", found.service);
@@ -60,7 +59,8 @@ pub(crate) async fn run_migrate_command(
             FailureKind::Usage,
             ErrorCode::UnknownInstance,
             cause,
-        ));
+        )
+        .into());
     }
     let run = setup::begin_run(global, opened, "migrate", UnreachablePolicy::Fatal).await?;
     if args.finalize {
@@ -69,12 +69,8 @@ pub(crate) async fn run_migrate_command(
             "After this the cluster can't return from `{}` to `{}`.",
             way.to, way.from
         );
-        let no_terminal_error =
-            "finalizing needs your confirmation, and there is no terminal to ask on";
-        if let Err(failure) = confirm_by_name(global, &run, no_terminal_error, &what).await {
-            return Err(run
-                .end_with_failure(Some(failure), "nothing was changed")
-                .await);
+        if let Err(failure) = confirm_by_name(global, &run, "finalizing", &what).await {
+            return Err(run.fail(failure, "nothing was changed").await);
         }
     }
     let action = match args.finalize {

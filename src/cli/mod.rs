@@ -4,6 +4,7 @@ mod backup;
 mod backup_schedule;
 mod bench;
 mod bundle;
+mod change;
 mod check;
 mod consume;
 mod dashboard;
@@ -16,6 +17,7 @@ mod drill_event;
 mod drill_setup;
 mod drills;
 mod elect;
+mod error;
 mod exec;
 mod explain;
 mod groups;
@@ -31,6 +33,7 @@ mod live_cluster;
 mod lock_requirements;
 mod maintain;
 mod migrate;
+mod operator;
 mod plan;
 mod produce;
 mod questions;
@@ -58,8 +61,7 @@ mod unlock;
 mod upgrade;
 mod user_folders;
 mod users;
-mod verification_state;
-pub mod verify;
+mod verify;
 mod watch;
 
 use std::path::PathBuf;
@@ -69,10 +71,13 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
+use sdtd_plan::plan_text::PlanDetail;
 use sdtd_run::exec::RelayPolicy;
 use sdtd_traffic::message_text::MessageFormat;
 
+use crate::exit_code::exit_code;
 use crate::report::{Verbosity, standard_output};
+use error::{CommandError, CommandResult};
 pub use inventory_arg::InventoryArg;
 
 /// Turns a handful of Linux hosts into a correct, highly available data cluster, over SSH.
@@ -154,7 +159,7 @@ pub struct GlobalArgs {
     #[arg(long, global = true, hide_short_help = true, alias = "ask-become-pass")]
     ask_sudo_password: bool,
     #[arg(skip)]
-    sudo_keyring: sdtd_run::session::sudo::SudoKeyring,
+    sudo_keyring: sdtd_run::fleet::sudo::SudoKeyring,
 }
 
 impl GlobalArgs {
@@ -191,6 +196,15 @@ impl GlobalArgs {
         } else {
             MessageFormat::Text
         })
+    }
+
+    /// Returns how much of a plan is printed.
+    fn plan_detail(&self) -> PlanDetail {
+        if self.verbose {
+            PlanDetail::Full
+        } else {
+            PlanDetail::Usual
+        }
     }
 
     /// Returns how much of the run is printed.
@@ -372,7 +386,7 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => {
             let code = if error.use_stderr() {
-                FailureKind::Usage.exit_code()
+                exit_code(FailureKind::Usage)
             } else {
                 0
             };
@@ -387,23 +401,18 @@ pub fn main() -> ExitCode {
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => {
-            return report_failure(
-                &cli.global,
-                &CommandFailure::from_cause(
-                    FailureKind::Failed,
-                    ErrorCode::InternalError,
-                    error.to_string(),
-                ),
-            );
+            let failure =
+                CommandFailure::from_error(FailureKind::Failed, ErrorCode::InternalError, error);
+            return report_error(&cli.global, &failure.into());
         }
     };
     let code = match runtime.block_on(run_command(&cli)) {
         Ok(()) => ExitCode::SUCCESS,
         // The standard output of `consume` holds nothing but messages.
         Err(failure) if matches!(cli.command, Command::Consume(_)) => {
-            report_failure(&cli.global.without_screen(), &failure)
+            report_error(&cli.global.without_screen(), &failure)
         }
-        Err(failure) => report_failure(&cli.global, &failure),
+        Err(failure) => report_error(&cli.global, &failure),
     };
     runtime.shutdown_background();
     code
@@ -436,65 +445,65 @@ fn renamed_options(arguments: impl Iterator<Item = String>) -> Vec<String> {
 }
 
 /// Runs the command that was given on the command line.
-async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
+async fn run_command(cli: &Cli) -> CommandResult {
     let global = &cli.global;
     match &cli.command {
-        Command::Init(args) => init::run_init_command(global, args),
-        Command::Check(args) => check::run_check_command(global, args).await,
-        Command::Plan(args) => plan::run_plan_command(global, args).await,
-        Command::Diagram(args) => diagram::run_diagram_command(global, args),
-        Command::Deploy(args) => deploy::run_deploy_command(global, args).await,
-        Command::Status(args) => status::run_status_command(global, args).await,
-        Command::Verify(args) => verify::run_verify_command(global, args).await,
-        Command::Topics(args) => topics::run_topics_command(global, args).await,
-        Command::Produce(args) => produce::run_produce_command(global, args).await,
-        Command::Consume(args) => consume::run_consume_command(global, args).await,
-        Command::Groups(command) => groups::run_groups_command(global, command).await,
-        Command::Jobs(command) => jobs::run_jobs_command(global, command).await,
-        Command::Top(args) => top::run_top_command(global, args).await,
-        Command::Dashboard(args) => dashboard::run_dashboard_command(global, args).await,
-        Command::ServeDashboard(args) => serve_dashboard::run_serve_dashboard_command(args).await,
-        Command::Watch(args) => watch::run_watch_command(global, args).await,
-        Command::Bench(args) => bench::run_bench_command(global, args).await,
-        Command::BenchWorker => bench::run_worker().await,
-        Command::Start(args) => start_stop::run_start(global, args).await,
-        Command::Stop(args) => start_stop::run_stop(global, args).await,
-        Command::Restart(args) => start_stop::run_restart(global, args).await,
-        Command::Scale(args) => scale::run_scale_command(global, args).await,
-        Command::Rebalance(args) => scale::run_rebalance(global, args).await,
-        Command::Maintain(args) => maintain::run_maintain_command(global, args).await,
-        Command::Replace(args) => replace::run_replace_command(global, args).await,
-        Command::Upgrade(args) => upgrade::run_upgrade_command(global, args).await,
-        Command::Migrate(args) => migrate::run_migrate_command(global, args).await,
-        Command::Rollback(args) => rollback::run_rollback_command(global, args).await,
-        Command::Backup(args) => backup::run_backup_command(global, args).await,
-        Command::Restore(args) => restore::run_restore_command(global, args).await,
-        Command::Destroy(args) => destroy::run_destroy_command(global, args).await,
-        Command::Logs(args) => exec::run_logs(global, args).await,
-        Command::Exec(args) => exec::run_exec_command(global, args).await,
-        Command::History(args) => history::run_history_command(global, args),
-        Command::Support(args) => support::run_support_command(global, args).await,
-        Command::Bundle(args) => bundle::run_bundle_command(global, args).await,
+        Command::Init(args) => init::run_init_command(global, args)?,
+        Command::Check(args) => check::run_check_command(global, args).await?,
+        Command::Plan(args) => plan::run_plan_command(global, args).await?,
+        Command::Diagram(args) => diagram::run_diagram_command(global, args)?,
+        Command::Deploy(args) => deploy::run_deploy_command(global, args).await?,
+        Command::Status(args) => status::run_status_command(global, args).await?,
+        Command::Verify(args) => verify::run_verify_command(global, args).await?,
+        Command::Topics(args) => topics::run_topics_command(global, args).await?,
+        Command::Produce(args) => produce::run_produce_command(global, args).await?,
+        Command::Consume(args) => consume::run_consume_command(global, args).await?,
+        Command::Groups(command) => groups::run_groups_command(global, command).await?,
+        Command::Jobs(command) => jobs::run_jobs_command(global, command).await?,
+        Command::Top(args) => top::run_top_command(global, args).await?,
+        Command::Dashboard(args) => dashboard::run_dashboard_command(global, args).await?,
+        Command::ServeDashboard(args) => serve_dashboard::run_serve_dashboard_command(args).await?,
+        Command::Watch(args) => watch::run_watch_command(global, args).await?,
+        Command::Bench(args) => bench::run_bench_command(global, args).await?,
+        Command::BenchWorker => bench::run_worker().await?,
+        Command::Start(args) => start_stop::run_start(global, args).await?,
+        Command::Stop(args) => start_stop::run_stop(global, args).await?,
+        Command::Restart(args) => start_stop::run_restart(global, args).await?,
+        Command::Scale(args) => scale::run_scale_command(global, args).await?,
+        Command::Rebalance(args) => scale::run_rebalance(global, args).await?,
+        Command::Maintain(args) => maintain::run_maintain_command(global, args).await?,
+        Command::Replace(args) => replace::run_replace_command(global, args).await?,
+        Command::Upgrade(args) => upgrade::run_upgrade_command(global, args).await?,
+        Command::Migrate(args) => migrate::run_migrate_command(global, args).await?,
+        Command::Rollback(args) => rollback::run_rollback_command(global, args).await?,
+        Command::Backup(args) => backup::run_backup_command(global, args).await?,
+        Command::Restore(args) => restore::run_restore_command(global, args).await?,
+        Command::Destroy(args) => destroy::run_destroy_command(global, args).await?,
+        Command::Logs(args) => exec::run_logs(global, args).await?,
+        Command::Exec(args) => exec::run_exec_command(global, args).await?,
+        Command::History(args) => history::run_history_command(global, args)?,
+        Command::Support(args) => support::run_support_command(global, args).await?,
+        Command::Bundle(args) => bundle::run_bundle_command(global, args).await?,
         Command::LockRequirements(args) => {
-            lock_requirements::run_lock_requirements_command(global, args).await
+            lock_requirements::run_lock_requirements_command(global, args).await?;
         }
-        Command::Drill(args) => drill::run_drill_command(global, args).await,
-        Command::Unlock(args) => unlock::run_unlock_command(global, args).await,
-        Command::Disconnect(args) => disconnect::run_disconnect_command(global, args).await,
-        Command::Security(command) => security::run_security_command(global, command).await,
-        Command::Users(command) => users::run_users_command(global, command).await,
-        Command::Secret(args) => secret::run_secret_command(global, args).await,
-        Command::Service(command) => service::run_service_command(global, command),
-        Command::Explain(args) => explain::run_explain_command(global, args),
+        Command::Drill(args) => drill::run_drill_command(global, args).await?,
+        Command::Unlock(args) => unlock::run_unlock_command(global, args).await?,
+        Command::Disconnect(args) => disconnect::run_disconnect_command(global, args).await?,
+        Command::Security(command) => security::run_security_command(global, command).await?,
+        Command::Users(command) => users::run_users_command(global, command).await?,
+        Command::Secret(args) => secret::run_secret_command(global, args).await?,
+        Command::Service(command) => service::run_service_command(global, command)?,
+        Command::Explain(args) => explain::run_explain_command(global, args)?,
         Command::Completions { shell } => {
             let mut text = Vec::new();
             clap_complete::generate(*shell, &mut Cli::command(), "sdtd", &mut text);
-            print_text(&String::from_utf8_lossy(&text))
+            print_text(&String::from_utf8_lossy(&text))?;
         }
         Command::Schema => {
             let catalog = setup::load_catalog(global)?;
             let schema = sdtd_inventory::inventory_schema(&catalog);
-            print_text(&serde_json::to_string_pretty(&schema).unwrap_or_default())
+            print_text(&serde_json::to_string_pretty(&schema).unwrap_or_default())?;
         }
         Command::Reference { which } => {
             let catalog = setup::load_catalog(global)?;
@@ -506,9 +515,10 @@ async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
                 "errors" => crate::report::error_reference(),
                 "drills" => sdtd_drill::drill_spec::drill_reference(),
                 _ => sdtd_inventory::inventory_reference(&catalog),
-            })
+            })?;
         }
     }
+    Ok(())
 }
 
 /// Prints a text to the standard output, with a single line break at its end.
@@ -519,14 +529,14 @@ fn print_text(text: &str) -> Result<(), CommandFailure> {
 
 /// Converts an error while writing output into a command's failure.
 fn output_error(error: std::io::Error) -> CommandFailure {
-    let cause = error.to_string();
-    CommandFailure::from_cause(FailureKind::Failed, ErrorCode::OutputFailed, cause)
+    CommandFailure::from_error(FailureKind::Failed, ErrorCode::OutputFailed, error)
 }
 
-/// Prints a command's error and returns its exit code. An error without problems was printed before.
-fn report_failure(global: &GlobalArgs, failure: &CommandFailure) -> ExitCode {
-    if !failure.problems.is_empty() {
+/// Prints a command's error, unless the user has seen it, and returns its exit code.
+fn report_error(global: &GlobalArgs, error: &CommandError) -> ExitCode {
+    if let CommandError::Failed(failure) = error {
+        tracing::debug!(?failure, "the command has failed");
         crate::report::print_failure(failure, global.json);
     }
-    ExitCode::from(failure.kind.exit_code())
+    ExitCode::from(exit_code(error.kind()))
 }

@@ -19,13 +19,14 @@ use sdtd_plan::plan_of_facts;
 use sdtd_plan::plan_text::{PlanDetail, mask_plan, memory_text, plan_text};
 use sdtd_plan::planner::assumed_facts;
 use sdtd_plan_model::{Plan, Step};
-use sdtd_run::session::{
+use sdtd_run::prepare::{
     DeployOptions, OutagePolicy, PackagePolicy, PreparedPlan, Request, RequestedAction,
-    plan_failure,
+    check_outage, plan_failure, prepare_plan,
 };
 
 use crate::report::{SecretMask, standard_output};
 
+use super::error::{CommandError, CommandResult};
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
@@ -129,10 +130,7 @@ fn mask_all_secrets(plan: &Plan) -> Plan {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run_plan_command(
-    global: &GlobalArgs,
-    args: &PlanArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     if args.offline {
         let mut plan = plan_offline(&opened)?;
@@ -141,7 +139,7 @@ pub(crate) async fn run_plan_command(
             .extend(warnings.to_problems(FindingSeverity::Warning));
         return print_plan(global, args, &plan);
     }
-    let mut run = setup::begin_run(global, opened, "plan", UnreachablePolicy::OutOfReach).await?;
+    let run = setup::begin_run(global, opened, "plan", UnreachablePolicy::OutOfReach).await?;
     let request = Request::from(RequestedAction::Deploy(DeployOptions {
         instances_to_reinitialize: args.reinitialize.iter().cloned().collect(),
         data_to_delete: args.delete_data.iter().cloned().collect(),
@@ -151,23 +149,24 @@ pub(crate) async fn run_plan_command(
         Some(_) => PackagePolicy::Fetch,
         None => PackagePolicy::OnlyName,
     };
-    let planned = match run.session.prepare_plan(&request, package_policy).await {
+    let planned = match prepare_plan(&run.session, &request, package_policy).await {
         Ok(planned) => planned,
         Err(failure) => {
-            return Err(run
-                .end_with_failure(Some(failure), "no plan could be made")
-                .await);
+            return Err(run.fail(failure, "no plan could be made").await);
         }
     };
     // Outage warnings are only valid now, so they are shown but not saved.
-    let notes = run
-        .session
-        .check_outage(&planned.plan, &planned.facts, OutagePolicy::Warn)
-        .await;
+    let notes = check_outage(
+        &planned.continue_session(&run.session),
+        &planned.plan,
+        &planned.observed,
+        OutagePolicy::Warn,
+    )
+    .await;
     let notes = notes.unwrap_or_else(|failure| failure.problems);
     // A saved plan names the authority, which must therefore stay the same.
     let saved_secrets = if args.out.is_some() {
-        run.save_secrets()
+        run.save_secrets(&planned.secrets)
     } else {
         Ok(())
     };
@@ -176,40 +175,35 @@ pub(crate) async fn run_plan_command(
     let PreparedPlan {
         mut plan,
         files,
-        missing,
+        observed,
         ..
     } = planned;
     if let Some(path) = &args.out {
         save_plan(path, &SavedPlan::without_secrets(&plan, files))?;
     }
     plan.warnings.extend(notes);
-    if missing.is_empty() {
+    if observed.missing.is_empty() {
         return print_plan(global, args, &plan);
     }
     // The exit code for unreachable hosts takes precedence over the one for pending changes.
     let printed = print_plan(global, args, &plan);
-    printed.or_else(|failure| match failure.kind {
+    printed.or_else(|failure| match failure.kind() {
         FailureKind::Pending => Ok(()),
         _ => Err(failure),
     })?;
-    Err(CommandFailure {
-        kind: FailureKind::Unreachable,
-        problems: host_problems(&missing),
-    })
+    Err(
+        CommandFailure::of_problems(FailureKind::Unreachable, host_problems(&observed.missing))
+            .into(),
+    )
 }
 
 /// Prints, as text or JSON, a plan. With `--check`, it returns an error if the plan is not empty.
-fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> Result<(), CommandFailure> {
+fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> CommandResult {
     let mut out = standard_output();
-    let detail = if global.verbose {
-        PlanDetail::Full
-    } else {
-        PlanDetail::Usual
-    };
     let printed = if global.json {
         out.write_json(&mask_plan(plan))
     } else {
-        let mut text = plan_text(plan, detail);
+        let mut text = plan_text(plan, global.plan_detail());
         // An empty plan has no overview, and `plan` is where people look up the use of memory.
         if plan.is_empty() {
             text = format!("{text}\n{}", memory_text(plan));
@@ -218,10 +212,7 @@ fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> Result<(), C
     };
     printed.map_err(output_error)?;
     if args.check && !plan.is_empty() {
-        return Err(CommandFailure {
-            kind: FailureKind::Pending,
-            problems: Vec::new(),
-        });
+        return Err(CommandError::Reported(FailureKind::Pending));
     }
     Ok(())
 }

@@ -24,6 +24,7 @@ use sdtd_traffic::samples::SampleKind;
 
 use crate::report::{StatusLine, count_noun, print_note, standard_output};
 
+use super::error::CommandResult;
 use super::inventory_arg::InventoryOption;
 use super::live_cluster::{MessageService, with_services};
 use super::questions::usage_error;
@@ -144,10 +145,7 @@ impl ProduceArgs {
 ///
 /// # Errors
 /// When the topic does not exist, a line is malformed, or messages are not acknowledged.
-pub(crate) async fn run_produce_command(
-    global: &GlobalArgs,
-    args: &ProduceArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_produce_command(global: &GlobalArgs, args: &ProduceArgs) -> CommandResult {
     let (name, inventory) = (&args.topic, args.inventory.clone().into());
     if let Some(file) = args
         .messages
@@ -157,17 +155,18 @@ pub(crate) async fn run_produce_command(
         return Err(usage_error(
             format!("`{file}` is a file, not a message"),
             "send its lines with `--file`, or name an inventory with `-i`",
-        ));
+        )
+        .into());
     }
     let sources = args.open_sources()?;
-    with_services(global, &inventory, "produce", async |run, facts| {
-        let mut service = MessageService::find(run, facts)?;
+    with_services(global, &inventory, "produce", async |run, observed| {
+        let mut service = MessageService::find(run, observed)?;
         let topic = service.find_topic(name, args.partition.as_slice()).await?;
         if let Some(login) = &args.user {
             service.use_login(login, name).await?;
         }
         if topic.internal {
-            return Err(usage_error(format!("`{name}` is an internal topic"), "`sdtd topics list` shows those that you can write to"));
+            return Err(usage_error(format!("`{name}` is an internal topic"), "`sdtd topics list` shows those that you can write to").into());
         }
         let is_typed = args.sample.is_none() && args.file.is_empty() && args.messages.is_empty() && std::io::stdin().is_terminal();
         if is_typed {
@@ -203,13 +202,13 @@ pub(crate) async fn run_produce_command(
         if !run.session.stop.is_requested() {
             reading.await.context("the input failed")?.map_err(|problem| problem.with_log(vec![format!("{sent} sent before it, none after it")]))?;
         } else if !args.is_endless() && !is_typed {
-            return Err(CommandFailure::new(FailureKind::Interrupted, Problem::new(ErrorCode::Interrupted, format!("interrupted after the first {sent}"))));
+            return Err(CommandFailure::new(FailureKind::Interrupted, Problem::new(ErrorCode::Interrupted, format!("interrupted after the first {sent}"))).into());
         }
         if global.json {
             let summary = serde_json::json!({ "v": sdtd_model::event::SCHEMA, "topic": name, "messages": count, "bytes": bytes });
-            return standard_output().write_json_line(&summary).map_err(output_error);
+            return Ok(standard_output().write_json_line(&summary).map_err(output_error)?);
         }
-        print_text(&format!("Sent {sent} ({}) to {name}.", format_size(bytes as f64)))
+        Ok(print_text(&format!("Sent {sent} ({}) to {name}.", format_size(bytes as f64)))?)
     }).await
 }
 

@@ -8,9 +8,10 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
-use sdtd_run::session::RequestedAction;
+use sdtd_run::prepare::RequestedAction;
 
-use super::deploy::{RequestedChange, apply_request};
+use super::change::{RequestedChange, apply_request};
+use super::error::CommandResult;
 use super::history::TimingsArg;
 use super::inventory_edit::{self, InventoryEdit};
 use super::roll_args::AcceptOutageArg;
@@ -41,18 +42,11 @@ pub struct ReplaceArgs {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub(crate) async fn run_replace_command(
-    global: &GlobalArgs,
-    args: &ReplaceArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_replace_command(global: &GlobalArgs, args: &ReplaceArgs) -> CommandResult {
     let (mut name, mut inventory) = (args.host.clone(), args.inventory.clone());
     inventory.separate_from_subject("host", &mut name)?;
     let host = name.parse::<HostName>().map_err(|error| {
-        CommandFailure::from_cause(
-            FailureKind::Usage,
-            ErrorCode::InvalidArgument,
-            error.to_string(),
-        )
+        CommandFailure::from_error(FailureKind::Usage, ErrorCode::InvalidArgument, error)
     })?;
     let (opened, edit) = match &args.with {
         None => (setup::open_inventory(global, &inventory)?, None),

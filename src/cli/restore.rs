@@ -6,21 +6,22 @@ use sdtd_backup::{
     BackupFolder, BackupLocation, PreparedRestore, RestoreOptions, RestoreReport, StoreClients,
     StoreState, describe_counts,
 };
-use sdtd_host::lock::ClusterLock;
 use sdtd_model::StopSignal;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::{EventKind, RunSummary};
 use sdtd_model::id::ServiceName;
 use sdtd_plan::unfinished_restores::{UnfinishedRestores, find_unfinished_restores};
 use sdtd_plan_model::job_model::JobStart;
+use sdtd_run::Observed;
+use sdtd_run::observe::observe_all;
 use sdtd_traffic::quantities::format_local_time;
 
-use super::deploy::{ask_to_continue, confirm_by_name};
+use super::change::UNCHANGED;
+use super::error::{CommandError, CommandResult};
 use super::live_cluster::create_store_prober;
+use super::operator::{ask_to_continue, confirm_by_name};
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
-
-const UNCHANGED: &str = "nothing was changed";
 
 /// Arguments of `sdtd restore`: the inventory, the backup, the stores, and whether to replace data and start clients.
 #[derive(Debug, Args)]
@@ -55,58 +56,58 @@ struct ConfirmedRestore {
 /// # Errors
 /// When the backup is damaged or refused, stores have data and `--replace` is missing, a store
 /// fails, or its data differ from the backup afterwards.
-pub(crate) async fn run_restore_command(
-    global: &GlobalArgs,
-    args: &RestoreArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_restore_command(global: &GlobalArgs, args: &RestoreArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
-    let mut run = setup::begin_run(global, opened, "restore", UnreachablePolicy::Fatal).await?;
-    let (confirmed, lock) = match Box::pin(confirm_and_lock(global, args, &mut run)).await {
+    let run = setup::begin_run(global, opened, "restore", UnreachablePolicy::Fatal).await?;
+    let (observed, confirmed) = match Box::pin(confirm_restore(global, args, &run)).await {
         Ok(confirmed) => confirmed,
-        Err(failure) => return Err(run.end_with_failure(Some(failure), UNCHANGED).await),
+        Err(error) => return Err(run.fail(error, UNCHANGED).await),
     };
 
-    let (mut result, mut summary) = Box::pin(apply_restore(args, &run, confirmed)).await;
-    if let Some(problem) = lock.loss_reason() {
-        run.events.emit_warning(problem);
+    let locked = run.with_lock(&observed, async |lock| {
+        let restored = Box::pin(apply_restore(args, &run, confirmed)).await;
+        if let Some(problem) = lock.loss_reason() {
+            run.events.emit_warning(problem);
+        }
+        restored
+    });
+    match locked.await {
+        Err(failure) => Err(run.fail(failure, UNCHANGED).await),
+        Ok((Err(failure), summary)) => Err(run.fail_with_summary(failure, summary).await),
+        Ok((Ok(()), summary)) => {
+            run.finish_with_summary(summary).await;
+            Ok(())
+        }
     }
-    lock.release().await;
-
-    if let Err(failure) = &mut result {
-        summary.exit = failure.kind.exit_code();
-        summary.problems = std::mem::take(&mut failure.problems);
-    }
-    run.finish_with_summary(summary).await;
-    result
 }
 
-/// Prepares a restore, shows it, asks the user, and locks the cluster.
-async fn confirm_and_lock(
+/// Prepares a restore, shows it, and asks the user.
+async fn confirm_restore(
     global: &GlobalArgs,
     args: &RestoreArgs,
-    run: &mut CommandRun,
-) -> Result<(ConfirmedRestore, ClusterLock), CommandFailure> {
-    let facts = run.session.fetch_all_facts().await?;
-    let unfinished = find_unfinished_restores(run.session.plan_input(&facts));
+    run: &CommandRun,
+) -> Result<(Observed, ConfirmedRestore), CommandError> {
+    let observed = observe_all(&run.session).await?;
+    let unfinished = find_unfinished_restores(run.session.plan_input(&observed));
     for (store, restore) in &unfinished {
         run.events.emit_warning(restore.to_note(store));
     }
     let source = BackupFolder::open(&run.session, &args.from)?;
-    let prober = create_store_prober(run, &facts);
+    let prober = create_store_prober(run, &observed);
     let only = args.only.iter().cloned().collect();
     let restore = PreparedRestore::prepare(&run.session, prober, &source, &only).await?;
 
     run.events.emit_phase("plan");
     let present = restore.find_present_data().await?;
     if !present.is_empty() && !args.replace {
-        return Err(PreparedRestore::refuse_present_data(present));
+        return Err(PreparedRestore::refuse_present_data(present).into());
     }
     let present: Vec<String> = present
         .iter()
         .map(|(name, counts)| format!("{name} has {}", describe_counts(counts)))
         .collect();
     let expiring = restore.warn_of_changes().await?;
-    let clients = StoreClients::find(&run.session, &facts, &restore.manifest).await?;
+    let clients = StoreClients::find(&run.session, &observed, &restore.manifest).await?;
     run.events.emit(EventKind::Planned {
         text: describe_restore(args, &restore, &clients, &present),
         steps: restore.manifest.stores.len(),
@@ -116,10 +117,8 @@ async fn confirm_and_lock(
     if present.is_empty() {
         ask_to_continue(global, run).await?;
     } else {
-        let no_terminal_error =
-            "replacing data needs your confirmation, and there is no terminal to ask on";
         let consequence = "The backup will replace data that the cluster has now.";
-        confirm_by_name(global, run, no_terminal_error, consequence).await?;
+        confirm_by_name(global, run, "replacing data", consequence).await?;
     }
     let confirmed = ConfirmedRestore {
         restore,
@@ -127,7 +126,7 @@ async fn confirm_and_lock(
         unfinished,
         expiring,
     };
-    Ok((confirmed, run.acquire_lock(global).await?))
+    Ok((observed, confirmed))
 }
 
 /// Returns the text that the user confirms: the backup, the data that are there now, and the steps.

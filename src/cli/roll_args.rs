@@ -3,18 +3,14 @@
 use clap::Args;
 
 use sdtd_plan::roll_options::RollOptions;
-use sdtd_run::session::{OutagePolicy, Request, RequestedAction};
-
-use crate::report;
-
-use super::GlobalArgs;
+use sdtd_run::prepare::{Request, RequestedAction};
 
 /// The option `--accept-unavailable`, by which the user accepts that some data are unavailable for a while.
 #[derive(Debug, Default, Args)]
 pub struct AcceptOutageArg {
     /// Restart members even if some of their data have no other replica and are unavailable meanwhile.
     #[arg(long)]
-    accept_unavailable: bool,
+    pub accept_unavailable: bool,
 }
 
 impl AcceptOutageArg {
@@ -23,15 +19,6 @@ impl AcceptOutageArg {
         Request {
             accepts_outage: self.accept_unavailable,
             ..action.into()
-        }
-    }
-
-    /// Returns the policy for restarts that make data unavailable: warn if the user accepts or is asked, else refuse.
-    pub fn outage_policy(&self, global: &GlobalArgs) -> OutagePolicy {
-        let is_asked = !global.yes && report::can_ask();
-        match self.accept_unavailable || is_asked {
-            true => OutagePolicy::Warn,
-            false => OutagePolicy::Refuse,
         }
     }
 }

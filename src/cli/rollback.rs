@@ -2,10 +2,10 @@
 
 use clap::Args;
 
-use sdtd_model::error::CommandFailure;
-use sdtd_run::session::RequestedAction;
+use sdtd_run::prepare::RequestedAction;
 
-use super::deploy::apply_request;
+use super::change::apply_request;
+use super::error::CommandResult;
 use super::history::TimingsArg;
 use super::roll_args::RollArgs;
 use super::setup::{self, UnreachablePolicy};
@@ -29,7 +29,7 @@ pub struct RollbackArgs {
 pub(crate) async fn run_rollback_command(
     global: &GlobalArgs,
     args: &RollbackArgs,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "rollback", UnreachablePolicy::Fatal).await?;
     let request = args.roll.request(RequestedAction::Rollback);

@@ -12,9 +12,10 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
-use sdtd_run::session::{DataMoveOptions, Request, RequestedAction};
+use sdtd_run::prepare::{DataMoveOptions, Request, RequestedAction};
 
-use super::deploy::{RequestedChange, apply_request};
+use super::change::{RequestedChange, apply_request};
+use super::error::CommandResult;
 use super::history::TimingsArg;
 use super::inventory_edit;
 use super::roll_args::{AcceptOutageArg, RollArgs};
@@ -218,16 +219,14 @@ fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub(crate) async fn run_scale_command(
-    global: &GlobalArgs,
-    args: &ScaleArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_scale_command(global: &GlobalArgs, args: &ScaleArgs) -> CommandResult {
     let counts = requested_counts(args)?;
     if !args.on.is_empty() {
         let [(what, n)] = &counts[..] else {
             return Err(usage_error(
                 "--on works with one role only: give the number for one role".to_owned(),
-            ));
+            )
+            .into());
         };
         return scale_onto_hosts(global, args, what, *n).await;
     }
@@ -245,32 +244,35 @@ async fn scale_onto_hosts(
     args: &ScaleArgs,
     role: &str,
     count: u16,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let Some((service, key)) = find_count_key(&opened.catalog, role) else {
-        return Err(unknown_role_error(role));
+        return Err(unknown_role_error(role).into());
     };
     let named = host_selection::parse_hosts(&opened.loaded.cluster, &args.on)?;
     let mut run = setup::begin_run(global, opened, "scale", UnreachablePolicy::Fatal).await?;
-    let found =
-        match host_selection::hosts_after_scaling(&mut run.session, &service, &key, count, &named)
-            .await
-        {
-            Ok(list) => inventory_edit::open_with_edit(global, &args.inventory, |_, text| {
-                let list: Vec<&str> = list.iter().map(HostName::as_str).collect();
-                set_list(text, &["services", &service, &key], &list).map_err(edit_by_hand_error)
-            }),
-            Err(failure) => Err(failure),
-        };
+    let found = match host_selection::hosts_after_scaling(
+        &run.session,
+        &service,
+        &key,
+        count,
+        &named,
+    )
+    .await
+    {
+        Ok(list) => inventory_edit::open_with_edit(global, &args.inventory, |_, text| {
+            let list: Vec<&str> = list.iter().map(HostName::as_str).collect();
+            set_list(text, &["services", &service, &key], &list).map_err(edit_by_hand_error)
+        }),
+        Err(failure) => Err(failure),
+    };
     let (opened, edit) = match found {
         Ok(found) => found,
         Err(failure) => {
-            return Err(run
-                .end_with_failure(Some(failure), "nothing was changed")
-                .await);
+            return Err(run.fail(failure, "nothing was changed").await);
         }
     };
-    run.session.cluster = opened.loaded.cluster;
+    run.session.inventory = opened.loaded.cluster;
     let request = scale_request(args);
     let change = RequestedChange { request, edit };
     apply_request(global, run, change, &args.timings).await
@@ -294,10 +296,7 @@ fn data_move_options(moving: &ThrottleArg, replicas: &ReplicasArg) -> DataMoveOp
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run_rebalance(
-    global: &GlobalArgs,
-    args: &RebalanceArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_rebalance(global: &GlobalArgs, args: &RebalanceArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "rebalance", UnreachablePolicy::Fatal).await?;
     let action = match args.cancel {

@@ -7,9 +7,11 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_plan::secret_settings::{SecretSetting, secret_settings};
+use sdtd_run::observe::observe_reachable;
 
 use crate::report::{count_noun, standard_output};
 
+use super::error::CommandResult;
 use super::inventory_arg::InventoryOption;
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, output_error, print_text};
@@ -33,10 +35,7 @@ pub struct SecretArgs {
 ///
 /// # Errors
 /// When the cluster has no such secret, or no reachable host keeps it.
-pub(crate) async fn run_secret_command(
-    global: &GlobalArgs,
-    args: &SecretArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory.clone().into())?;
     if args.store_sudo_password {
         return store_sudo_password(global, opened).await;
@@ -44,7 +43,7 @@ pub(crate) async fn run_secret_command(
     let (cluster, catalog) = (opened.loaded.cluster.clone(), opened.catalog.clone());
     let secrets = secret_settings(&cluster, &catalog);
     let (Some(service), Some(name)) = (&args.service, &args.setting) else {
-        return print_secret_names(global, &secrets).map_err(output_error);
+        return Ok(print_secret_names(global, &secrets).map_err(output_error)?);
     };
     let Some(secret) = secrets
         .iter()
@@ -57,19 +56,20 @@ pub(crate) async fn run_secret_command(
         return Err(CommandFailure::new(
             FailureKind::Usage,
             problem.with_help("`sdtd secret` lists all secrets"),
-        ));
+        )
+        .into());
     };
-    let mut run = setup::begin_run(
+    let run = setup::begin_run(
         &global.without_screen(),
         opened,
         "secret",
         UnreachablePolicy::Ignore,
     )
     .await?;
-    let (facts, failed) = run.session.fetch_reachable_facts().await;
+    let observed = observe_reachable(&run.session).await;
     run.close().await;
-    let Some(value) = secret.stored_value(&cluster, &facts) else {
-        setup::fail_if_unreachable(&global.without_screen(), &failed)?;
+    let Some(value) = secret.stored_value(&cluster, &observed.facts) else {
+        setup::fail_if_unreachable(&global.without_screen(), &observed.missing)?;
         let problem = Problem::new(
             ErrorCode::SecretMissing,
             format!("no host has the secret `{service} {name}`"),
@@ -77,7 +77,8 @@ pub(crate) async fn run_secret_command(
         return Err(CommandFailure::new(
             FailureKind::Failed,
             problem.with_help("run `sdtd deploy` first"),
-        ));
+        )
+        .into());
     };
     let line = match global.json {
         true => {
@@ -87,21 +88,20 @@ pub(crate) async fn run_secret_command(
     };
     standard_output()
         .write_raw(&format!("{line}\n"))
-        .map_err(output_error)
+        .map_err(output_error)?;
+    Ok(())
 }
 
 /// Connects to all hosts, and saves the passwords that their sudo has accepted.
-async fn store_sudo_password(
-    global: &GlobalArgs,
-    opened: OpenedInventory,
-) -> Result<(), CommandFailure> {
+async fn store_sudo_password(global: &GlobalArgs, opened: OpenedInventory) -> CommandResult {
     let quiet = global.without_screen();
-    let mut run = setup::begin_run(&quiet, opened, "secret", UnreachablePolicy::Ignore).await?;
+    let run = setup::begin_run(&quiet, opened, "secret", UnreachablePolicy::Ignore).await?;
     // A host that was not asked may depend on the password that is stored now.
-    let saved = setup::fail_if_unreachable(&quiet, &run.session.missing).and_then(|()| {
-        let variables = &mut run.session.secrets.variables;
-        let hosts = global.sudo_keyring.store_in(variables);
-        run.save_secrets().map(|()| hosts)
+    let saved = setup::fail_if_unreachable(&quiet, run.session.fleet.missing()).and_then(|()| {
+        let mut secrets = run.session.secrets.clone();
+        let hosts = global.sudo_keyring.store_in(&mut secrets.variables);
+        run.save_secrets(&secrets)?;
+        Ok(hosts)
     });
     let place = run.secret_store.source().to_string();
     run.close().await;
@@ -109,17 +109,20 @@ async fn store_sudo_password(
 
     if global.json {
         let document = json!({ "v": SCHEMA, "stored_for": hosts });
-        return standard_output()
+        return Ok(standard_output()
             .write_json(&document)
-            .map_err(output_error);
+            .map_err(output_error)?);
     }
     if hosts.is_empty() {
-        return print_text("No host's sudo asks for a password, so none was stored.");
+        return Ok(print_text(
+            "No host's sudo asks for a password, so none was stored.",
+        )?);
     }
     let hosts = count_noun(hosts.len(), "host");
     print_text(&format!(
         "The sudo password of {hosts} is stored in {place}."
-    ))
+    ))?;
+    Ok(())
 }
 
 /// Prints, as text or JSON, the service, name and meaning of each secret, without its value.

@@ -13,11 +13,14 @@ use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::security_notes::{describe_exposures, port_exposures};
 use sdtd_plan::security_steps::recorded_security;
-use sdtd_run::session::{Facts, RequestedAction, plan_failure};
+use sdtd_run::Observed;
+use sdtd_run::observe::security::security_notes;
+use sdtd_run::prepare::{RequestedAction, plan_failure};
 
 use crate::report::standard_output;
 
-use super::deploy::{RequestedChange, apply_request};
+use super::change::{RequestedChange, apply_request};
+use super::error::CommandResult;
 use super::history::TimingsArg;
 use super::inventory_edit::open_with_edit;
 use super::live_cluster::with_reachable_hosts;
@@ -63,11 +66,11 @@ pub struct SecurityStepArgs {
 pub(crate) async fn run_security_command(
     global: &GlobalArgs,
     command: &SecurityCommand,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     match command {
         SecurityCommand::Status(inventory) => {
-            with_reachable_hosts(global, inventory, "security", async |run, facts| {
-                print_security(global, run, facts).await
+            with_reachable_hosts(global, inventory, "security", async |run, observed| {
+                Ok(print_security(global, run, observed).await?)
             })
             .await
         }
@@ -75,14 +78,15 @@ pub(crate) async fn run_security_command(
         SecurityCommand::Off(args) => change_security(global, args, Some("off")).await,
         SecurityCommand::ReplaceCa(args) => change_security(global, args, None).await,
         SecurityCommand::ExportCa(inventory) => {
-            with_reachable_hosts(global, inventory, "security", async |run, facts| {
-                let (path, mut out) = (write_ca_file(run, facts)?, standard_output());
+            with_reachable_hosts(global, inventory, "security", async |run, observed| {
+                let (path, mut out) = (write_ca_file(run, observed)?, standard_output());
                 if global.json {
                     out.write_json(&json!({ "v": SCHEMA, "ca_file": path }))
                 } else {
                     out.write_line(&path.to_string_lossy())
                 }
-                .map_err(output_error)
+                .map_err(output_error)?;
+                Ok(())
             })
             .await
         }
@@ -94,7 +98,7 @@ async fn change_security(
     global: &GlobalArgs,
     args: &SecurityStepArgs,
     switch: Option<&str>,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let (opened, edit) = open_with_edit(global, &args.inventory, |_, text| {
         let Some(switch) = switch else {
             return Ok(text.to_owned());
@@ -123,10 +127,10 @@ async fn change_security(
 async fn print_security(
     global: &GlobalArgs,
     run: &CommandRun,
-    facts: &Facts,
+    observed: &Observed,
 ) -> Result<(), CommandFailure> {
     let session = &run.session;
-    let recorded = recorded_security(&session.cluster, facts)
+    let recorded = recorded_security(&observed.cluster, &observed.facts)
         .cloned()
         .unwrap_or_default();
     let phase = recorded.common_state().phase;
@@ -137,10 +141,9 @@ async fn print_security(
             .iter()
             .map(|authority| authority.id.as_str()),
     );
-    let ports = port_exposures(session.plan_input(facts)).map_err(plan_failure)?;
-    let notes = session
-        .security_notes(&session.create_prober(session.cluster_view(facts)), facts)
-        .await;
+    let ports = port_exposures(session.plan_input(observed)).map_err(plan_failure)?;
+    let prober = session.create_prober(session.cluster_view(observed));
+    let notes = security_notes(session, observed, &prober).await;
     let mut out = standard_output();
     if global.json {
         let document = json!({
@@ -172,9 +175,13 @@ async fn print_security(
 }
 
 /// Writes the authorities' certificates to `CLUSTER.ca.pem` beside the inventory and returns its path; fails if none.
-pub(super) fn write_ca_file(run: &CommandRun, facts: &Facts) -> Result<PathBuf, CommandFailure> {
-    let cluster = &run.session.cluster;
-    let Some(record) = recorded_security(cluster, facts).filter(|record| !record.state.is_plain())
+pub(super) fn write_ca_file(
+    run: &CommandRun,
+    observed: &Observed,
+) -> Result<PathBuf, CommandFailure> {
+    let cluster = &observed.cluster;
+    let Some(record) =
+        recorded_security(cluster, &observed.facts).filter(|record| !record.state.is_plain())
     else {
         return Err(Problem::new(
             ErrorCode::InvalidArgument,

@@ -246,7 +246,7 @@ fn create_prober(
     }
     Prober::from_credentials(
         Arc::new(view),
-        Arc::new(hosts),
+        hosts.into_iter().collect(),
         create_drivers(),
         credentials,
     )

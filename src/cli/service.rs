@@ -16,11 +16,12 @@ use sdtd_model::secret::mask_line;
 use sdtd_plan::desired::DesiredFile;
 use sdtd_plan::planner::{assumed_facts, rendered_files};
 use sdtd_plan::{PlanInput, plan};
-use sdtd_run::session::plan_failure;
+use sdtd_run::prepare::plan_failure;
 
 use crate::authoring::{BuiltInNames, ServiceSkeleton, check_service_folder, find_service_folders};
 use crate::report::{StatusMark, count_noun, standard_output};
 
+use super::error::{CommandError, CommandResult};
 use super::inventory_arg::InventoryOption;
 use super::questions::{OptionQuestion, QuestionMode, usage_error};
 use super::{GlobalArgs, output_error, setup};
@@ -82,14 +83,11 @@ pub struct RenderServiceArgs {
 ///
 /// # Errors
 /// 2 when an argument or a service's folder is wrong.
-pub fn run_service_command(
-    global: &GlobalArgs,
-    command: &ServiceCommand,
-) -> Result<(), CommandFailure> {
+pub fn run_service_command(global: &GlobalArgs, command: &ServiceCommand) -> CommandResult {
     match command {
-        ServiceCommand::New(args) => create_service(global, args),
+        ServiceCommand::New(args) => Ok(create_service(global, args)?),
         ServiceCommand::Check { dir } => check_services(global, dir),
-        ServiceCommand::Render(args) => print_service_files(global, args),
+        ServiceCommand::Render(args) => Ok(print_service_files(global, args)?),
     }
 }
 
@@ -240,7 +238,7 @@ fn require_service_folders(dir: &Path) -> Result<Vec<PathBuf>, CommandFailure> {
 }
 
 /// Checks the services in `dir` and prints all findings. Fails if one of them is an error.
-fn check_services(global: &GlobalArgs, dir: &Path) -> Result<(), CommandFailure> {
+fn check_services(global: &GlobalArgs, dir: &Path) -> CommandResult {
     let folders = require_service_folders(dir)?;
     let mut catalog = setup::load_catalog(&GlobalArgs {
         templates: Vec::new(),
@@ -272,10 +270,7 @@ fn check_services(global: &GlobalArgs, dir: &Path) -> Result<(), CommandFailure>
         .flat_map(|(_, files)| files)
         .any(Findings::has_errors)
     {
-        return Err(CommandFailure {
-            kind: FailureKind::Usage,
-            problems: Vec::new(),
-        });
+        return Err(CommandError::Reported(FailureKind::Usage));
     }
     Ok(())
 }

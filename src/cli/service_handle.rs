@@ -9,7 +9,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
-use sdtd_run::session::Facts;
+use sdtd_run::Observed;
 use sdtd_run::verify::Prober;
 
 use super::setup::CommandRun;
@@ -27,38 +27,27 @@ pub struct ServiceHandle {
 }
 
 impl ServiceHandle {
-    /// Queries all hosts, and returns the first service for which `select_action` finds a driver action; fails if none.
-    ///
-    /// # Errors
-    /// When a host can't be asked, or there is no such service; `does` is for that message, as in "supports topics".
-    pub(crate) async fn find_with_action(
-        run: &mut CommandRun,
-        select_action: impl Fn(&ServiceDescriptor) -> Option<&DriverAction>,
-        does: &str,
-    ) -> Result<Self, CommandFailure> {
-        let facts = run.session.fetch_all_facts().await?;
-        Self::find_with_facts(run, &facts, select_action, does)
-    }
-
     /// Finds the first service whose descriptor has the wanted driver action; fails if there is none.
     /// It also fails if sdtd's own credentials for the cluster are unusable. Facts of some hosts may be missing.
     ///
     /// # Errors
     /// When there is no such service; `does` is for that message, as in "supports topics".
-    pub fn find_with_facts(
+    pub fn find(
         run: &CommandRun,
-        facts: &Facts,
+        observed: &Observed,
         select_action: impl Fn(&ServiceDescriptor) -> Option<&DriverAction>,
         does: &str,
     ) -> Result<Self, CommandFailure> {
-        let prober = run.session.create_prober(run.session.cluster_view(facts));
+        let prober = run
+            .session
+            .create_prober(run.session.cluster_view(observed));
         prober.credentials.identity()?;
-        for service in run.session.cluster.services.keys() {
-            let folder = run.session.catalog.service_folder(service);
+        for service in run.session.inventory.services.keys() {
+            let folder = run.session.config.catalog.service_folder(service);
             let action = folder.and_then(|f| select_action(&f.descriptor)).cloned();
             let driver = action
                 .as_ref()
-                .and_then(|a| run.session.drivers.get(&a.driver))
+                .and_then(|a| run.session.config.drivers.get(&a.driver))
                 .cloned();
             if let (Some(action), Some(driver)) = (action, driver) {
                 return Ok(Self {

@@ -7,6 +7,7 @@ use std::sync::{Arc, Once, OnceLock};
 
 use tempfile::TempDir;
 use tokio::task::{AbortHandle, JoinHandle};
+use tracing::debug;
 
 use super::last_inventory::find_inventory;
 pub use super::last_inventory::remember_inventory;
@@ -16,7 +17,7 @@ use sdtd_drill::drill_run::SelfInvocation;
 use sdtd_driver::DriverRegistry;
 use sdtd_host::HostError;
 use sdtd_host::host_problems;
-use sdtd_host::lock::{self, ClusterLock, LockWait};
+use sdtd_host::lock::ClusterLock;
 use sdtd_inventory::{
     FindingSeverity, FindingStyle, Host, InventoryError, InventoryVariables, LoadedInventory,
     ReadContext, find_secrets_source,
@@ -24,24 +25,27 @@ use sdtd_inventory::{
 use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::{EventKind, Problem};
+use sdtd_model::event::{EventKind, Problem, RunSummary};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
 use sdtd_packages::PackageCache;
 use sdtd_plan::PlanInput;
 use sdtd_plan::secret_settings::secrets_to_mask;
-use sdtd_run::session::sudo::become_root_if_free;
-use sdtd_run::session::{
-    ConnectOptions, ConnectResult, HostConnector, Session, accept_host_keys, assign_local_roots,
+use sdtd_run::fleet::sudo::become_root_if_free;
+use sdtd_run::fleet::{
+    ConnectOptions, ConnectResult, Fleet, HostConnector, accept_host_keys, assign_local_roots,
     connect_hosts,
 };
-use sdtd_security::SecretStore;
+use sdtd_run::observe::report_unreachable_hosts;
+use sdtd_run::{Observed, RunConfig, Session};
+use sdtd_security::{ClusterSecrets, SecretStore};
 
+use crate::exit_code::exit_code;
 use crate::report;
 use crate::report::{Output, OutputFormat, OutputOptions, Reporters, SecretMask};
 
+use super::error::{CommandError, CommandResult};
 use super::termination::TerminationSignals;
-use super::verification_state::VerificationState;
 use super::{GlobalArgs, InventoryArg, sockets, sudo_prompt};
 
 /// Loads the built-in catalog, extended by the user's own folders. Prints notes about them, once in a run of sdtd.
@@ -51,7 +55,7 @@ use super::{GlobalArgs, InventoryArg, sockets, sudo_prompt};
 pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
     static PRINT_NOTES: Once = Once::new();
     let catalog = Catalog::load(&global.templates).map_err(|e| {
-        CommandFailure::from_cause(FailureKind::Usage, ErrorCode::CatalogInvalid, e.to_string())
+        CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
     })?;
     PRINT_NOTES.call_once(|| {
         for note in catalog.notes() {
@@ -125,10 +129,10 @@ pub fn open_edited_inventory(
     let text = edit(&catalog, &loaded.text)?;
     if text != loaded.text {
         let kind = FailureKind::Refused;
-        loaded = read(Some(&text)).map_err(|failure| CommandFailure { kind, ..failure })?;
+        loaded = read(Some(&text)).map_err(|failure| failure.with_kind(kind))?;
     }
     catalog.add_apps(&loaded.cluster.apps).map_err(|e| {
-        CommandFailure::from_cause(FailureKind::Usage, ErrorCode::CatalogInvalid, e.to_string())
+        CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
     })?;
     assign_local_roots(&mut loaded.cluster, &dirs.data);
     report::hide_secrets(secrets_to_mask(PlanInput::of_facts(
@@ -179,7 +183,7 @@ pub(super) fn inventory_failure(global: &GlobalArgs, error: &InventoryError) -> 
     };
     if global.json {
         let problems = findings.to_problems(FindingSeverity::Error);
-        return CommandFailure { kind, problems };
+        return CommandFailure::of_problems(kind, problems);
     }
     let style = match Output::is_terminal() {
         true => FindingStyle::Coloured,
@@ -228,17 +232,6 @@ pub enum RootNeed {
     IfFree,
 }
 
-/// The cluster's lock while a service is changed through its own protocol; empty without root's rights.
-pub struct ServiceChangeLock(Option<ClusterLock>);
-
-impl ServiceChangeLock {
-    pub async fn release(self) {
-        if let Some(lock) = self.0 {
-            lock.release().await;
-        }
-    }
-}
-
 /// Whether a run ends if any host fails to connect, skips hosts that are out of reach, or skips all that fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnreachablePolicy {
@@ -274,7 +267,7 @@ pub struct RunReporters {
 
 impl RunReporters {
     /// Reports the summary of a run without hosts, and waits until all output is written.
-    pub(crate) async fn finish_with_summary(self, mut summary: sdtd_model::event::RunSummary) {
+    pub(crate) async fn finish_with_summary(self, mut summary: RunSummary) {
         summary.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.events.emit(EventKind::RunFinished(summary));
         drop(self.events);
@@ -325,7 +318,7 @@ pub(crate) async fn begin_run(
     opened: OpenedInventory,
     command: &str,
     unreachable_policy: UnreachablePolicy,
-) -> Result<CommandRun, CommandFailure> {
+) -> Result<CommandRun, CommandError> {
     begin_run_with(
         global,
         opened,
@@ -346,7 +339,7 @@ pub(crate) async fn begin_run_with(
     command: &str,
     unreachable_policy: UnreachablePolicy,
     root_need: RootNeed,
-) -> Result<CommandRun, CommandFailure> {
+) -> Result<CommandRun, CommandError> {
     let stored = sudo_prompt::stored_passwords(global, &opened.secret_store);
     let RunReporters {
         events,
@@ -379,7 +372,6 @@ pub(crate) async fn begin_run_with(
             .await
             .map(|()| false),
     };
-    let (connected, missing) = hosts;
 
     let later = Arc::new((access, asks, global.sudo_keyring.clone(), stored));
     let joiner = HostConnector::new(move |hosts| {
@@ -395,23 +387,26 @@ pub(crate) async fn begin_run_with(
             hosts
         }
     });
-    let session = Session {
-        cluster: loaded.cluster,
+    let config = RunConfig {
+        run_id: id.clone(),
         catalog,
-        connected_hosts: Arc::new(connected),
-        missing,
-        host_connector: joiner,
-        lost: Vec::new(),
         drivers: create_drivers(),
-        events: events.clone(),
         package_cache: Arc::new(package_cache(global, &dirs)),
+        state_folder: dirs.cluster_state_folder(loaded.cluster.name.as_str()),
         forks: global.forks,
         patience: global.patience,
+        lock_wait: std::time::Duration::from_secs(global.lock_wait),
         relay_policy: global.relay_policy(),
-        stop: StopSignal::default(),
-        secrets: secret_store.secrets().clone(),
-        hide_secrets: report::hide_secrets,
         seed: uuid::Uuid::new_v4().to_string(),
+        hide_secrets: report::hide_secrets,
+    };
+    let session = Session {
+        config: Arc::new(config),
+        fleet: Fleet::new(hosts, joiner),
+        inventory: loaded.cluster,
+        secrets: secret_store.secrets().clone(),
+        events: events.clone(),
+        stop: StopSignal::default(),
     };
     let questions = (unreachable_policy != UnreachablePolicy::Ignore).then(|| events.clone());
     let interrupts = handle_interrupts(&session.stop, questions);
@@ -433,17 +428,17 @@ pub(crate) async fn begin_run_with(
     };
     if let Err(interruption) = lacks_root {
         run.close().await;
-        return Err(interruption);
+        return Err(interruption.into());
     }
 
-    let missing = &run.session.missing;
+    let missing = run.session.fleet.missing();
     if missing.iter().any(|(_, e)| unreachable_policy.ends_run(e)) {
         let headline = match missing.iter().all(|(_, e)| e.is_out_of_reach()) {
             true => "hosts are unreachable; nothing was changed",
             false => "sdtd has no access to some hosts; nothing was changed",
         };
-        let failure = run.session.report_unreachable_hosts(missing);
-        return Err(run.end_with_failure(Some(failure), headline).await);
+        let failure = report_unreachable_hosts(&run.events, missing);
+        return Err(run.fail(failure, headline).await);
     }
     Ok(run)
 }
@@ -471,7 +466,7 @@ pub(crate) async fn begin_unlogged_run(
     global: &GlobalArgs,
     inventory: &InventoryArg,
     command: &str,
-) -> Result<CommandRun, CommandFailure> {
+) -> Result<CommandRun, CommandError> {
     let opened = open_inventory(global, inventory)?;
     begin_run(
         &global.without_screen(),
@@ -486,22 +481,14 @@ pub(crate) async fn begin_unlogged_run(
 ///
 /// # Errors
 /// When there are any.
-pub fn fail_if_unreachable(
-    global: &GlobalArgs,
-    failed: &[(HostName, HostError)],
-) -> Result<(), CommandFailure> {
+pub fn fail_if_unreachable(global: &GlobalArgs, failed: &[(HostName, HostError)]) -> CommandResult {
     if failed.is_empty() {
         return Ok(());
     }
-    let problems = if global.json {
-        Vec::new()
-    } else {
-        host_problems(failed)
-    };
-    Err(CommandFailure {
-        kind: FailureKind::Unreachable,
-        problems,
-    })
+    if global.json {
+        return Err(CommandError::Reported(FailureKind::Unreachable));
+    }
+    Err(CommandFailure::of_problems(FailureKind::Unreachable, host_problems(failed)).into())
 }
 
 /// Returns the names of the hosts that do not answer, and the problems of those that refuse sdtd.
@@ -583,7 +570,7 @@ fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandl
     let task = tokio::spawn(async move {
         while tokio::signal::ctrl_c().await.is_ok() {
             if stop.is_requested() {
-                std::process::exit(i32::from(FailureKind::Interrupted.exit_code()));
+                std::process::exit(i32::from(exit_code(FailureKind::Interrupted)));
             }
             stop.request();
             let Some(events) = &events else { continue };
@@ -595,26 +582,14 @@ fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandl
     task.abort_handle()
 }
 
-/// Starts a task that ends the run in good order on SIGTERM or SIGHUP, as the first Ctrl-C does.
-fn handle_terminations(stop: &StopSignal) -> AbortHandle {
-    let stop = stop.clone();
-    let mut signals = TerminationSignals::listen();
-    let task = tokio::spawn(async move {
-        signals.receive().await;
-        stop.request();
-    });
-    task.abort_handle()
-}
-
 impl CommandRun {
-    /// Saves the session's secrets if they changed; warns the user to back them up if they hold a new CA key.
-    ///
-    /// # Errors
-    /// When they can't be saved.
-    pub fn save_secrets(&mut self) -> Result<(), CommandFailure> {
-        let (store, secrets) = (&mut self.secret_store, &self.session.secrets);
+    /// Saves these secrets if they differ from the stored ones. If they have the key of a new
+    /// authority, the user is told to back them up.
+    pub fn save_secrets(&self, secrets: &ClusterSecrets) -> Result<(), CommandFailure> {
+        let mut store = self.secret_store.clone();
         let has_new_authority = store.secrets().newest_authority() != secrets.newest_authority();
         self.screen.suspend(|| store.save(secrets))?;
+
         if has_new_authority {
             let cause = format!(
                 "the key of the new certificate authority is only in {}",
@@ -628,89 +603,90 @@ impl CommandRun {
         Ok(())
     }
 
-    /// Reports a failed run's summary and closes it; returns the failure without its problems, which are printed now.
-    pub(crate) async fn end_with_failure(
-        self,
-        failure: Option<CommandFailure>,
-        headline: &str,
-    ) -> CommandFailure {
-        let failure = failure.unwrap_or(CommandFailure {
-            kind: FailureKind::Failed,
-            problems: Vec::new(),
-        });
-        let summary = sdtd_model::event::RunSummary {
-            exit: failure.kind.exit_code(),
-            headline: headline.to_owned(),
-            problems: failure.problems,
-            ..Default::default()
-        };
-        self.finish_with_summary(summary).await;
-        CommandFailure {
-            kind: failure.kind,
-            problems: Vec::new(),
-        }
-    }
-
     /// Returns the path of the run's log.
     #[must_use]
     pub fn log_file(&self) -> PathBuf {
         report::RunLog::path_of_run(&self.state_folder(), &self.id)
     }
 
-    /// Returns the marker file that tells whether the cluster's last change was verified; it does not read it.
-    #[must_use]
-    pub fn verification_state(&self) -> VerificationState {
-        VerificationState::of_cluster(&self.state_folder())
-    }
-
     /// Returns the folder on this machine for the cluster's run logs and other state.
     pub fn state_folder(&self) -> PathBuf {
-        self.dirs
-            .cluster_state_folder(self.session.cluster.name.as_str())
+        self.session.config.state_folder.clone()
     }
 
-    /// Acquires the cluster's lock. Waits for it as long as `--lock-wait` says.
+    /// From now on, SIGTERM and SIGHUP end the run in good order, as the first Ctrl-C does. Until a
+    /// run takes the lock, they may end it at once.
+    pub fn handle_terminations(&self) {
+        self.terminations.get_or_init(|| {
+            let stop = self.session.stop.clone();
+            let mut signals = TerminationSignals::listen();
+            let task = tokio::spawn(async move {
+                signals.receive().await;
+                stop.request();
+            });
+            task.abort_handle()
+        });
+    }
+
+    /// Runs `work` under the cluster's lock, for which it waits as long as `--lock-wait` says.
     ///
     /// # Errors
-    /// When somebody else holds it, or a host can't be asked.
-    pub(crate) async fn acquire_lock(
+    /// When somebody else holds it, or most hosts can't be asked.
+    pub async fn with_lock<T>(
         &self,
-        global: &GlobalArgs,
-    ) -> Result<ClusterLock, CommandFailure> {
-        let hosts = &self.session.connected_hosts;
-        let paths = self.session.host_state_paths();
-        self.terminations
-            .get_or_init(|| handle_terminations(&self.session.stop));
-        lock::acquire_lock(hosts, &paths, &self.id, self.lock_wait(global)).await
+        observed: &Observed,
+        work: impl AsyncFnOnce(&ClusterLock) -> T,
+    ) -> Result<T, CommandFailure> {
+        self.handle_terminations();
+        self.session.with_lock(&observed.cluster, work).await
     }
 
-    /// Acquires the cluster's lock for a change that a service makes itself, such as a new topic.
+    /// Runs a change that a service makes itself, such as a new topic, under the cluster's lock.
     /// Only root can take the lock, so a run without its rights just waits until the lock is free.
     ///
     /// # Errors
-    /// When somebody else holds it, or a host can't be asked.
-    pub(crate) async fn lock_for_service_change(
+    /// When somebody else holds it, most hosts can't be asked, or `change` fails.
+    pub async fn change_service<T>(
         &self,
-        global: &GlobalArgs,
-    ) -> Result<ServiceChangeLock, CommandFailure> {
-        if !self.lacks_root {
-            return Ok(ServiceChangeLock(Some(self.acquire_lock(global).await?)));
+        observed: &Observed,
+        change: impl AsyncFnOnce() -> Result<T, CommandFailure>,
+    ) -> Result<T, CommandFailure> {
+        if self.lacks_root {
+            self.session.wait_until_unlocked(&observed.cluster).await?;
+            return change().await;
         }
-        let hosts = &self.session.connected_hosts;
-        let paths = self.session.host_state_paths();
-        lock::wait_until_unlocked(hosts, &paths, self.lock_wait(global)).await?;
-        Ok(ServiceChangeLock(None))
+        self.with_lock(observed, async |_| change().await).await?
     }
 
-    fn lock_wait(&self, global: &GlobalArgs) -> LockWait<'_> {
-        LockWait {
-            timeout: std::time::Duration::from_secs(global.lock_wait),
-            stop: &self.session.stop,
+    /// Ends a run that has failed, with this headline above its problems.
+    pub async fn fail(self, error: impl Into<CommandError>, headline: &str) -> CommandError {
+        let summary = RunSummary {
+            headline: headline.to_owned(),
+            ..RunSummary::default()
+        };
+        self.fail_with_summary(error, summary).await
+    }
+
+    /// Ends a run that has failed. The error's exit code and problems become part of the summary.
+    pub async fn fail_with_summary(
+        self,
+        error: impl Into<CommandError>,
+        mut summary: RunSummary,
+    ) -> CommandError {
+        let error = error.into();
+        debug!(?error, "the run has failed");
+
+        let kind = error.kind();
+        summary.exit = exit_code(kind);
+        if let CommandError::Failed(failure) = error {
+            summary.problems = failure.problems;
         }
+        self.finish_with_summary(summary).await;
+        CommandError::Reported(kind)
     }
 
     /// Reports the summary of a run, closes all connections, and waits until all output is written.
-    pub(crate) async fn finish_with_summary(self, mut summary: sdtd_model::event::RunSummary) {
+    pub(crate) async fn finish_with_summary(self, mut summary: RunSummary) {
         summary.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.events.emit(EventKind::RunFinished(summary));
         self.close().await;
@@ -722,8 +698,11 @@ impl CommandRun {
         if let Some(task) = self.terminations.get() {
             task.abort();
         }
+        self.session.fleet.close().await;
+
+        // The reporters end when the last sink is dropped.
         drop(self.events);
-        self.session.close().await;
+        drop(self.session);
         let _ = self.reporters.await;
         drop(self.sockets);
     }

@@ -2,11 +2,11 @@
 
 use clap::Args;
 
-use sdtd_model::error::CommandFailure;
 use sdtd_plan::start_stop::InstanceSelection;
-use sdtd_run::session::{Request, RequestedAction};
+use sdtd_run::prepare::{Request, RequestedAction};
 
-use super::deploy::apply_request;
+use super::change::apply_request;
+use super::error::CommandResult;
 use super::history::TimingsArg;
 use super::roll_args::RollArgs;
 use super::setup::{self, UnreachablePolicy};
@@ -37,10 +37,7 @@ pub struct RestartArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run_start(
-    global: &GlobalArgs,
-    args: &StartStopArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_start(global: &GlobalArgs, args: &StartStopArgs) -> CommandResult {
     let request = RequestedAction::Start(args.selected_instances()).into();
     connect_and_apply(global, "start", args, request).await
 }
@@ -49,10 +46,7 @@ pub(crate) async fn run_start(
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run_stop(
-    global: &GlobalArgs,
-    args: &StartStopArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_stop(global: &GlobalArgs, args: &StartStopArgs) -> CommandResult {
     let request = RequestedAction::Stop(args.selected_instances()).into();
     connect_and_apply(global, "stop", args, request).await
 }
@@ -61,10 +55,7 @@ pub(crate) async fn run_stop(
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run_restart(
-    global: &GlobalArgs,
-    args: &RestartArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_restart(global: &GlobalArgs, args: &RestartArgs) -> CommandResult {
     let action = RequestedAction::Restart(args.start_stop.selected_instances());
     connect_and_apply(
         global,
@@ -88,7 +79,7 @@ async fn connect_and_apply(
     command: &str,
     args: &StartStopArgs,
     request: Request,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, command, UnreachablePolicy::Fatal).await?;
     apply_request(global, run, request.into(), &args.timings).await

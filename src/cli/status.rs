@@ -6,23 +6,26 @@ use clap::Args;
 use futures_util::future::join_all;
 use serde::Serialize;
 
-use sdtd_facts::UnitFact;
+use sdtd_facts::{Facts, UnitFact};
 use sdtd_host::HostError;
-use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_model::event::{InstanceSummary, Problem};
+use sdtd_model::error::FailureKind;
+use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::describe_version;
 use sdtd_plan::removed_services::removed_service_notes;
 use sdtd_plan::unfinished_restores::find_unfinished_restores;
 use sdtd_plan::version_advice::{NewerVersion, newer_versions, support_warnings};
 use sdtd_plan::{migrations, versions};
-use sdtd_plan_model::{ClusterView, InstanceView};
-use sdtd_run::session::Facts;
-use sdtd_run::verify::{InstanceStatus, Prober};
+use sdtd_plan_model::InstanceView;
+use sdtd_run::observe::jobs::observe_jobs;
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::observe::security::security_notes;
+use sdtd_run::verify::{InstanceStatus, Prober, client_address};
 
 use crate::report::job_table::{JobRow, job_rows, write_job_table};
 use crate::report::{format_duration, standard_output};
 
+use super::error::{CommandError, CommandResult};
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error};
 
@@ -93,13 +96,10 @@ struct StatusDocument<'a> {
 ///
 /// # Errors
 /// As the exit codes tell: 3 when a host can't be reached, 4 when an instance or a job is unhealthy.
-pub(crate) async fn run_status_command(
-    global: &GlobalArgs,
-    args: &StatusArgs,
-) -> Result<(), CommandFailure> {
-    let mut run = setup::begin_unlogged_run(global, &args.inventory, "status").await?;
+pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -> CommandResult {
+    let run = setup::begin_unlogged_run(global, &args.inventory, "status").await?;
     let result = loop {
-        let result = print_status(global, args, &mut run).await;
+        let result = print_status(global, args, &run).await;
         if !args.watch || run.session.stop.is_requested() {
             break result;
         }
@@ -110,27 +110,22 @@ pub(crate) async fn run_status_command(
 }
 
 /// Probes all instances and jobs once, and prints them as text or JSON; fails if one is unhealthy or a host is down.
-async fn print_status(
-    global: &GlobalArgs,
-    args: &StatusArgs,
-    run: &mut CommandRun,
-) -> Result<(), CommandFailure> {
-    let (facts, failed) = run.session.fetch_reachable_facts().await;
+async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) -> CommandResult {
+    let observed = observe_reachable(&run.session).await;
+    let failed = &observed.missing;
     let prober = run
         .session
-        .create_prober(run.session.cluster_view(&facts))
+        .create_prober(run.session.cluster_view(&observed))
         .with_shared_answers();
     let (security, rows, engines) = tokio::join!(
-        run.session.security_notes(&prober, &facts),
-        instance_rows(&prober, &facts, &failed),
-        run.session.observe_jobs(&facts)
+        security_notes(&run.session, &observed, &prober),
+        instance_rows(&prober, &observed.facts, failed),
+        observe_jobs(&run.session, &observed)
     );
-    let mut jobs = job_rows(&run.session.cluster, &engines);
+    let mut jobs = job_rows(&observed.cluster, &engines);
     jobs.retain(|job| !job.removed);
-    let leaving = run
-        .session
-        .removed_host_notes(&run.session.planned_placement(&facts));
-    let input = run.session.plan_input(&facts);
+    let leaving = observed.removed_host_notes(&run.session.planned_placement(&observed));
+    let input = run.session.plan_input(&observed);
     let mut unfinished = versions::recorded_finalization_notes(input);
     unfinished.extend(migrations::recorded_migration_notes(input));
     let restores = find_unfinished_restores(input);
@@ -145,10 +140,10 @@ async fn print_status(
         && jobs.iter().all(|job| job.healthy);
     let mut out = standard_output();
     if global.json {
-        let (unreachable, refused) = setup::split_host_errors(&failed);
+        let (unreachable, refused) = setup::split_host_errors(failed);
         let document = StatusDocument {
             v: sdtd_model::event::SCHEMA,
-            cluster: run.session.cluster.name.to_string(),
+            cluster: observed.cluster.name.to_string(),
             healthy: healthy && failed.is_empty(),
             instances: &rows,
             jobs,
@@ -191,11 +186,8 @@ async fn print_status(
             .collect();
         out.write_lines(&newer).map_err(output_error)?;
     }
-    setup::fail_if_unreachable(global, &failed)?;
-    let unwell = CommandFailure {
-        kind: FailureKind::Unverified,
-        problems: Vec::new(),
-    };
+    setup::fail_if_unreachable(global, failed)?;
+    let unwell = CommandError::Reported(FailureKind::Unverified);
     if healthy { Ok(()) } else { Err(unwell) }
 }
 
@@ -280,50 +272,4 @@ async fn instance_row(
         health: asked.health,
         leaving: false,
     }
-}
-
-/// Returns the address at which clients reach an instance, with its port if there is one.
-fn client_address(view: &ClusterView, member: &InstanceView) -> String {
-    let named_port = view
-        .role_view(&member.id)
-        .and_then(|role| member.ports.get(role.client_port.as_ref()?).copied());
-    named_port.or(member.client_port()).map_or_else(
-        || member.address.clone(),
-        |port| format!("{}:{port}", member.address),
-    )
-}
-
-/// Probes all instances at once; returns their rows for a run's summary, and whether all are healthy.
-pub(crate) async fn instance_summaries(prober: &Prober) -> (Vec<InstanceSummary>, bool) {
-    let prober = &prober.with_shared_answers();
-    let answers = join_all(
-        prober
-            .view
-            .members
-            .iter()
-            .map(|member| instance_summary(prober, member)),
-    )
-    .await;
-    let are_healthy = answers.iter().all(|(_, is_healthy)| *is_healthy);
-    (
-        answers.into_iter().map(|(summary, _)| summary).collect(),
-        are_healthy,
-    )
-}
-
-/// Probes an instance for a limited time; returns its address, version and state, and whether it is healthy.
-async fn instance_summary(prober: &Prober, member: &InstanceView) -> (InstanceSummary, bool) {
-    let asked = prober.probe_status(member).await;
-    let state = if asked.is_healthy && !asked.role.is_empty() {
-        asked.role
-    } else {
-        asked.health
-    };
-    let summary = InstanceSummary {
-        instance: member.id.clone(),
-        address: client_address(&prober.view, member),
-        state,
-        version: asked.version.unwrap_or_else(|| member.version.clone()),
-    };
-    (summary, asked.is_healthy)
 }

@@ -7,8 +7,8 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 use sdtd_plan::sudoers::SudoUsers;
-use sdtd_run::session::ConnectResult;
-use sdtd_run::session::sudo::{AskPassword, Variables, is_password_variable};
+use sdtd_run::fleet::ConnectResult;
+use sdtd_run::fleet::sudo::{AskPassword, Variables, is_password_variable};
 use sdtd_security::SecretStore;
 
 use crate::report::{self, TerminalScreen};

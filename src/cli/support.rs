@@ -5,12 +5,13 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Args;
 
-use sdtd_model::error::CommandFailure;
 use sdtd_model::event::SCHEMA;
+use sdtd_run::verify::instance_summaries;
 
 use crate::report::{StatusMark, standard_output};
 use crate::support::{SupportInput, format_timestamp, gather_bundle};
 
+use super::error::CommandResult;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
@@ -31,16 +32,13 @@ pub struct SupportArgs {
 ///
 /// # Errors
 /// When the inventory is wrong or the file can't be written; a host out of reach is only named.
-pub(crate) async fn run_support_command(
-    global: &GlobalArgs,
-    args: &SupportArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let env = std::env::vars().collect();
     let text = opened.loaded.text.clone();
     let cluster = opened.loaded.cluster.name.to_string();
     let state = opened.dirs.cluster_state_folder(&cluster);
-    let mut run = setup::begin_run(
+    let run = setup::begin_run(
         &global.without_screen(),
         opened,
         "support",
@@ -55,13 +53,10 @@ pub(crate) async fn run_support_command(
         lines: args.lines,
         now,
     };
-    let gathered = gather_bundle(&mut run.session, given).await;
+    let gathered = gather_bundle(&run.session, given).await;
     let prober = run.session.create_prober(gathered.view);
     let mut bundle = gathered.bundle;
-    bundle.add_json(
-        "status.json",
-        &super::status::instance_summaries(&prober).await.0,
-    );
+    bundle.add_json("status.json", &instance_summaries(&prober).await.0);
     drop(prober);
     run.close().await;
     let default_path = || {
@@ -73,7 +68,8 @@ pub(crate) async fn run_support_command(
     let file = args.out.clone().unwrap_or_else(default_path);
     let written = bundle.write(&file);
     written.with_context(|| format!("can't write {}", file.display()))?;
-    print_result(global, &file, &gathered.missed).map_err(output_error)
+    print_result(global, &file, &gathered.missed).map_err(output_error)?;
+    Ok(())
 }
 
 /// Prints, as text or JSON, the path of the file, and what could not be collected.

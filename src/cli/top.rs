@@ -4,10 +4,13 @@ use clap::Args;
 
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::SCHEMA;
+use sdtd_run::Observed;
 
 use crate::report::{self, Output, standard_output, top_screen};
 
+use super::error::CommandResult;
 use super::live_cluster::{MessageService, with_reachable_hosts};
+use super::setup::CommandRun;
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
 /// Arguments of `sdtd top`: the inventory, and whether to print one snapshot instead of the live screen.
@@ -24,23 +27,44 @@ pub struct TopArgs {
 ///
 /// # Errors
 /// When no host can be reached.
-pub(crate) async fn run_top_command(
+pub(crate) async fn run_top_command(global: &GlobalArgs, args: &TopArgs) -> CommandResult {
+    // A host that comes back must not cause a question about its key on the full screen.
+    let unattended = global.without_questions();
+    with_reachable_hosts(
+        &unattended,
+        &args.inventory,
+        "top",
+        async |run, observed| Ok(show_metrics(global, args, run, observed).await?),
+    )
+    .await
+}
+
+async fn show_metrics(
     global: &GlobalArgs,
     args: &TopArgs,
+    run: &CommandRun,
+    observed: &Observed,
 ) -> Result<(), CommandFailure> {
-    // A host that comes back must not cause a question about its key on the full screen.
-    with_reachable_hosts(&global.without_questions(), &args.inventory, "top", async |run, facts| {
-        let session = &run.session;
-        let mut collector = MessageService::find(run, facts).map(|service| service.start_collector()).unwrap_or_default();
-        collector.watch_hosts(session, &session.create_prober(session.cluster_view(facts)));
-        let cluster = session.cluster.name.as_str();
-        if !args.once && !global.json && Output::is_terminal() && report::can_ask() {
-            return top_screen::show_until_quit(cluster, &collector, &session.stop).await.map_err(output_error);
-        }
-        let snapshot = collector.snapshot_with_rates().await;
-        if global.json {
-            return standard_output().write_json(&serde_json::json!({ "v": SCHEMA, "cluster": cluster, "snapshot": snapshot })).map_err(output_error);
-        }
-        print_text(&report::format_all_views(cluster, &snapshot))
-    }).await
+    let session = &run.session;
+    let mut collector = MessageService::find(run, observed)
+        .map(|service| service.start_collector())
+        .unwrap_or_default();
+    let prober = session.create_prober(session.cluster_view(observed));
+    collector.watch_hosts(session, observed, &prober);
+
+    let cluster = observed.cluster.name.as_str();
+    if !args.once && !global.json && Output::is_terminal() && report::can_ask() {
+        return top_screen::show_until_quit(cluster, &collector, &session.stop)
+            .await
+            .map_err(output_error);
+    }
+
+    let snapshot = collector.snapshot_with_rates().await;
+    if global.json {
+        let document = serde_json::json!({ "v": SCHEMA, "cluster": cluster, "snapshot": snapshot });
+        return standard_output()
+            .write_json(&document)
+            .map_err(output_error);
+    }
+    print_text(&report::format_all_views(cluster, &snapshot))
 }

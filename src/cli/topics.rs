@@ -13,11 +13,16 @@ use sdtd_model::id::ServiceName;
 use sdtd_model::{DesiredTopic, TopicKeys};
 use sdtd_plan::unlisted_topics::recorded_topic_keys;
 use sdtd_plan_model::{ClusterView, ResourceChange};
+use sdtd_run::Observed;
+use sdtd_run::observe::observe_all;
 
+use crate::exit_code::exit_code;
 use crate::report::{self, standard_output};
 
 use super::elect::ElectArgs;
+use super::error::CommandResult;
 use super::inventory_arg::InventoryOption;
+use super::operator::ask_to_continue;
 use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::topic_lookup::take_topic;
@@ -147,17 +152,14 @@ impl TopicsCommand {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run_topics_command(
-    global: &GlobalArgs,
-    args: &TopicsArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -> CommandResult {
     let mut what = args.what.clone();
     let inventory = what.take_inventory()?;
     let opened = setup::open_inventory(global, &inventory)?;
     if let TopicsCommand::Elect(args) = &what {
         return super::elect::run_elect_command(global, opened, args).await;
     }
-    let mut run = setup::begin_run_with(
+    let run = setup::begin_run_with(
         &global.without_screen(),
         opened,
         "topics",
@@ -165,10 +167,10 @@ pub(crate) async fn run_topics_command(
         setup::RootNeed::IfFree,
     )
     .await?;
-    let result = run_topic_subcommand(global, &what, &mut run).await;
+    let result = run_topic_subcommand(global, &what, &run).await;
     let exit = result
         .as_ref()
-        .map_or_else(|failure| failure.kind.exit_code(), |()| 0);
+        .map_or_else(|error| exit_code(error.kind()), |()| 0);
     run.finish_with_summary(RunSummary {
         exit,
         ..RunSummary::default()
@@ -181,19 +183,18 @@ pub(crate) async fn run_topics_command(
 async fn run_topic_subcommand(
     global: &GlobalArgs,
     what: &TopicsCommand,
-    run: &mut CommandRun,
-) -> Result<(), CommandFailure> {
-    let facts = run.session.fetch_all_facts().await?;
-    let handle =
-        ServiceHandle::find_with_facts(run, &facts, |d| d.topics.as_ref(), "supports topics")?;
+    run: &CommandRun,
+) -> CommandResult {
+    let observed = observe_all(&run.session).await?;
+    let handle = ServiceHandle::find(run, &observed, |d| d.topics.as_ref(), "supports topics")?;
     match what {
         TopicsCommand::List { all, .. } => {
             let mut topics = handle.list_topics().await?;
             topics.retain(|topic| *all || !topic.internal);
-            print_topics(global, &topics)
+            Ok(print_topics(global, &topics)?)
         }
         TopicsCommand::Describe { name, .. } => {
-            print_topic(global, &handle.find_topic(name).await?)
+            Ok(print_topic(global, &handle.find_topic(name).await?)?)
         }
         TopicsCommand::Create {
             name,
@@ -212,7 +213,8 @@ async fn run_topic_subcommand(
                     FailureKind::Failed,
                     ErrorCode::TopicExists,
                     format!("the topic `{name}` exists already"),
-                ));
+                )
+                .into());
             }
             let topic = DesiredTopic {
                 partitions: *partitions,
@@ -223,6 +225,7 @@ async fn run_topic_subcommand(
             confirm_and_change_topics(
                 global,
                 run,
+                &observed,
                 &handle,
                 [(name.clone(), topic)].into(),
                 &TopicKeys::new(),
@@ -246,6 +249,7 @@ async fn run_topic_subcommand(
             confirm_and_change_topics(
                 global,
                 run,
+                &observed,
                 &handle,
                 [(name.clone(), topic)].into(),
                 &TopicKeys::new(),
@@ -253,15 +257,16 @@ async fn run_topic_subcommand(
             .await
         }
         TopicsCommand::Delete { names, .. } => {
-            confirm_and_delete_topics(global, run, &handle, names).await
+            confirm_and_delete_topics(global, run, &observed, &handle, names).await
         }
         TopicsCommand::Elect(_) | TopicsCommand::Apply { .. } => {
-            let managed = recorded_topic_keys(run.session.plan_input(&facts));
+            let managed = recorded_topic_keys(run.session.plan_input(&observed));
             confirm_and_change_topics(
                 global,
                 run,
+                &observed,
                 &handle,
-                run.session.cluster.topics.clone(),
+                run.session.inventory.topics.clone(),
                 &managed,
             )
             .await
@@ -352,10 +357,11 @@ fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFail
 async fn confirm_and_change_topics(
     global: &GlobalArgs,
     run: &CommandRun,
+    observed: &Observed,
     service: &ServiceHandle,
     wanted: BTreeMap<String, DesiredTopic>,
     managed: &TopicKeys,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let topics = service.driver.require_topics()?;
     let changes = topics
         .compare_topics(service.driver_request(), &wanted, managed)
@@ -365,37 +371,37 @@ async fn confirm_and_change_topics(
     let lines: Vec<String> = changes.iter().map(|change| change.text.clone()).collect();
     let document = json!({ "v": SCHEMA, "changes": lines });
     if changes.is_empty() {
-        return print_outcome(global, &document, "No changes: the topics are up to date.");
+        return Ok(print_outcome(
+            global,
+            &document,
+            "No changes: the topics are up to date.",
+        )?);
     }
     for line in &lines {
         print_planned_change(global, line)?;
     }
-    super::deploy::ask_to_continue(global, run).await?;
-    let lock = run.lock_for_service_change(global).await?;
-    // The topics may have changed while the question was open, or while this run waited for the lock.
-    let now = topics
-        .compare_topics(service.driver_request(), &wanted, managed)
-        .await;
-    if let Err(problem) = check_same_changes(&changes, now) {
-        lock.release().await;
-        return Err(CommandFailure::new(FailureKind::Refused, problem));
-    }
-    let mut done = Ok(());
-    for change in &changes {
-        done = done.and(
+    ask_to_continue(global, run).await?;
+
+    run.change_service(observed, async || {
+        // The topics may have changed while the question was open, or while this run waited.
+        let now = topics
+            .compare_topics(service.driver_request(), &wanted, managed)
+            .await;
+        check_same_changes(&changes, now)
+            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+        for change in &changes {
             service
                 .driver
                 .apply_change(service.driver_request(), change)
-                .await,
-        );
-        if done.is_err() {
-            break;
+                .await?;
         }
-    }
-    lock.release().await;
-    done?;
+        Ok(())
+    })
+    .await?;
+
     let count = report::count_noun(changes.len(), "change");
-    print_outcome(global, &document, &format!("{count} applied."))
+    print_outcome(global, &document, &format!("{count} applied."))?;
+    Ok(())
 }
 
 /// Fails unless a second comparison of the topics has succeeded and found the changes that were shown.
@@ -416,27 +422,31 @@ fn check_same_changes<T: PartialEq>(
 async fn confirm_and_delete_topics(
     global: &GlobalArgs,
     run: &CommandRun,
+    observed: &Observed,
     service: &ServiceHandle,
     names: &[String],
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let lines = describe_deletions(service, names).await?;
     for line in &lines {
         print_planned_change(global, line)?;
     }
-    super::deploy::ask_to_continue(global, run).await?;
+    ask_to_continue(global, run).await?;
     let topics = service.driver.require_topics()?;
-    let lock = run.lock_for_service_change(global).await?;
-    let now = describe_deletions(service, names).await;
-    if let Err(problem) = check_same_changes(&lines, now) {
-        lock.release().await;
-        return Err(CommandFailure::new(FailureKind::Refused, problem));
-    }
-    let done = topics.delete_topics(service.driver_request(), names).await;
-    lock.release().await;
-    done?;
+
+    run.change_service(observed, async || {
+        let now = describe_deletions(service, names).await;
+        check_same_changes(&lines, now)
+            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+        Ok(topics
+            .delete_topics(service.driver_request(), names)
+            .await?)
+    })
+    .await?;
+
     let document = json!({ "v": SCHEMA, "deleted": names });
     let count = report::count_noun(names.len(), "topic");
-    print_outcome(global, &document, &format!("{count} deleted."))
+    print_outcome(global, &document, &format!("{count} deleted."))?;
+    Ok(())
 }
 
 /// Fetches the topics, and returns a line for each that says what is deleted; fails if one does not exist.

@@ -8,8 +8,10 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary};
 use sdtd_model::id::HostName;
+use sdtd_run::fleet::host_state_paths;
 
-use super::deploy::ask_to_continue;
+use super::error::{CommandError, CommandResult};
+use super::operator::ask_to_continue;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
@@ -27,10 +29,7 @@ pub struct UnlockArgs {
 ///
 /// # Errors
 /// As the exit codes tell.
-pub(crate) async fn run_unlock_command(
-    global: &GlobalArgs,
-    args: &UnlockArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_unlock_command(global: &GlobalArgs, args: &UnlockArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "unlock", UnreachablePolicy::Fatal).await?;
     match remove_lock(global, &run).await {
@@ -42,18 +41,13 @@ pub(crate) async fn run_unlock_command(
             .await;
             Ok(())
         }
-        Err(failure) => Err(run
-            .end_with_failure(Some(failure), "the cluster was not unlocked")
-            .await),
+        Err(failure) => Err(run.fail(failure, "the cluster was not unlocked").await),
     }
 }
 
 /// Shows who holds the cluster's lock, asks, and breaks it; returns a headline, also if the cluster was not locked.
 /// It refuses if another run has taken the lock once the user has answered.
-async fn remove_lock(
-    global: &GlobalArgs,
-    run: &CommandRun,
-) -> Result<&'static str, CommandFailure> {
+async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static str, CommandError> {
     let answers = query_lock_owners(run).await;
     let mut held_count = 0;
     for (host, answer) in &answers {
@@ -70,32 +64,34 @@ async fn remove_lock(
             .emit_warning(Problem::new(ErrorCode::LockHeld, text));
     }
     if held_count == 0 {
-        return check_answers(answers).map(|()| "the cluster is not locked");
+        check_answers(answers)?;
+        return Ok("the cluster is not locked");
     }
     ask_to_continue(global, run).await?;
     let mut current = query_lock_owners(run).await;
     refuse_new_owner(&answers, &current)?;
     // A host that did not answer may have a new owner: it keeps its lock, and is reported.
     current.retain(|(_, answer)| answer.is_err());
-    let mut places = run.session.host_state_paths();
+    let mut places = host_state_paths(&run.session.inventory);
     for (host, _) in &current {
         places.remove(host);
     }
-    let broken = ask_all_hosts(&run.session.connected_hosts, &places, &LockRequest::Break).await;
+    let broken = ask_all_hosts(&run.session.fleet.hosts(), &places, &LockRequest::Break).await;
     current.extend(broken);
-    check_answers(current).map(|()| "unlocked")
+    check_answers(current)?;
+    Ok("unlocked")
 }
 
 /// Asks all hosts who holds the cluster's lock, without changing it.
 async fn query_lock_owners(run: &CommandRun) -> Vec<HostLockAnswer> {
-    let places = run.session.host_state_paths();
+    let places = host_state_paths(&run.session.inventory);
     // Renew the lock for an owner that does not exist: this names the holder without taking the lock.
     let request = LockRequest::Renew(LockOwner {
         pid: 0,
         since: 0,
         ..LockOwner::current_process("nobody")
     });
-    ask_all_hosts(&run.session.connected_hosts, &places, &request).await
+    ask_all_hosts(&run.session.fleet.hosts(), &places, &request).await
 }
 
 /// Fails if a host now names an owner of the lock that was not shown to the user.
@@ -132,10 +128,10 @@ fn check_answers(answers: Vec<HostLockAnswer>) -> Result<(), CommandFailure> {
     let problems = host_problems(&failed.collect::<Vec<_>>());
     match problems.is_empty() {
         true => Ok(()),
-        false => Err(CommandFailure {
-            kind: FailureKind::Unreachable,
+        false => Err(CommandFailure::of_problems(
+            FailureKind::Unreachable,
             problems,
-        }),
+        )),
     }
 }
 

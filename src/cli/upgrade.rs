@@ -8,9 +8,10 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
-use sdtd_run::session::RequestedAction;
+use sdtd_run::prepare::RequestedAction;
 
-use super::deploy::{RequestedChange, apply_request};
+use super::change::{RequestedChange, apply_request};
+use super::error::CommandResult;
 use super::history::TimingsArg;
 use super::inventory_arg::InventoryOption;
 use super::inventory_edit;
@@ -62,10 +63,7 @@ enum UpgradeAction {
 ///
 /// # Errors
 /// As the exit codes tell; nothing is written unless it is agreed to.
-pub(crate) async fn run_upgrade_command(
-    global: &GlobalArgs,
-    args: &UpgradeArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_upgrade_command(global: &GlobalArgs, args: &UpgradeArgs) -> CommandResult {
     let (UpgradeRequest { service, upgrade }, inventory) = parse_request(args)?;
     let (opened, edit) =
         inventory_edit::open_with_edit(global, &inventory, |catalog, text| match &upgrade {
@@ -83,7 +81,8 @@ pub(crate) async fn run_upgrade_command(
             FailureKind::Usage,
             ErrorCode::UnknownInstance,
             cause,
-        ));
+        )
+        .into());
     }
     let run = setup::begin_run(global, opened, "upgrade", UnreachablePolicy::Fatal).await?;
     let action = match upgrade {
@@ -127,11 +126,7 @@ fn parse_request(args: &UpgradeArgs) -> Result<(UpgradeRequest, InventoryArg), C
     };
     let service = arguments[0].parse::<ServiceName>();
     let service = service.map_err(|error| {
-        CommandFailure::from_cause(
-            FailureKind::Usage,
-            ErrorCode::InvalidArgument,
-            error.to_string(),
-        )
+        CommandFailure::from_error(FailureKind::Usage, ErrorCode::InvalidArgument, error)
     })?;
     Ok((UpgradeRequest { service, upgrade }, inventory))
 }

@@ -10,13 +10,14 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::LoginName;
 use sdtd_model::security::SecurityPhase;
-use sdtd_run::session::Facts;
+use sdtd_run::Observed;
 
 use crate::report::{print_note, standard_output};
 
-use super::deploy::ask_to_continue;
+use super::error::CommandResult;
 use super::inventory_arg::InventoryOption;
 use super::live_cluster::with_services;
+use super::operator::ask_to_continue;
 use super::questions::usage_error;
 use super::security::write_ca_file;
 use super::service_handle::ServiceHandle;
@@ -63,27 +64,28 @@ pub struct ShowUserArgs {
 pub(crate) async fn run_users_command(
     global: &GlobalArgs,
     command: &UsersCommand,
-) -> Result<(), CommandFailure> {
+) -> CommandResult {
     let inventory = match command {
         UsersCommand::List(inventory) => inventory.clone(),
         UsersCommand::Show(ShowUserArgs { inventory, .. })
         | UsersCommand::Delete { inventory, .. } => inventory.clone().into(),
     };
-    with_services(global, &inventory, "users", async |run, facts| {
-        let service = ServiceHandle::find_with_facts(
+    with_services(global, &inventory, "users", async |run, observed| {
+        let service = ServiceHandle::find(
             run,
-            facts,
+            observed,
             |descriptor| descriptor.security.users.as_ref(),
             "has users",
         )?;
         let users = UsersContext {
             global,
             run,
+            observed,
             service,
         };
         match command {
-            UsersCommand::List(_) => users.list_logins().await,
-            UsersCommand::Show(args) => users.show_settings(args, facts),
+            UsersCommand::List(_) => Ok(users.list_logins().await?),
+            UsersCommand::Show(args) => Ok(users.show_settings(args)?),
             UsersCommand::Delete { login, .. } => users.delete_login(login).await,
         }
     })
@@ -94,13 +96,14 @@ pub(crate) async fn run_users_command(
 struct UsersContext<'a> {
     global: &'a GlobalArgs,
     run: &'a CommandRun,
+    observed: &'a Observed,
     service: ServiceHandle,
 }
 
 impl UsersContext<'_> {
     /// Prints, as a table or JSON, the inventory's logins with permissions and pending changes, and unlisted logins.
     async fn list_logins(&self) -> Result<(), CommandFailure> {
-        let wanted = &self.run.session.cluster.security.logins;
+        let wanted = &self.run.session.inventory.security.logins;
         let found = self
             .service
             .require_users()?
@@ -151,9 +154,9 @@ impl UsersContext<'_> {
     }
 
     /// Writes the CA certificate file, and prints a login's client settings, password unmasked, as text or JSON.
-    fn show_settings(&self, args: &ShowUserArgs, facts: &Facts) -> Result<(), CommandFailure> {
+    fn show_settings(&self, args: &ShowUserArgs) -> Result<(), CommandFailure> {
         let (session, users) = (&self.run.session, self.service.require_users()?);
-        let logins = &session.cluster.security.logins;
+        let logins = &session.inventory.security.logins;
         let Some((login, _)) = logins.get_key_value(args.login.as_str()) else {
             let help = suggest_names(&args.login, logins.keys().map(LoginName::as_str).collect())
                 .unwrap_or_else(|| "add it to `users:`, and run `sdtd deploy`".to_owned());
@@ -188,7 +191,9 @@ impl UsersContext<'_> {
             servers: servers.join(","),
             login: login.clone(),
             password: session.secrets.password_of(login)?.to_owned(),
-            ca_file: write_ca_file(self.run, facts)?.display().to_string(),
+            ca_file: write_ca_file(self.run, self.observed)?
+                .display()
+                .to_string(),
         };
         let settings = users.client_settings(&access);
         let Some(text) = settings.get(args.client.as_str()) else {
@@ -223,14 +228,15 @@ impl UsersContext<'_> {
     }
 
     /// Asks, and deletes a login and its password under the lock; refuses an unknown login, or one in the inventory.
-    async fn delete_login(&self, login: &str) -> Result<(), CommandFailure> {
+    async fn delete_login(&self, login: &str) -> CommandResult {
         let (users, request) = (self.service.require_users()?, self.service.driver_request());
-        let wanted = &self.run.session.cluster.security.logins;
+        let wanted = &self.run.session.inventory.security.logins;
         if wanted.contains_key(login) {
             return Err(usage_error(
                 format!("the inventory lists `{login}`, so the next deploy would create it again"),
                 "remove it from `users:` first",
-            ));
+            )
+            .into());
         }
         if !users
             .compare_logins(request, wanted)
@@ -241,23 +247,27 @@ impl UsersContext<'_> {
             return Err(unknown_login_error(
                 format!("the cluster has no login `{login}`"),
                 "`sdtd users list` shows all",
-            ));
+            )
+            .into());
         }
         print_note(&format!(
             "programs that log in as `{login}` will be refused"
         ));
         ask_to_continue(self.global, self.run).await?;
-        let lock = self.run.lock_for_service_change(self.global).await?;
-        let deleted = self.delete_login_and_password(login).await;
-        lock.release().await;
-        deleted?;
+        self.run
+            .change_service(self.observed, async || {
+                self.delete_login_and_password(login).await
+            })
+            .await?;
+
         let mut out = standard_output();
         if self.global.json {
             out.write_json(&json!({ "v": SCHEMA, "deleted": login }))
         } else {
             out.write_line(&format!("deleted {login}"))
         }
-        .map_err(output_error)
+        .map_err(output_error)?;
+        Ok(())
     }
 }
 

@@ -18,13 +18,15 @@ use sdtd_model::unix_time_seconds;
 use sdtd_monitor::alert_kind::AlertKind;
 use sdtd_monitor::alerts::{Alert, AlertTracker, OpenAlerts};
 use sdtd_monitor::{ClusterSnapshot, Collector};
-use sdtd_run::session::{DeployOptions, PackagePolicy, RequestedAction};
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::prepare::{DeployOptions, PackagePolicy, RequestedAction, prepare_plan};
 use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
 
 use crate::report::notification::{AlertChannels, AlertNotification};
 use crate::report::{print_failure, standard_output};
 
 use super::backup_schedule::BackupSchedule;
+use super::error::{CommandError, CommandResult};
 use super::live_cluster::{begin_silent_run, start_health_collector};
 use super::setup::{self, CommandRun};
 use super::termination::TerminationSignals;
@@ -101,10 +103,7 @@ impl WatchMemory {
 ///
 /// # Errors
 /// When the inventory is wrong at the start; with `--once` also when an alert is open or can't be sent.
-pub(crate) async fn run_watch_command(
-    global: &GlobalArgs,
-    args: &WatchArgs,
-) -> Result<(), CommandFailure> {
+pub(crate) async fn run_watch_command(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
     let cluster = setup::open_inventory(global, &args.inventory)?
         .loaded
         .cluster
@@ -142,12 +141,10 @@ pub(crate) async fn run_watch_command(
 async fn repeat_forever(
     global: &GlobalArgs,
     pause: Duration,
-    task: impl AsyncFn() -> Result<(), CommandFailure>,
+    task: impl AsyncFn() -> CommandResult,
 ) {
     loop {
-        if let Err(failure) = task().await
-            && !failure.problems.is_empty()
-        {
+        if let Err(CommandError::Failed(failure)) = task().await {
             print_failure(&failure, global.json);
         }
         tokio::time::sleep(pause).await;
@@ -155,20 +152,20 @@ async fn repeat_forever(
 }
 
 /// Checks health and drift, sends and saves the alerts that began or ended; fails if one is open or can't be sent.
-async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), CommandFailure> {
-    let mut run = begin_silent_run(
+async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
+    let run = begin_silent_run(
         global,
         setup::open_inventory(global, &args.inventory)?,
         "watch",
     )
     .await?;
     let (cluster, path) = (
-        run.session.cluster.name.to_string(),
+        run.session.inventory.name.to_string(),
         run.state_folder().join("watch.json"),
     );
     let mut memory = WatchMemory::load_from(&path);
-    let (facts, _) = run.session.fetch_reachable_facts().await;
-    let collector = start_health_collector(&run, &facts);
+    let observed = observe_reachable(&run.session).await;
+    let collector = start_health_collector(&run, &observed);
     let snapshot = wait_for_pending_alerts(&collector, args, &mut memory.tracker).await;
     let mut current = memory.tracker.current_alerts().to_vec();
     // A plan would also start what is down, so it shows drift only in a cluster without outages.
@@ -224,10 +221,7 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     result?;
     match memory.open.0.is_empty() {
         true => Ok(()),
-        false => Err(CommandFailure {
-            kind: FailureKind::Unverified,
-            problems: Vec::new(),
-        }),
+        false => Err(CommandError::Reported(FailureKind::Unverified)),
     }
 }
 
@@ -262,11 +256,8 @@ async fn wait_for_pending_alerts(
 /// Plans a deploy, and returns an alert if it would change something or is refused; fails if no plan can be made.
 async fn find_drift(run: &CommandRun) -> Result<Option<Alert>, CommandFailure> {
     let request = RequestedAction::Deploy(DeployOptions::default()).into();
-    let mut session = run.session.without_events();
-    let cause = match session
-        .prepare_plan(&request, PackagePolicy::OnlyName)
-        .await
-    {
+    let session = run.session.without_events();
+    let cause = match prepare_plan(&session, &request, PackagePolicy::OnlyName).await {
         Ok(prepared) if prepared.plan.is_empty() => return Ok(None),
         Ok(prepared) => {
             let titles = prepared.plan.waves.iter().map(|wave| wave.title.clone());

@@ -14,7 +14,7 @@ use serde::Serialize;
 use sdtd_drill::drill_run::SelfInvocation;
 use sdtd_model::format::shell::quote_if_needed;
 
-use crate::report::{ANSWERS_VARIABLE, YES_NO_HINT};
+use crate::report::{ANSWERS_VARIABLE, Question};
 
 /// The most bytes of output that are kept; the run's log has all of it.
 const OUTPUT_LIMIT: usize = 1 << 20;
@@ -57,7 +57,6 @@ struct ActionProcess {
 }
 
 impl ActionProcess {
-    /// Returns the child's command, output and exit code so far; a prompt on its last line is split off as a question.
     fn read_progress(&mut self) -> ActionProgress {
         let exit = self
             .child
@@ -65,15 +64,15 @@ impl ActionProcess {
             .ok()
             .flatten()
             .map(|status| status.code().unwrap_or(-1));
-        let mut output = String::from_utf8_lossy(&self.output).into_owned();
-        let is_yes_no = output.ends_with(YES_NO_HINT);
-        let question = (exit.is_none() && (is_yes_no || output.ends_with("): "))).then(|| {
-            let line = output.split_off(output.rfind('\n').map_or(0, |end| end + 1));
-            OpenQuestion {
-                id: format!("{}-{}", self.child.id(), self.answer_count),
-                text: line.trim_end_matches(YES_NO_HINT).to_owned(),
-                is_yes_no,
-            }
+        let (mut output, mut last) = split_off_question(&String::from_utf8_lossy(&self.output));
+        if let Some(unanswered) = last.take_if(|_| exit.is_some()) {
+            output += &unanswered.to_prompt();
+        }
+
+        let question = last.map(|question| OpenQuestion {
+            id: format!("{}-{}", self.child.id(), self.answer_count),
+            text: question.text,
+            is_yes_no: question.is_yes_no,
         });
         ActionProgress {
             command: self.command.clone(),
@@ -84,6 +83,22 @@ impl ActionProcess {
             exit,
         }
     }
+}
+
+/// Returns a child's output as a terminal would show it, and the question with which it ends.
+fn split_off_question(output: &str) -> (String, Option<Question>) {
+    let mut text = String::new();
+    let mut last: Option<Question> = None;
+    for line in output.split_inclusive('\n') {
+        if let Some(answered) = last.take() {
+            text += &answered.to_prompt();
+        }
+        last = Question::from_record(line);
+        if last.is_none() {
+            text += line;
+        }
+    }
+    (text, last)
 }
 
 /// Runs one sdtd command at a time as a child process for the dashboard, and keeps the last one with its output.
@@ -199,4 +214,26 @@ impl ActionRunner {
 /// Locks a mutex, also after a panic in another thread.
 fn lock_mutex<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_record_at_the_end_is_an_open_question() {
+        let question = Question {
+            text: "Continue?".to_owned(),
+            is_yes_no: true,
+        };
+        let asked = format!("plan\n{}", question.to_record());
+        assert_eq!(
+            split_off_question(&asked),
+            ("plan\n".to_owned(), Some(question))
+        );
+
+        let answered = format!("{asked}yes\npi1 (10.0.0.1): ");
+        let shown = "plan\nContinue? [y/N] yes\npi1 (10.0.0.1): ";
+        assert_eq!(split_off_question(&answered), (shown.to_owned(), None));
+    }
 }

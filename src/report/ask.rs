@@ -2,10 +2,13 @@
 
 use std::io::{self, BufRead, IsTerminal, Write};
 
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::SCHEMA;
+
+use crate::exit_code::exit_code;
 
 use super::error_text::failure_text;
 use super::secret_mask::SecretMask;
@@ -13,8 +16,56 @@ use super::wrap::{terminal_width, wrap_text};
 
 /// The environment variable by which a program, such as the dashboard, says that it answers on standard input.
 pub const ANSWERS_VARIABLE: &str = "SDTD_ANSWERS_ON_STDIN";
-/// The end of a yes-or-no question.
-pub const YES_NO_HINT: &str = " [y/N] ";
+/// The character that begins a JSON record among other output (RFC 7464).
+const RECORD_SEPARATOR: char = '\x1e';
+
+/// A question that waits for a line of input.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Question {
+    /// The question in words.
+    pub text: String,
+    /// Whether yes or no answers it. Otherwise the user types a text.
+    pub is_yes_no: bool,
+}
+
+impl Question {
+    /// Returns the question as a person sees it at a terminal.
+    #[must_use]
+    pub fn to_prompt(&self) -> String {
+        let hint = if self.is_yes_no { " [y/N] " } else { "" };
+        format!("{}{hint}", self.text)
+    }
+
+    /// Returns the question as a line that a program can tell from all other output.
+    #[must_use]
+    pub fn to_record(&self) -> String {
+        format!("{RECORD_SEPARATOR}{}\n", json!(self))
+    }
+
+    /// Reads a line of [`to_record`](Self::to_record); `None` for any other line.
+    #[must_use]
+    pub fn from_record(line: &str) -> Option<Self> {
+        serde_json::from_str(line.strip_prefix(RECORD_SEPARATOR)?).ok()
+    }
+
+    fn ask(&self) -> io::Result<String> {
+        let shown = if is_answered_by_program() {
+            self.to_record()
+        } else {
+            self.to_prompt()
+        };
+        let mut err = io::stderr().lock();
+        err.write_all(shown.as_bytes())?;
+        err.flush()?;
+
+        let mut answer = String::new();
+        if io::stdin().lock().read_line(&mut answer)? == 0 {
+            writeln!(err)?;
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "no answer"));
+        }
+        Ok(answer.trim().to_owned())
+    }
+}
 
 /// Whether `SDTD_ANSWERS_ON_STDIN` is set: a program shows the output, and passes the user's answers to standard input.
 #[must_use]
@@ -39,15 +90,11 @@ pub fn can_ask() -> bool {
 /// # Errors
 /// When nobody is there to answer, or the answer is the end of the input (Ctrl-D).
 pub fn ask_line(question: &str) -> io::Result<String> {
-    let mut err = io::stderr().lock();
-    write!(err, "{question}")?;
-    err.flush()?;
-    let mut answer = String::new();
-    if io::stdin().lock().read_line(&mut answer)? == 0 {
-        writeln!(err)?;
-        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "no answer"));
-    }
-    Ok(answer.trim().to_owned())
+    let question = Question {
+        text: question.to_owned(),
+        is_yes_no: false,
+    };
+    question.ask()
 }
 
 /// Asks the user until `read` accepts the answer, and shows each error; an empty answer chooses the default.
@@ -83,7 +130,11 @@ pub fn ask_until_valid<T>(
 /// # Errors
 /// When nobody is there to answer.
 pub fn ask_yes(question: &str) -> io::Result<bool> {
-    let answer = match ask_line(&format!("{question}{YES_NO_HINT}")) {
+    let question = Question {
+        text: question.to_owned(),
+        is_yes_no: true,
+    };
+    let answer = match question.ask() {
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
         answer => answer?,
     };
@@ -122,7 +173,7 @@ pub fn print_failure(failure: &CommandFailure, as_json: bool) {
     // If this can't be written, there is nowhere to report that.
     let _ = if as_json {
         let mut document = json!({
-            "v": SCHEMA, "event": "failed", "exit": failure.kind.exit_code(), "problems": failure.problems,
+            "v": SCHEMA, "event": "failed", "exit": exit_code(failure.kind), "problems": failure.problems,
         });
         SecretMask::default().mask_value(&mut document);
         writeln!(io::stdout().lock(), "{document}")

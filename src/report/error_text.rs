@@ -80,10 +80,7 @@ mod tests {
             code: None,
             ..Problem::new(ErrorCode::LockHeld, "no code yet")
         };
-        let failure = CommandFailure {
-            kind: FailureKind::Locked,
-            problems: vec![locked, old],
-        };
+        let failure = CommandFailure::of_problems(FailureKind::Locked, vec![locked, old]);
         assert_eq!(
             failure_text(&failure),
             "error[SDTD-LOCK-01]: the cluster is locked\n  | since noon\n  help: wait\nerror: no code yet"

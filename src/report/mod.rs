@@ -40,7 +40,7 @@ mod wrap;
 use std::io;
 
 pub use ask::{
-    ANSWERS_VARIABLE, YES_NO_HINT, ask_line, ask_secret, ask_until_valid, ask_yes, can_ask,
+    ANSWERS_VARIABLE, Question, ask_line, ask_secret, ask_until_valid, ask_yes, can_ask,
     can_ask_secret, can_confirm, is_answered_by_program, print_failure, print_note,
 };
 pub use drive::report_events;

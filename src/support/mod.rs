@@ -15,7 +15,7 @@ use sha2::{Digest as _, Sha256};
 pub use bundle::SupportBundle;
 pub use machine::format_timestamp;
 
-use sdtd_facts::HostFacts;
+use sdtd_facts::{Facts, HostFacts};
 use sdtd_host::host_problem;
 use sdtd_inventory::{InventoryVariables, redact_inventory};
 use sdtd_model::digest::to_hex;
@@ -27,7 +27,10 @@ use sdtd_plan::plan_text::{PlanDetail, mask_plan, plan_text};
 use sdtd_plan::planner;
 use sdtd_plan::preflight_fixes::PreflightFix;
 use sdtd_plan_model::ClusterView;
-use sdtd_run::session::{Facts, PackagePolicy, Request, Session};
+use sdtd_run::fleet::host_state_paths;
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::prepare::{PackagePolicy, Request, prepare_plan};
+use sdtd_run::{Observed, Session};
 
 use crate::report;
 use crate::report::SecretMask;
@@ -67,35 +70,44 @@ pub struct SupportData {
 
 /// Asks the hosts, and collects inventory, facts, checks, files, logs and plan in a masked support bundle in memory.
 /// Whatever can't be collected is listed in `missed`.
-pub async fn gather_bundle(session: &mut Session, known: SupportInput<'_>) -> SupportData {
-    let (facts, failed) = session.fetch_reachable_facts().await;
-    let mut missed: Vec<String> = failed
+pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> SupportData {
+    let observed = observe_reachable(session).await;
+    let mut missed: Vec<String> = observed
+        .missing
         .iter()
         .map(|(host, error)| host_problem(host, error).cause)
         .collect();
-    let input = session.plan_input(&facts);
+    let input = session.plan_input(&observed);
     let rendered = planner::rendered_files(input).unwrap_or_else(|error| {
         missed.push(format!("the services' files: {error}"));
         RenderedFiles::new()
     });
     let inventory = redact_inventory(known.inventory, known.variables);
-    let secrets = create_secret_mask(inventory.secrets, known.variables, &facts, &rendered);
+    let secrets = create_secret_mask(
+        inventory.secrets,
+        known.variables,
+        &observed.facts,
+        &rendered,
+    );
     let folder = format!(
         "sdtd-support-{}-{}",
-        session.cluster.name,
+        session.inventory.name,
         format_timestamp(known.now)
     );
     let mut bundle = SupportBundle::new(folder, secrets);
     bundle.add_masked_text("inventory.yaml", &inventory.text);
-    bundle.add_text("sdtd.txt", &machine::describe_machine(&session.catalog));
+    bundle.add_text(
+        "sdtd.txt",
+        &machine::describe_machine(&session.config.catalog),
+    );
     match planner::host_checks(input) {
         Ok(checks) => add_checks(&mut bundle, &checks),
         Err(error) => missed.push(format!("the checks: {error}")),
     }
-    let view = session.cluster_view(&facts);
-    add_hosts(&mut bundle, &view, &facts);
+    let view = session.cluster_view(&observed);
+    add_hosts(&mut bundle, &view, &observed.facts);
     add_rendered_files(&mut bundle, &view, &rendered);
-    add_logs(&mut bundle, session, &view, known.lines).await;
+    add_logs(&mut bundle, session, &observed, &view, known.lines).await;
     add_plan(&mut bundle, session, &mut missed).await;
     add_runs(&mut bundle, known.state, &mut missed);
     bundle.add_text("README.txt", &readme_text(session, known.now, &missed));
@@ -168,7 +180,7 @@ fn anonymize_facts(facts: &HostFacts) -> HostFacts {
         file.text = format!("({} bytes, see files/)", file.text.len());
     }
     if !facts.machine_id.is_empty() {
-        facts.machine_id = to_hex(&Sha256::digest(&facts.machine_id))[..12].to_owned();
+        facts.machine_id = to_hex(&Sha256::digest(&observed.facts.machine_id))[..12].to_owned();
     }
     facts
 }
@@ -190,17 +202,21 @@ fn path_inside_root<'a>(view: &ClusterView, host: &HostName, path: &'a str) -> &
 }
 
 /// Fetches the last log lines of all reachable instances, and adds them.
-async fn add_logs(bundle: &mut SupportBundle, session: &Session, view: &ClusterView, lines: usize) {
-    let places = session.host_state_paths();
+async fn add_logs(
+    bundle: &mut SupportBundle,
+    session: &Session,
+    observed: &Observed,
+    view: &ClusterView,
+    lines: usize,
+) {
+    let hosts = session.fleet.hosts();
+    let places = host_state_paths(&observed.cluster);
     let members = view
         .members
         .iter()
         .filter(|member| view.is_host_reachable(member));
     let ask = members.filter_map(|member| {
-        let (remote, places) = (
-            session.connected_hosts.get(&member.id.host)?,
-            &places[&member.id.host],
-        );
+        let (remote, places) = (hosts.get(&member.id.host)?, &places[&member.id.host]);
         Some(async move {
             (
                 member,
@@ -218,9 +234,9 @@ async fn add_logs(bundle: &mut SupportBundle, session: &Session, view: &ClusterV
 
 /// Plans a deploy without running it, and adds the plan as text and JSON; notes a failure or 60 s timeout in `missed`.
 async fn add_plan(bundle: &mut SupportBundle, session: &Session, missed: &mut Vec<String>) {
-    let mut quiet = session.without_events();
+    let quiet = session.without_events();
     let request = Request::default();
-    let planned = quiet.prepare_plan(&request, PackagePolicy::OnlyName);
+    let planned = prepare_plan(&quiet, &request, PackagePolicy::OnlyName);
     match tokio::time::timeout(PLAN_WITHIN, planned).await {
         Ok(Ok(planned)) => {
             bundle.add_text("plan.txt", &plan_text(&planned.plan, PlanDetail::Full));
@@ -257,7 +273,7 @@ fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
         "Support information on the cluster `{}`, collected by `sdtd support` at {} UTC.\n\n\
          Values of settings and variables with the name of a secret are replaced by {}. Logs may contain other\n\
          secrets: check all files before you share them.\n\n",
-        session.cluster.name,
+        session.inventory.name,
         format_timestamp(now),
         secret::DOTS
     );

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use sdtd_catalog::{Catalog, CatalogError, RenderError};
 use sdtd_model::error::FailureKind;
 use sdtd_plan::PlanError;
-use sdtd_run::session::plan_failure;
+use sdtd_run::prepare::plan_failure;
 
 use crate::support::plans::{bare_plan, cluster};
 

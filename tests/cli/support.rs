@@ -239,7 +239,7 @@ fn an_unreachable_host_is_reported_and_the_others_are_collected() {
         simulator.edit_host("h1", |host| _ = host.files.insert(path, log));
         simulator.edit_host("h3", |host| host.dead = true);
 
-        let (mut session, _collected) = simulator.create_session();
+        let (session, _collected) = simulator.create_session();
         let input = SupportInput {
             inventory: &simulator.inventory,
             variables: &InventoryVariables::new(),
@@ -247,7 +247,7 @@ fn an_unreachable_host_is_reported_and_the_others_are_collected() {
             lines: 10,
             now: 0,
         };
-        let gathered = gather_bundle(&mut session, input).await;
+        let gathered = gather_bundle(&session, input).await;
 
         assert_eq!(gathered.missed.len(), 1, "{:?}", gathered.missed);
         let entries = gathered.bundle.entries();

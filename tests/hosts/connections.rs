@@ -16,7 +16,8 @@ use sdtd_plan::check::{
     required_connections,
 };
 use sdtd_plan::planner;
-use sdtd_run::session::connections::test_connections;
+use sdtd_run::observe::observe_all;
+use sdtd_run::prepare::connections::test_connections;
 
 use crate::support::simulator::Simulator;
 use crate::support::simulator::with_paused_time;
@@ -113,7 +114,7 @@ async fn hosts_listen_only_during_the_connection_test() {
     for n in [1, 2] {
         hosts.insert(host_name(n), connect(&servers, n, folder.path()).await);
     }
-    let hosts: ConnectedHosts = Arc::new(hosts);
+    let hosts: ConnectedHosts = hosts.into_iter().collect();
 
     // One port already has a listener, which must be left alone.
     let listener = std::net::TcpListener::bind((address(1), 0)).unwrap();
@@ -153,15 +154,15 @@ fn list_required_connections(services: &str) -> BTreeSet<String> {
     let hosts = "hosts: { a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3, d: 10.0.0.4 }";
     simulator.inventory = format!("cluster: net\n{hosts}\nservices: {services}\n");
     with_paused_time(async {
-        let (mut session, _collected) = simulator.create_session();
-        let facts = session.fetch_all_facts().await.unwrap();
-        let input = session.plan_input(&facts);
+        let (session, _collected) = simulator.create_session();
+        let observed = observe_all(&session).await.unwrap();
+        let input = session.plan_input(&observed);
         let files = planner::rendered_files(input).unwrap();
 
         let all = required_connections(
-            &session.cluster,
-            &session.catalog,
-            &session.cluster_view(&facts),
+            &observed.cluster,
+            &session.config.catalog,
+            &session.cluster_view(&observed),
             &files,
             |_| true,
         );

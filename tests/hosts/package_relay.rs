@@ -195,7 +195,7 @@ impl RelayFixture {
                 RemoteHost::Shell(ShellHost { channel, rights }),
             );
         }
-        Arc::new(hosts)
+        hosts.into_iter().collect()
     }
 
     async fn run(&self) -> RelayOutcome {

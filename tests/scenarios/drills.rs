@@ -9,6 +9,8 @@ use sdtd_catalog::descriptor::DriverAction;
 use sdtd_drill::drill_context::DrillContext;
 use sdtd_drill::drill_run::{DrillOutcome, SelfInvocation, run_drill};
 use sdtd_drill::drill_spec::DrillSpec;
+use sdtd_run::fleet::host_state_paths;
+use sdtd_run::observe::observe_all;
 
 use crate::support::simulator::Simulator;
 use crate::support::simulator::with_paused_time;
@@ -22,26 +24,26 @@ const DISK_FULL: &str = "title: t\ntarget: { roles: [kafka.broker] }\ndo: disk-f
 
 /// Creates the context for drills on the simulator's hosts. It can't start a load.
 async fn create_drill_context(simulator: &Simulator) -> DrillContext {
-    let (mut session, _collected) = simulator.create_session();
-    let facts = session.fetch_all_facts().await.unwrap();
-    let hosts = session.cluster.hosts.keys();
+    let (session, _collected) = simulator.create_session();
+    let observed = observe_all(&session).await.unwrap();
+    let hosts = observed.cluster.hosts.keys();
     let fault_folders = hosts.map(|host| (host.clone(), "/run/drill".to_owned()));
     DrillContext {
-        prober: session.create_prober(session.cluster_view(&facts)),
+        prober: session.create_prober(session.cluster_view(&observed)),
         service: "kafka".parse().unwrap(),
         action: DriverAction {
             driver: "kafka".to_owned(),
             action: "drill".to_owned(),
         },
-        driver: Arc::clone(session.drivers.get("kafka").unwrap()),
-        places: session.host_state_paths(),
+        driver: Arc::clone(session.config.drivers.get("kafka").unwrap()),
+        places: host_state_paths(&observed.cluster),
         fault_folders: fault_folders.collect(),
         ssh_ports: BTreeMap::new(),
         self_invocation: SelfInvocation {
             program: PathBuf::new(),
             inventory: PathBuf::new(),
             options: Vec::new(),
-            sudo_keyring: sdtd_run::session::sudo::SudoKeyring::default(),
+            sudo_keyring: sdtd_run::fleet::sudo::SudoKeyring::default(),
         },
         folder: PathBuf::new(),
         run_id: "test".to_owned(),

@@ -5,7 +5,7 @@ use sdtd::report::{JsonReporter, Output, PlainReporter, Reporter, RunLog, Secret
 use sdtd_host::HookResult;
 use sdtd_model::event::{Event, SCHEMA};
 use sdtd_plan_model::{Step, UnitChange, Wave};
-use sdtd_run::session::PreparedPlan;
+use sdtd_run::prepare::PreparedPlan;
 
 use crate::support::simulator::Simulator;
 use crate::support::simulator::with_paused_time;
@@ -42,7 +42,7 @@ fn a_roll_without_gates_is_detected() {
         let wave = rolling_wave(&mut planned);
         wave.ready.clear();
         wave.before.clear();
-        simulator.apply(planned).await;
+        simulator.apply(planned).await.unwrap();
     });
 }
 
@@ -61,7 +61,7 @@ fn a_wave_that_stops_the_majority_is_detected() {
                 }
             }
         }
-        simulator.apply(planned).await;
+        simulator.apply(planned).await.unwrap();
     });
 }
 
@@ -85,7 +85,7 @@ fn a_run_that_does_not_converge_is_detected() {
                 .any(|step| matches!(step, Step::File { path: p, .. } if *p == path))
         );
 
-        simulator.apply(planned).await;
+        simulator.apply(planned).await.unwrap();
         simulator.edit_host("b", |state| _ = state.files.remove(&path));
         simulator.assert_converged().await;
     });
@@ -115,7 +115,8 @@ fn a_roll_that_waits_for_another_roll_does_not_block_it() {
         let day = std::time::Duration::from_secs(86_400);
         tokio::time::timeout(day, simulator.apply(planned))
             .await
-            .expect("no deadlock");
+            .expect("no deadlock")
+            .unwrap();
     });
 }
 

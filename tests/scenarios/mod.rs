@@ -1,6 +1,8 @@
 //! Runs on simulated hosts that a scenario file (`cases/*.txt`) can't express, such as an
 //! interruption at every step.
 
+mod automatic_rollback;
+mod cluster_lock;
 mod drills;
 mod earlier_version;
 mod foreign_files;

@@ -1,16 +1,19 @@
 //! Changes on simulated hosts between planning and applying are detected.
 
+use sdtd_host::fake::FakeCluster;
 use sdtd_model::error::FailureKind;
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan::PlanInput;
 use sdtd_plan::job_planner::plan_job_action;
 use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan_model::job_model::{JobAction, JobState, JobStatus, JobsByEngine, ObservedJob};
-use sdtd_run::session::{PackagePolicy, RecheckedPlan, RequestedAction};
+use sdtd_run::apply::Answer;
+use sdtd_run::prepare::{Request, RequestedAction};
 use std::collections::BTreeMap;
 
 use crate::support::plans::{catalog, cluster};
 use crate::support::simulator::Simulator;
+use crate::support::simulator::operator::SimulatedOperator;
 use crate::support::simulator::with_paused_time;
 
 const RING: &str = "\
@@ -25,41 +28,90 @@ fn ring_simulator() -> Simulator {
     simulator
 }
 
+/// Returns an operator who agrees to everything, and changes the hosts while first being asked.
+fn operator_who_changes(
+    simulator: &Simulator,
+    change: impl FnOnce(&mut FakeCluster) + 'static,
+) -> SimulatedOperator {
+    let mut change = Some(change);
+    let mut operator = simulator.create_operator();
+    operator.reply = Box::new(move |world| {
+        if let Some(change) = change.take() {
+            change(world);
+        }
+        Answer::Yes
+    });
+    operator
+}
+
+fn edit_configuration(world: &mut FakeCluster, host: &str) {
+    let host = world.hosts.get_mut(host).unwrap();
+    host.files
+        .get_mut("/etc/ring/ring.conf")
+        .unwrap()
+        .text
+        .push('#');
+}
+
 #[test]
 fn a_plan_stays_valid_while_its_basis_is_unchanged() {
     let mut simulator = ring_simulator();
-    with_paused_time(async {
-        let planned = simulator.plan().await.unwrap();
-        let waves = planned.plan.waves.clone();
-        simulator.edit_host("b", |host| {
-            host.time += 3600;
-            host.memory_mb -= 1;
-        });
+    let mut operator = operator_who_changes(&simulator, |world| {
+        let host = world.hosts.get_mut("b").unwrap();
+        host.time += 3600;
+        host.memory_mb -= 1;
+    });
 
-        let (mut session, _collected) = simulator.create_session();
-        match session.recheck_plan(planned).await {
-            Ok(RecheckedPlan::Valid(planned)) => assert_eq!(planned.plan.waves, waves),
-            _ => panic!("the plan should still be valid"),
-        }
+    let result = with_paused_time(simulator.run_request(&Request::default(), &mut operator));
+
+    assert!(result.unwrap().report.is_complete());
+    assert_eq!(operator.shown.len(), 1);
+}
+
+#[test]
+fn a_plan_is_replaced_and_shown_again_once_a_host_has_changed() {
+    let mut simulator = ring_simulator();
+    with_paused_time(async {
+        simulator.deploy().await.unwrap();
+        edit_configuration(&mut simulator.world.lock().unwrap(), "a");
+        let mut operator = operator_who_changes(&simulator, |world| edit_configuration(world, "c"));
+
+        simulator
+            .run_request(&Request::default(), &mut operator)
+            .await
+            .unwrap();
+
+        let [first, second] = &operator.shown[..] else {
+            panic!("{} plans were shown", operator.shown.len());
+        };
+        assert!(second.step_count() > first.step_count());
+        assert!(
+            simulator
+                .event_log
+                .contains("since the plan was made: c: /etc/ring/ring.conf")
+        );
+        simulator.assert_converged().await;
     });
 }
 
 #[test]
-fn a_plan_is_replaced_once_a_host_has_changed() {
+fn a_run_gives_up_on_hosts_that_keep_changing() {
     let mut simulator = ring_simulator();
     with_paused_time(async {
-        let planned = simulator.plan().await.unwrap();
-        // Somebody else has deployed the same inventory meanwhile.
         simulator.deploy().await.unwrap();
+        edit_configuration(&mut simulator.world.lock().unwrap(), "a");
+        let mut operator = simulator.create_operator();
+        operator.reply = Box::new(|world| {
+            edit_configuration(world, "c");
+            Answer::Yes
+        });
 
-        let (mut session, _collected) = simulator.create_session();
-        match session.recheck_plan(planned).await {
-            Ok(RecheckedPlan::Replaced { by, changes }) => {
-                assert!(by.plan.is_empty());
-                assert_eq!(changes.len(), 3, "{changes:?}");
-            }
-            _ => panic!("the plan should have been replaced"),
-        }
+        let refused = simulator
+            .run_request(&Request::default(), &mut operator)
+            .await;
+
+        assert_eq!(refused.err().unwrap().kind, FailureKind::Refused);
+        assert_eq!(operator.shown.len(), 4);
     });
 }
 
@@ -68,19 +120,15 @@ fn an_outdated_plan_that_cannot_be_replanned_is_refused() {
     let mut simulator = ring_simulator();
     with_paused_time(async {
         simulator.deploy().await.unwrap();
-        let (mut session, _collected) = simulator.create_session();
         let request = RequestedAction::Stop(InstanceSelection::default()).into();
-        let planned = session
-            .prepare_plan(&request, PackagePolicy::OnlyName)
-            .await;
-        let planned = planned.unwrap();
+        let mut operator = operator_who_changes(&simulator, |world| edit_configuration(world, "c"));
 
-        simulator.edit_host("c", |host| {
-            let file = host.files.get_mut("/etc/ring/ring.conf").unwrap();
-            file.text.push('#');
-        });
+        let refused = simulator
+            .run_request(&request, &mut operator)
+            .await
+            .err()
+            .unwrap();
 
-        let refused = session.recheck_plan(planned).await.err().unwrap();
         assert_eq!(refused.kind, FailureKind::Refused);
         let text = refused.to_string();
         assert!(

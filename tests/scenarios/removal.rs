@@ -14,7 +14,7 @@ use sdtd_plan::facts_requests::facts_requests;
 use sdtd_plan::host_platform::host_platform;
 use sdtd_plan::packages::wheels_hash_of_service;
 use sdtd_plan::plan_text::{PlanDetail, plan_text};
-use sdtd_run::session::{PackagePolicy, Request, RequestedAction};
+use sdtd_run::prepare::{PackagePolicy, Request, RequestedAction, prepare_plan};
 
 use crate::support::plans;
 use crate::support::simulator::commands::make_folder;
@@ -103,8 +103,8 @@ fn prepare_hosts(simulator: &Simulator) {
 
 /// Plans a request, and applies the plan without its probes.
 async fn run_request(simulator: &mut Simulator, request: &Request) -> RunResult {
-    let (mut session, _collected) = simulator.create_session();
-    let planned = session.prepare_plan(request, PackagePolicy::Fetch).await;
+    let (session, _collected) = simulator.create_session();
+    let planned = prepare_plan(&session, request, PackagePolicy::Fetch).await;
     let mut planned = planned.unwrap_or_else(|error| panic!("{error}\n{}", simulator.inventory));
     for wave in &mut planned.plan.waves {
         // Topics and elections need brokers that are ready, which the simulator does answer.
@@ -117,8 +117,14 @@ async fn run_request(simulator: &mut Simulator, request: &Request) -> RunResult 
         wave.before_next = None;
         wave.unhealthy_first = None;
     }
+    planned.plan.view.verify.clear();
+    for role in &mut planned.plan.view.roles {
+        role.verify.clear();
+        role.quorum = None;
+    }
+
     simulator.observer.lock().unwrap().allows_shutdown = true;
-    simulator.apply(planned).await
+    simulator.apply(planned).await.unwrap()
 }
 
 /// Deploys, and asserts that nothing is left to do.

@@ -14,7 +14,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_run::session::Session;
+use sdtd_run::Session;
 
 use crate::manifest::{FORMAT, Manifest};
 use crate::script_stream::ScriptStream;
@@ -96,9 +96,13 @@ impl BackupFolder {
     /// When its host is not in the inventory, or is unreachable.
     pub fn open(session: &Session, location: &BackupLocation) -> Result<Self, CommandFailure> {
         if let Some(host) = &location.host
-            && !session.connected_hosts.contains_key(host)
+            && !session.fleet.hosts().contains_key(host)
         {
-            let missing = session.missing.iter().find(|(name, _)| name == host);
+            let missing = session
+                .fleet
+                .missing()
+                .iter()
+                .find(|(name, _)| name == host);
             return Err(match missing {
                 Some((_, error)) => {
                     CommandFailure::new(FailureKind::Unreachable, host_problem(host, error))
@@ -115,7 +119,7 @@ impl BackupFolder {
         }
         Ok(Self {
             location: location.clone(),
-            hosts: Arc::clone(&session.connected_hosts),
+            hosts: session.fleet.hosts(),
         })
     }
 

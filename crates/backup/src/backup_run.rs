@@ -9,7 +9,7 @@ use sdtd_model::event::{Outcome, Problem};
 use sdtd_model::id::{ClusterName, ServiceName};
 use sdtd_model::unix_time_seconds;
 use sdtd_plan::unfinished_restores::UnfinishedRestores;
-use sdtd_run::session::Session;
+use sdtd_run::Session;
 use sdtd_run::verify::Prober;
 
 use crate::backup_folder::{BackupFolder, StoredBackup};
@@ -45,7 +45,7 @@ pub async fn create_backup(
     options: &BackupOptions,
     unfinished: &UnfinishedRestores,
 ) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
-    let services = session.cluster.services.keys();
+    let services = session.inventory.services.keys();
     let stores = services.filter(|name| is_store(session, name)).collect();
     let services = select_stores(stores, &options.only, "the inventory")?;
     let mut stores = Vec::new();
@@ -116,7 +116,7 @@ impl<'a> BackupDraft<'a> {
         let (name, time) = choose_name(session, &earlier).await;
         let manifest = Manifest {
             format: FORMAT,
-            cluster: session.cluster.name.clone(),
+            cluster: session.inventory.name.clone(),
             time,
             only,
             stores: Vec::new(),
@@ -153,10 +153,10 @@ impl<'a> BackupDraft<'a> {
             unless_interrupted(session, self.dump_store(&store)).await?;
         }
         if self.backup.manifest.stores.is_empty() {
-            return Err(CommandFailure {
-                kind: FailureKind::Failed,
-                problems: std::mem::take(&mut self.failures),
-            });
+            return Err(CommandFailure::of_problems(
+                FailureKind::Failed,
+                std::mem::take(&mut self.failures),
+            ));
         }
         Ok(())
     }
@@ -188,7 +188,7 @@ impl<'a> BackupDraft<'a> {
         self.backup.manifest.stores.push(StoreDump {
             service: service.clone(),
             instance: store.instance.cloned(),
-            version: session.cluster.services[service].version.clone(),
+            version: store.version.clone(),
             summary: dumped.summary,
             content: dumped.content,
         });
@@ -262,7 +262,7 @@ fn about_store(store: &Store<'_>, problem: Problem) -> Problem {
 async fn choose_name(session: &Session, earlier: &[StoredBackup]) -> (String, u64) {
     loop {
         let time = unix_time_seconds();
-        let name = backup_folder_name(&session.cluster.name, time);
+        let name = backup_folder_name(&session.inventory.name, time);
         if earlier.iter().all(|backup| backup.name != name) {
             return (name, time);
         }
@@ -279,7 +279,7 @@ fn backup_folder_name(cluster: &ClusterName, time: u64) -> String {
 /// Returns the services that have data, but can't be backed up.
 fn list_other_data(session: &Session) -> Vec<&ServiceName> {
     let mut names = Vec::new();
-    for (name, service) in &session.cluster.services {
+    for (name, service) in &session.inventory.services {
         let Some(descriptor) = descriptor_of(session, name) else {
             continue;
         };

@@ -9,7 +9,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan_model::InstanceView;
-use sdtd_run::session::Session;
+use sdtd_run::Session;
 use sdtd_run::verify::Prober;
 
 use crate::data_summary::{DataSummary, RecordCounts, describe_counts};
@@ -242,7 +242,7 @@ impl HookStore<'_> {
         if !status.is_healthy {
             return Some(status.health);
         }
-        let catalog = &self.session.catalog;
+        let catalog = &self.session.config.catalog;
         let role_spec = catalog.role_spec(self.service, &instance.id.role)?;
         let primary = &role_spec.lifecycle.primary_standby.as_ref()?.primary;
         let answer = self.prober.probe_instance(primary, instance).await;

@@ -7,7 +7,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_run::session::Session;
+use sdtd_run::Session;
 use sdtd_run::verify::Prober;
 
 use crate::backup_folder::BackupFolder;
@@ -255,7 +255,7 @@ async fn find_backup(
         session.events.emit_warning(warning);
     }
 
-    let cluster = &session.cluster.name;
+    let cluster = &session.inventory.name;
     backups.retain(|backup| {
         let limited_to = &backup.manifest.only;
         let has_stores = limited_to.is_empty() || !only.is_empty() && only.is_subset(limited_to);

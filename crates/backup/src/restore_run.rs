@@ -174,10 +174,7 @@ impl<'a> RestoreRun<'a> {
             Some(help) => format!("{help}; `--only` restores the other stores"),
             None => "`--only` restores the other stores".to_owned(),
         });
-        Err(CommandFailure {
-            kind: FailureKind::Failed,
-            problems,
-        })
+        Err(CommandFailure::of_problems(FailureKind::Failed, problems))
     }
 
     /// Fails if others use a store, or if it has data that may not be replaced. Returns the dumps of
@@ -226,10 +223,10 @@ impl<'a> RestoreRun<'a> {
         let mut draft = BackupDraft::begin(session, &folder, only).await?;
         let mut filled = draft.dump_stores(stores).await;
         if filled.is_ok() && !draft.failures.is_empty() {
-            filled = Err(CommandFailure {
-                kind: FailureKind::Failed,
-                problems: std::mem::take(&mut draft.failures),
-            });
+            filled = Err(CommandFailure::of_problems(
+                FailureKind::Failed,
+                std::mem::take(&mut draft.failures),
+            ));
         }
 
         let (backup, _) = draft.finish(filled).await.map_err(|mut failure| {
@@ -254,10 +251,7 @@ impl<'a> RestoreRun<'a> {
         let restore = self.restore;
         let session = &restore.session;
         session.events.emit_phase("restore");
-        let mut failure = CommandFailure {
-            kind: FailureKind::Unverified,
-            problems: Vec::new(),
-        };
+        let mut failure = CommandFailure::of_problems(FailureKind::Unverified, Vec::new());
 
         for (index, dump) in restore.manifest.stores.iter().enumerate() {
             if session.stop.is_requested() {
@@ -327,11 +321,12 @@ impl<'a> RestoreRun<'a> {
     async fn write_unfinished(&self) -> Result<(), Problem> {
         let session = &self.restore.session;
         let text = serde_json::to_string(&self.options.unfinished).unwrap_or_default();
-        for (name, host) in session.cluster.listed_hosts() {
-            let Some(remote) = session.connected_hosts.get(name) else {
+        let hosts = session.fleet.hosts();
+        for (name, host) in session.inventory.listed_hosts() {
+            let Some(remote) = hosts.get(name) else {
                 continue;
             };
-            let file = quote(&HostPaths::new(&session.cluster, host).unfinished_restores_file());
+            let file = quote(&HostPaths::new(&session.inventory, host).unfinished_restores_file());
             let script = match self.options.unfinished.is_empty() {
                 true => format!("rm -f {file}"),
                 false => format!(

@@ -8,7 +8,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_run::session::Session;
+use sdtd_run::Session;
 use sdtd_run::verify::Prober;
 
 use crate::data_summary::RecordCounts;
@@ -23,6 +23,8 @@ use crate::topic_store::TopicStore;
 pub(crate) struct Store<'a> {
     pub service: &'a ServiceName,
     pub instance: Option<&'a InstanceId>,
+    /// The version that the cluster runs, which the inventory may leave open.
+    pub version: String,
     pub access: StoreAccess<'a>,
 }
 
@@ -56,9 +58,13 @@ impl<'a> Store<'a> {
             return Err(Problem::new(ErrorCode::NoServiceForCommand, cause)
                 .with_help("add the service and deploy it, or choose other stores with `--only`"));
         };
+
+        // A store without instances has nothing to save.
+        let first = prober.view.instances_of_service(service).next();
         Ok(Self {
             service,
             instance,
+            version: first.map(|one| one.version.clone()).unwrap_or_default(),
             access,
         })
     }
@@ -167,8 +173,8 @@ pub(crate) fn descriptor_of<'a>(
     session: &'a Session,
     service: &ServiceName,
 ) -> Option<&'a ServiceDescriptor> {
-    let folder = session.catalog.service_folder(service)?;
-    let is_listed = session.cluster.services.contains_key(service);
+    let folder = session.config.catalog.service_folder(service)?;
+    let is_listed = session.inventory.services.contains_key(service);
     is_listed.then_some(&folder.descriptor)
 }
 

@@ -12,7 +12,9 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan_model::job_model::{JobAction, JobStart, JobState};
-use sdtd_run::session::{Facts, PackagePolicy, RequestedAction, Session};
+use sdtd_run::observe::jobs::observe_jobs;
+use sdtd_run::prepare::{PackagePolicy, RequestedAction, prepare_plan};
+use sdtd_run::{Observed, Session};
 
 use crate::manifest::{DumpContent, Manifest};
 use crate::store::{has_dump_for_each, is_store};
@@ -36,14 +38,14 @@ impl StoreClients {
     /// When the engine of a job does not answer.
     pub async fn find(
         session: &Session,
-        facts: &Facts,
+        observed: &Observed,
         manifest: &Manifest,
     ) -> Result<Self, CommandFailure> {
-        let view = session.cluster_view(facts);
+        let view = session.cluster_view(observed);
         let mut affected: BTreeSet<_> = manifest.stores.iter().map(|dump| &dump.service).collect();
         let (mut services, mut instances) = (Vec::new(), Vec::new());
         // Each service comes after those that it needs.
-        for (name, service) in &session.cluster.services {
+        for (name, service) in &session.inventory.services {
             let keeps_running = is_store(session, name) && !has_dump_for_each(session, name);
             let is_affected =
                 affected.contains(name) || service.needs.iter().any(|n| affected.contains(n));
@@ -51,7 +53,7 @@ impl StoreClients {
                 continue;
             }
             affected.insert(name);
-            if session.catalog.job_agent_hook(name).is_none() {
+            if session.config.catalog.job_agent_hook(name).is_none() {
                 services.push(name.clone());
                 instances.extend(view.instances_of_service(name).map(|i| i.id.to_string()));
             }
@@ -60,7 +62,7 @@ impl StoreClients {
         let has_topics = contents.any(|content| matches!(content, DumpContent::Topics(_)));
         Ok(Self {
             services,
-            jobs: find_unfinished_jobs(session, facts).await?,
+            jobs: find_unfinished_jobs(session, observed).await?,
             job_start: match has_topics {
                 true => JobStart::Fresh,
                 false => JobStart::Resume,
@@ -91,7 +93,7 @@ impl StoreClients {
     pub async fn start(&self, session: &Session) -> Result<(), CommandFailure> {
         let mut result = Ok(());
         for job in &self.jobs {
-            let desired = Box::new(session.cluster.jobs[job].clone());
+            let desired = Box::new(session.inventory.jobs[job].clone());
             let action = JobAction::Deploy(desired, self.job_start.clone());
             result = result.and(apply_action(session, job_request(session, job, action)).await);
         }
@@ -106,14 +108,14 @@ impl StoreClients {
 /// Returns the jobs of the inventory that are deployed and have not finished; fails if an engine does not answer.
 async fn find_unfinished_jobs(
     session: &Session,
-    facts: &Facts,
+    observed: &Observed,
 ) -> Result<Vec<JobName>, CommandFailure> {
     let mut names = Vec::new();
-    if session.cluster.jobs.is_empty() {
+    if session.inventory.jobs.is_empty() {
         return Ok(names);
     }
-    let engines = session.observe_jobs(facts).await;
-    for (name, job) in &session.cluster.jobs {
+    let engines = observe_jobs(session, observed).await;
+    for (name, job) in &session.inventory.jobs {
         let Some(deployed) = engines.get(&job.engine) else {
             continue;
         };
@@ -128,7 +130,7 @@ async fn find_unfinished_jobs(
 /// Returns the request for an action on a job of the inventory.
 fn job_request(session: &Session, job: &JobName, action: JobAction) -> RequestedAction {
     RequestedAction::ChangeJob {
-        engine: session.cluster.jobs[job].engine.clone(),
+        engine: session.inventory.jobs[job].engine.clone(),
         job: job.clone(),
         action,
     }
@@ -136,21 +138,23 @@ fn job_request(session: &Session, job: &JobName, action: JobAction) -> Requested
 
 /// Plans an action and executes it without asking the user; fails unless it completes. The caller holds the lock.
 async fn apply_action(session: &Session, action: RequestedAction) -> Result<(), CommandFailure> {
-    let (mut planner, request) = (session.without_events(), action.into());
-    let prepared = Box::pin(planner.prepare_plan(&request, PackagePolicy::OnlyName)).await?;
+    let quiet = session.without_events();
+    let prepared = prepare_plan(&quiet, &action.into(), PackagePolicy::OnlyName).await?;
     if prepared.plan.is_empty() {
         return Ok(());
     }
-    let report = session.execute_plan(prepared.plan, prepared.files).await;
+    let report = session
+        .execute_plan(&prepared.observed.cluster, prepared.plan, prepared.files)
+        .await;
     if report.is_complete() {
         return Ok(());
     }
     let on_hosts = report.failed.into_values().flatten();
-    Err(CommandFailure {
-        kind: match report.interrupted {
+    Err(CommandFailure::of_problems(
+        match report.interrupted {
             true => FailureKind::Interrupted,
             false => FailureKind::Failed,
         },
-        problems: on_hosts.chain(report.general).collect(),
-    })
+        on_hosts.chain(report.general).collect(),
+    ))
 }

@@ -106,7 +106,7 @@ impl TopicStore<'_> {
     fn fit_definition(&self, name: &str, dump: &TopicDump) -> DesiredTopic {
         fit_definition(
             &dump.definition,
-            self.session.cluster.topics.get(name),
+            self.session.inventory.topics.get(name),
             self.broker_count,
         )
     }

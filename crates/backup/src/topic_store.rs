@@ -15,7 +15,7 @@ use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
-use sdtd_run::session::Session;
+use sdtd_run::Session;
 use sdtd_run::verify::Prober;
 
 use crate::data_summary::RecordCounts;
@@ -47,7 +47,7 @@ impl<'a> TopicStore<'a> {
         action: &'a DriverAction,
     ) -> Result<Self, Problem> {
         prober.credentials.identity()?;
-        let driver = session.drivers.get(&action.driver).ok_or_else(|| {
+        let driver = session.config.drivers.get(&action.driver).ok_or_else(|| {
             let cause = format!("sdtd has no driver for the topics of {service}");
             Problem::new(ErrorCode::ActionUnsupported, cause)
         })?;
@@ -149,6 +149,6 @@ impl<'a> TopicStore<'a> {
 
     /// Returns the time limit for requests to the service: 60 seconds, multiplied by the `--patience` factor.
     pub fn time_limit(&self) -> Duration {
-        SERVICE_WITHIN * self.session.patience
+        SERVICE_WITHIN * self.session.config.patience
     }
 }

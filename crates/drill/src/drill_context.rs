@@ -100,23 +100,25 @@ impl DrillContext {
         self.events.emit(EventKind::Checked { who, what, outcome });
     }
 
-    /// Waits for the cluster's lock and acquires it, so that no other run changes what a drill observes.
-    pub(super) async fn acquire_lock(&self) -> Result<lock::ClusterLock, Problem> {
-        let how = lock::LockWait {
+    /// Runs `work` under the cluster's lock, so that no other run changes what a drill observes.
+    pub(super) async fn with_lock<T>(
+        &self,
+        work: impl AsyncFnOnce() -> Result<T, Problem>,
+    ) -> Result<T, Problem> {
+        let hosts = &self.prober.connected_hosts;
+        let wait = lock::LockWait {
             timeout: self.lock_wait,
             stop: &self.stop,
         };
-        let taken = lock::acquire_lock(
-            &self.prober.connected_hosts,
-            &self.places,
-            &self.run_id,
-            how,
-        )
-        .await;
-        let first_problem = |problems: Vec<Problem>| problems.into_iter().next();
-        let lock_problem =
-            || Problem::new(ErrorCode::LockHeld, "the cluster's lock can't be taken");
-        taken.map_err(|failure| first_problem(failure.problems).unwrap_or_else(lock_problem))
+        let locked = lock::with_lock(hosts, &self.places, &self.run_id, wait, async |_| {
+            work().await
+        });
+        locked.await.map_err(|failure| {
+            let first = failure.problems.into_iter().next();
+            first.unwrap_or_else(|| {
+                Problem::new(ErrorCode::LockHeld, "the cluster's lock can't be taken")
+            })
+        })?
     }
 
     /// Ends the faults that interrupted drills left on connected hosts, and returns the hosts that had one.

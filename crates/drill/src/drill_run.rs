@@ -153,29 +153,25 @@ impl DrillRun<'_> {
     /// Prepares the drill, causes its fault and judges it; holds the cluster's lock except while another sdtd runs.
     /// That other run, which the drill kills, needs the lock itself. A bad verdict is no error: it is in the report.
     async fn run_phases(&mut self) -> Result<(), Problem> {
-        let lock = self.context.acquire_lock().await?;
-        let begun = self.prepare().await;
-        if begun.is_ok() && self.drill.fault.kills_sdtd() {
-            // The run that will be killed needs the lock.
-            lock.release().await;
-            let broken = match self.drill.fault {
-                FaultSpec::KillMove => self.kill_move().await,
-                _ => self.kill_restart().await,
+        let context = self.context;
+        if !self.drill.fault.kills_sdtd() {
+            let phases = async || {
+                self.prepare().await?;
+                self.cause_fault_and_judge().await
             };
-            let lock = self.context.acquire_lock().await?;
-            let done = match broken {
-                Ok(()) => self.judge_recovery().await,
-                Err(error) => Err(error),
-            };
-            lock.release().await;
-            return done;
+            return context.with_lock(phases).await;
         }
-        let done = match begun {
-            Ok(()) => self.cause_fault_and_judge().await,
-            Err(error) => Err(error),
+
+        context.with_lock(async || self.prepare().await).await?;
+        let killed = match self.drill.fault {
+            FaultSpec::KillMove => self.kill_move().await,
+            _ => self.kill_restart().await,
         };
-        lock.release().await;
-        done
+        let judge = async || {
+            killed?;
+            self.judge_recovery().await
+        };
+        context.with_lock(judge).await
     }
 
     /// Causes the fault or deliberate loss, waits for recovery, and writes the verdict to the report, even a bad one.

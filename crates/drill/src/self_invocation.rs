@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_run::session::sudo::SudoKeyring;
+use sdtd_run::fleet::sudo::SudoKeyring;
 
 /// The program, inventory and options with which drills start sdtd again.
 #[derive(Debug, Clone)]

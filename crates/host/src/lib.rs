@@ -3,6 +3,7 @@
 //! The rest of the program asks a [`RemoteHost`] for facts, hands it steps and packages, and opens streams to
 //! its ports. It does not know which of the three it is.
 
+mod connected_hosts;
 mod direct_network;
 pub mod fake;
 #[cfg(test)]
@@ -40,6 +41,7 @@ pub mod step_script;
 mod steps_tests;
 mod sudo;
 
+pub use connected_hosts::ConnectedHosts;
 pub use direct_network::DirectNetwork;
 pub use fake::FakeHost;
 pub use host_error::{DISK_FULL, HostError, host_problem, host_problems, remedy_for_message};
@@ -49,7 +51,7 @@ pub use lock_request::LEASE;
 pub use package_upload::PackageUpload;
 pub use peer_keys::PEER_KEYS;
 pub use persistent_connections::PersistentConnections;
-pub use remote_host::{ConnectedHosts, RemoteHost};
+pub use remote_host::RemoteHost;
 pub use running_command::{BoxedExit, BoxedReader, BoxedWriter, RunningCommand};
 pub use shell_host::{CommandChannel, PrivilegeMethod, ShellHost, hook_command};
 pub use ssh_connection::{SocketPaths, SshConnection, SshOptions};

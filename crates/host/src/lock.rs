@@ -22,8 +22,8 @@ pub use super::lock_request::{
     LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response,
 };
 
+use super::connected_hosts::ConnectedHosts;
 use super::host_error::{HostError, host_problem};
-use super::remote_host::ConnectedHosts;
 use super::step_script::HostStatePaths;
 
 /// The pause between two renewals, and the shorter one after a renewal that did not reach most hosts.
@@ -61,12 +61,28 @@ pub struct LockWait<'a> {
     pub stop: &'a StopSignal,
 }
 
-/// Locks the cluster on a majority of hosts, retrying until `wait.timeout`, and starts a task that renews the lock.
-/// That task requests `wait.stop` if the lock is lost.
+/// Runs `work` while this run holds the cluster's lock, and releases it afterwards.
+///
+/// If the lock is lost meanwhile, `wait.stop` is requested, and [`ClusterLock::loss_reason`] says why.
 ///
 /// # Errors
-/// When somebody else holds it, a host can't be asked, or the run is interrupted while it waits.
-pub async fn acquire_lock(
+/// When somebody else holds it for longer than `wait.timeout`, most hosts can't be asked, or the run
+/// is interrupted while it waits. `work` has not begun then.
+pub async fn with_lock<T>(
+    connected_hosts: &ConnectedHosts,
+    state_paths: &BTreeMap<HostName, HostStatePaths>,
+    run: &str,
+    wait: LockWait<'_>,
+    work: impl AsyncFnOnce(&ClusterLock) -> T,
+) -> Result<T, CommandFailure> {
+    let lock = acquire_lock(connected_hosts, state_paths, run, wait).await?;
+    let result = work(&lock).await;
+    lock.release().await;
+    Ok(result)
+}
+
+/// Locks the cluster on a majority of hosts, and starts the task that renews the lock.
+pub(crate) async fn acquire_lock(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     run: &str,
@@ -288,10 +304,10 @@ async fn try_to_acquire(
             false => LockAttempt::Held(problem),
         });
     }
-    Err(CommandFailure {
-        kind: FailureKind::Unreachable,
-        problems: unreachable,
-    })
+    Err(CommandFailure::of_problems(
+        FailureKind::Unreachable,
+        unreachable,
+    ))
 }
 
 /// Sends a lock request to all hosts at once, and returns their responses in the order of host names.
@@ -342,7 +358,7 @@ impl ClusterLock {
     }
 
     /// Stops the renewal and releases the lock on all hosts, ignoring hosts that fail.
-    pub async fn release(self) {
+    pub(crate) async fn release(self) {
         self.renewing.abort();
         let HeldLock {
             connected_hosts: hosts,
@@ -351,5 +367,12 @@ impl ClusterLock {
             ..
         } = &*self.lock;
         ask_all_hosts(hosts, state_paths, &LockRequest::Release(owner.clone())).await;
+    }
+}
+
+/// A run that is cancelled can't release its lock. It stops renewing it, so that it expires.
+impl Drop for ClusterLock {
+    fn drop(&mut self) {
+        self.renewing.abort();
     }
 }

@@ -39,7 +39,7 @@ fn three_hosts() -> LockFixture {
     }
     LockFixture {
         world,
-        connected: Arc::new(connected),
+        connected: connected.into_iter().collect(),
         state_paths,
         stop: StopSignal::default(),
     }

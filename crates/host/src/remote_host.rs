@@ -1,13 +1,10 @@
 //! A host, however it is reached.
 
-use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use std::time::Duration;
 
 use sdtd_facts::{FactsRequest, HostFacts};
 use sdtd_model::dialer::BoxedStream;
-use sdtd_model::id::HostName;
 use sdtd_plan_model::{InstanceView, Step};
 
 use super::fake::FakeHost;
@@ -217,6 +214,3 @@ impl RemoteHost {
         }
     }
 }
-
-/// The hosts that this run is connected to, by name.
-pub type ConnectedHosts = Arc<BTreeMap<HostName, RemoteHost>>;

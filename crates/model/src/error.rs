@@ -1,12 +1,13 @@
-//! How a command ends: the only place that knows exit codes.
+//! Why a command has failed. The command line gives each kind its exit code.
 
+use std::error::Error;
 use std::fmt;
+use std::sync::Arc;
 
 use crate::error_code::ErrorCode;
 use crate::event::Problem;
 
-/// Why a command failed: an error, wrong use, unreachable, unverified, locked, refused, changes pending or interrupted.
-/// Each kind has its own exit code.
+/// The kinds of failure that a caller may want to tell apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureKind {
     /// Something failed.
@@ -27,72 +28,30 @@ pub enum FailureKind {
     Interrupted,
 }
 
-impl FailureKind {
-    /// All kinds, in the order of their exit codes.
-    pub const ALL: [Self; 8] = [
-        Self::Failed,
-        Self::Usage,
-        Self::Unreachable,
-        Self::Unverified,
-        Self::Locked,
-        Self::Refused,
-        Self::Pending,
-        Self::Interrupted,
-    ];
-
-    /// Returns what the exit code of this kind of failure means, for the reference.
-    #[must_use]
-    pub const fn meaning(self) -> &'static str {
-        match self {
-            Self::Failed => "something failed",
-            Self::Usage => "wrong use, or a mistake in the inventory",
-            Self::Unreachable => "a host could not be reached, or refused the login or sudo",
-            Self::Unverified => "the cluster does not work as it should",
-            Self::Locked => "another run holds the cluster's lock",
-            Self::Refused => "refused, because it would not be safe",
-            Self::Pending => "changes are pending (`plan --check`)",
-            Self::Interrupted => "interrupted",
-        }
-    }
-
-    /// Returns the exit code of this kind of failure.
-    #[must_use]
-    pub const fn exit_code(self) -> u8 {
-        match self {
-            Self::Failed => 1,
-            Self::Usage => 2,
-            Self::Unreachable => 3,
-            Self::Unverified => 4,
-            Self::Locked => 5,
-            Self::Refused => 6,
-            Self::Pending => 10,
-            Self::Interrupted => 130,
-        }
-    }
-}
-
-/// The exit codes, as `--help` shows them.
-pub const EXIT_CODES: &str = "\
-Exit codes: 0 done, 1 failed, 2 wrong arguments or inventory, 3 host
-unreachable, 4 not verified or unhealthy, 5 locked by another run, 6 refused as
-unsafe, 10 changes pending (plan --check), 130 interrupted.";
-
-/// A failed command: the kind of failure, which decides the exit code, and all problems.
+/// A failed command, with everything that the user should know about it.
 #[derive(Debug, Clone)]
 pub struct CommandFailure {
     /// What kind of failure.
     pub kind: FailureKind,
     /// All problems.
     pub problems: Vec<Problem>,
+    source: Option<Arc<dyn Error + Send + Sync>>,
 }
 
 impl CommandFailure {
     /// Creates a failure with one problem.
     #[must_use]
     pub fn new(kind: FailureKind, problem: Problem) -> Self {
+        Self::of_problems(kind, vec![problem])
+    }
+
+    /// Creates a failure with several problems.
+    #[must_use]
+    pub fn of_problems(kind: FailureKind, problems: Vec<Problem>) -> Self {
         Self {
             kind,
-            problems: vec![problem],
+            problems,
+            source: None,
         }
     }
 
@@ -101,10 +60,38 @@ impl CommandFailure {
     pub fn from_cause(kind: FailureKind, code: ErrorCode, cause: impl Into<String>) -> Self {
         Self::new(kind, Problem::new(code, cause))
     }
+
+    /// Creates a failure whose problem has the text of `error`, and keeps that as its source.
+    #[must_use]
+    pub fn from_error(
+        kind: FailureKind,
+        code: ErrorCode,
+        error: impl Error + Send + Sync + 'static,
+    ) -> Self {
+        let mut failure = Self::from_cause(kind, code, error.to_string());
+        failure.source = Some(Arc::new(error));
+        failure
+    }
+
+    /// Fails if there are any problems.
+    ///
+    /// # Errors
+    /// A failure of this kind, with all of them.
+    pub fn if_any(kind: FailureKind, problems: Vec<Problem>) -> Result<(), Self> {
+        if problems.is_empty() {
+            return Ok(());
+        }
+        Err(Self::of_problems(kind, problems))
+    }
+
+    /// Returns the same failure as one of another kind.
+    #[must_use]
+    pub fn with_kind(self, kind: FailureKind) -> Self {
+        Self { kind, ..self }
+    }
 }
 
 impl fmt::Display for CommandFailure {
-    /// Writes the cause of each problem with its log lines and its help.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (n, problem) in self.problems.iter().enumerate() {
             if n > 0 {
@@ -122,24 +109,28 @@ impl fmt::Display for CommandFailure {
     }
 }
 
-impl std::error::Error for CommandFailure {}
+impl Error for CommandFailure {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(self.source.as_deref()?)
+    }
+}
 
 impl From<Problem> for CommandFailure {
-    /// Converts a problem into a failure with exit code 1.
     fn from(problem: Problem) -> Self {
         Self::new(FailureKind::Failed, problem)
     }
 }
 
-/// Converts an error of the machine that runs sdtd, with its context.
+/// Converts an error of the machine that runs sdtd. The problem names all of its causes.
 impl From<anyhow::Error> for CommandFailure {
-    /// Creates a `Failed` failure with all causes: code `LocalFileFailed` if one is an I/O error, else `InternalError`.
     fn from(error: anyhow::Error) -> Self {
         let code = if error.chain().any(|cause| cause.is::<std::io::Error>()) {
             ErrorCode::LocalFileFailed
         } else {
             ErrorCode::InternalError
         };
-        Self::from_cause(FailureKind::Failed, code, format!("{error:#}"))
+        let mut failure = Self::from_cause(FailureKind::Failed, code, format!("{error:#}"));
+        failure.source = Some(error.into_boxed_dyn_error().into());
+        failure
     }
 }

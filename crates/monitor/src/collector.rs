@@ -10,8 +10,9 @@ use tokio::task::JoinSet;
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan::cluster_description::{HostDescription, RoleMetrics};
-use sdtd_run::session::Session;
+use sdtd_run::fleet::host_state_paths;
 use sdtd_run::verify::{InstanceStatus, Prober};
+use sdtd_run::{Observed, Session};
 
 use crate::broker_sampler::BrokerSampler;
 use crate::host_sampler::{HostSampler, connect_prober_to_host};
@@ -156,12 +157,17 @@ pub struct Collector {
 
 impl Collector {
     /// Starts to sample all hosts of the session and their instances' metrics; unreachable hosts once they answer.
-    pub fn watch_hosts(&mut self, session: &Session, prober: &Prober) {
-        let (paths, view) = (session.host_state_paths(), &prober.view);
-        let metrics = RoleMetrics::collect_from_catalog(&session.catalog, view);
-        for (name, host) in &session.cluster.hosts {
+    pub fn watch_hosts(&mut self, session: &Session, observed: &Observed, prober: &Prober) {
+        let (paths, view) = (host_state_paths(&observed.cluster), &prober.view);
+        let metrics = RoleMetrics::collect_from_catalog(&session.config.catalog, view);
+        for (name, host) in &observed.cluster.hosts {
             let sampler = Arc::new(HostSampler::new(name, &paths[name].state, view, &metrics));
-            if let Some((_, error)) = session.missing.iter().find(|(missing, _)| missing == name) {
+            if let Some((_, error)) = session
+                .fleet
+                .missing()
+                .iter()
+                .find(|(missing, _)| missing == name)
+            {
                 sampler.history.record_host_error(error);
             }
             self.hosts.push(Arc::clone(&sampler));
@@ -169,7 +175,7 @@ impl Collector {
                 Arc::clone(&sampler),
                 prober.clone(),
                 host.clone(),
-                session.host_connector.clone(),
+                session.fleet.connector().clone(),
             );
             self.tasks
                 .spawn(async move { sampler.sample_forever(connection.await).await });

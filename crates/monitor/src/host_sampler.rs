@@ -13,7 +13,7 @@ use sdtd_inventory::Host;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_plan::cluster_description::RoleMetrics;
-use sdtd_run::session::HostConnector;
+use sdtd_run::fleet::HostConnector;
 use sdtd_run::verify::Prober;
 
 use crate::host_counters::HostCounters;
@@ -161,8 +161,13 @@ pub(crate) async fn connect_prober_to_host(
             sampler.history.record_host_error(error);
         }
         let secrets = prober.credentials.secrets.clone();
-        prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, secrets)
-            .with_patience(prober.patience);
+        prober = Prober::new(
+            prober.view,
+            connected.into_iter().collect(),
+            prober.drivers,
+            secrets,
+        )
+        .with_patience(prober.patience);
     }
     prober
 }

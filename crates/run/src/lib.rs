@@ -1,6 +1,32 @@
-//! Runs plans: connects to hosts, asks for their facts, executes the steps, and verifies the cluster.
+//! Connects to a cluster's hosts, observes them, and changes them by a plan.
+//!
+//! ```text
+//! fleet ──▶ observe ──▶ prepare ──▶ apply ─┬─▶ exec ──▶ jobs
+//! connect   Observed    PreparedPlan       └─▶ verify
+//! ```
+//!
+//! A run begins with a [`Session`]: its connections ([`fleet::Fleet`]), its options ([`RunConfig`]),
+//! and what the operator wants. Nothing changes a session. Each stage returns a value:
+//!
+//! - [`observe`] reads the hosts, and returns an [`Observed`].
+//! - [`prepare`] makes the plan for a request. It finds packages and asks running services, so that
+//!   the planner (`sdtd_plan`) can be pure.
+//! - [`apply`] is the protocol of a change: confirm, lock, check again, execute, roll back, verify,
+//!   plan again. Every command that applies a plan goes through it, and so do the scenarios.
+//! - [`exec`] runs the waves of a plan, and [`jobs`] its changes of jobs. Neither makes choices.
+//! - [`verify`] asks the probes of instances, quorums and services.
+//!
+//! Nothing here prints. Progress goes out as events, and questions go to an [`apply::Operator`].
 
+pub mod apply;
 pub mod exec;
+pub mod fleet;
 pub mod jobs;
-pub mod session;
+pub mod observe;
+mod observed;
+pub mod prepare;
+mod session;
 pub mod verify;
+
+pub use observed::Observed;
+pub use session::{RunConfig, Session};

@@ -13,7 +13,8 @@ use sdtd_plan::removed_services::removed_service_notes;
 use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan::version_advice::newer_versions;
 use sdtd_plan_model::{Plan, Step, UnitChange};
-use sdtd_run::session::{DataRemoval, PackagePolicy, RequestedAction};
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::prepare::{DataRemoval, PackagePolicy, RequestedAction, prepare_plan};
 
 use super::Simulator;
 use super::dynamic_config;
@@ -382,9 +383,9 @@ async fn plan(simulator: &mut Simulator, detail: PlanDetail) -> String {
 
 /// Lists the host checks that do not pass, and counts those that do.
 async fn check(simulator: &mut Simulator) -> String {
-    let (mut session, _collected) = simulator.create_session();
-    let (facts, _) = session.fetch_reachable_facts().await;
-    let checks = planner::host_checks(session.plan_input(&facts)).unwrap();
+    let (session, _collected) = simulator.create_session();
+    let observed = observe_reachable(&session).await;
+    let checks = planner::host_checks(session.plan_input(&observed)).unwrap();
     let passed = checks
         .iter()
         .filter(|c| c.verdict == CheckVerdict::Pass)
@@ -405,14 +406,12 @@ async fn check(simulator: &mut Simulator) -> String {
 
 /// Runs `check --apply`; returns its plan and its summary.
 async fn apply_fixes(simulator: &mut Simulator) -> String {
-    let (mut session, _collected) = simulator.create_session();
+    let (session, _collected) = simulator.create_session();
     let request = RequestedAction::FixHosts.into();
-    let planned = session
-        .prepare_plan(&request, PackagePolicy::OnlyName)
-        .await;
+    let planned = prepare_plan(&session, &request, PackagePolicy::OnlyName).await;
     let planned = planned.unwrap();
     let output = plan_text(&planned.plan, PlanDetail::Usual);
-    let result = simulator.apply(planned).await;
+    let result = simulator.apply(planned).await.unwrap();
     format!("{output}{}", summary(&result))
 }
 
@@ -436,9 +435,9 @@ async fn delete_data(simulator: &mut Simulator, command: &str, service: &str) ->
 
 /// Returns what `status` says of services that have left the inventory.
 async fn describe_removed_services(simulator: &Simulator) -> String {
-    let (mut session, _collected) = simulator.create_session();
-    let (facts, _) = session.fetch_reachable_facts().await;
-    let notes = removed_service_notes(session.plan_input(&facts));
+    let (session, _collected) = simulator.create_session();
+    let observed = observe_reachable(&session).await;
+    let notes = removed_service_notes(session.plan_input(&observed));
     match notes.is_empty() {
         true => "none".to_owned(),
         false => notes.iter().map(problem_text).collect(),
@@ -485,11 +484,14 @@ async fn deploy_with_max_unavailable(simulator: &mut Simulator, text: &str) -> S
 }
 
 fn format_failure(failure: &CommandFailure) -> String {
-    format!("exit {}: {failure}", failure.kind.exit_code())
+    format!(
+        "exit {}: {failure}",
+        sdtd::exit_code::exit_code(failure.kind)
+    )
 }
 
 pub async fn run_lifecycle_command(simulator: &mut Simulator, words: &[&str]) -> String {
-    let (mut session, _collected) = simulator.create_session();
+    let (session, _collected) = simulator.create_session();
     let selection = InstanceSelection(words[1..].iter().map(|word| (*word).to_owned()).collect());
     let keeps_data = words.contains(&"--keep-data");
     let action = match words[0] {
@@ -502,15 +504,17 @@ pub async fn run_lifecycle_command(simulator: &mut Simulator, words: &[&str]) ->
     };
 
     let request = simulator.request_for(action);
-    let planned = match session
-        .prepare_plan(&request, PackagePolicy::OnlyName)
-        .await
-    {
+    let planned = match prepare_plan(&session, &request, PackagePolicy::OnlyName).await {
         Ok(planned) => planned,
         Err(failure) => return format_failure(&failure),
     };
 
-    let lost: String = session.lost_host_notes().iter().map(problem_text).collect();
+    let lost: String = planned
+        .observed
+        .lost_host_notes()
+        .iter()
+        .map(problem_text)
+        .collect();
     if words[0] == "destroy" && !keeps_data {
         assert!(
             stop_timeouts(&planned.plan).all(|within| within <= 30),
@@ -525,7 +529,10 @@ pub async fn run_lifecycle_command(simulator: &mut Simulator, words: &[&str]) ->
         !matches!(words[0], "restart" | "rollback");
     let result = simulator.apply(planned).await;
     simulator.observer.lock().unwrap().allows_shutdown = false;
-    summary(&result) + &lost
+    match result {
+        Ok(result) => summary(&result) + &lost,
+        Err(failure) => format_failure(&failure),
+    }
 }
 
 /// Returns the timeout of each stop step, in seconds.
@@ -544,17 +551,17 @@ fn stop_timeouts(plan: &Plan) -> impl Iterator<Item = u64> {
 
 /// Describes the hosts that were removed from the inventory.
 async fn describe_leaving(simulator: &mut Simulator) -> String {
-    let (mut session, _collected) = simulator.create_session();
-    let (facts, _) = session.fetch_reachable_facts().await;
-    let mut out: String = session
-        .removed_host_notes(&session.planned_placement(&facts))
+    let (session, _collected) = simulator.create_session();
+    let observed = observe_reachable(&session).await;
+    let mut out: String = observed
+        .removed_host_notes(&session.planned_placement(&observed))
         .iter()
         .map(problem_text)
         .collect();
 
-    let view = session.cluster_view(&facts);
+    let view = session.cluster_view(&observed);
     for member in &view.leaving {
-        let runs = facts[&member.id.host].is_unit_running(&member.unit);
+        let runs = observed.facts[&member.id.host].is_unit_running(&member.unit);
         let state = if runs { "runs" } else { "does not run" };
         let _ = writeln!(out, "{}: {state}", member.id);
     }
@@ -574,10 +581,10 @@ fn problem_text(problem: &Problem) -> String {
 
 /// Lists the newer versions, as `sdtd status` does.
 async fn describe_newer_versions(simulator: &mut Simulator) -> String {
-    let (mut session, _collected) = simulator.create_session();
-    let (facts, _) = session.fetch_reachable_facts().await;
+    let (session, _collected) = simulator.create_session();
+    let observed = observe_reachable(&session).await;
     let mut out = String::new();
-    for newer in newer_versions(session.plan_input(&facts)) {
+    for newer in newer_versions(session.plan_input(&observed)) {
         let _ = writeln!(out, "{newer}");
     }
     out

@@ -10,9 +10,10 @@ use sdtd_plan_model::{Plan, Step};
 
 /// Asserts that every step done was planned and, if `is_complete`, that every planned step was
 /// done.
-pub fn assert_steps_match_plan(plan: &Plan, done: &[String], is_complete: bool) {
+pub fn assert_steps_match_plans(plans: &[&Plan], done: &[String], is_complete: bool) {
+    let waves = || plans.iter().flat_map(|plan| &plan.waves);
     let mut planned: BTreeMap<String, i64> = BTreeMap::new();
-    for batch in plan.waves.iter().flat_map(|wave| &wave.batches) {
+    for batch in waves().flat_map(|wave| &wave.batches) {
         for step in &batch.steps {
             *planned
                 .entry(format!("{}: {step}", batch.host))
@@ -26,7 +27,7 @@ pub fn assert_steps_match_plan(plan: &Plan, done: &[String], is_complete: bool) 
     assert!(unplanned.is_empty(), "done and not planned: {unplanned:?}");
 
     // Conditional waves may be skipped.
-    let provided = plan.waves.iter().filter(|wave| wave.provided.is_some());
+    let provided = waves().filter(|wave| wave.provided.is_some());
     for batch in provided.flat_map(|wave| &wave.batches) {
         for step in &batch.steps {
             planned.remove(&format!("{}: {step}", batch.host));

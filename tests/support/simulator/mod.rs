@@ -1,11 +1,12 @@
-//! A cluster on simulated hosts, on which the real planner and executor run.
+//! A cluster on simulated hosts, which is changed by the same `apply` as a real one.
 //!
 //! Tokio's clock is paused, so a wait of ten minutes takes no time. Every run is checked against
 //! the same invariants:
 //!
 //! 1. Planning twice gives the same plan, and no step is done that was not planned.
 //! 2. A roll never has two members of a role down, and a quorum never loses its majority.
-//! 3. After a deploy, verification passes and the next plan is empty.
+//! 3. Every step runs under the cluster's lock, and the lock is released afterwards.
+//! 4. After a deploy, verification passes and the next plan is empty.
 
 pub mod commands;
 mod data_folders;
@@ -13,6 +14,7 @@ mod driver;
 mod dynamic_config;
 mod ensemble;
 pub mod invariants;
+pub mod operator;
 mod output;
 pub mod packages;
 pub mod records;
@@ -24,33 +26,43 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 
-use sdtd::cli::verify::verify_cluster;
 use sdtd_catalog::Catalog;
 use sdtd_driver::DriverRegistry;
 use sdtd_host::fake::{FakeCluster, FakeHostState};
 use sdtd_host::{FakeHost, RemoteHost};
 use sdtd_inventory::{Cluster, Host, HostReplacement};
 use sdtd_model::error::CommandFailure;
-use sdtd_model::event::EventKind;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::event_sink::CollectedEvents;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_packages::PackageCache;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::roll_options::RollOptions;
 use sdtd_plan_model::Plan;
-use sdtd_run::exec::{ExecutionReport, RelayPolicy};
-use sdtd_run::session::{
-    DeployOptions, HostConnector, MaintenanceTask, OutagePolicy, PackagePolicy, PreparedPlan,
-    Request, RequestedAction, Session,
+use sdtd_run::apply::{
+    self, Answer, MaintenanceOutcome, MaintenanceTask, RollbackResult, RunOutcome, Verification,
 };
+use sdtd_run::exec::{ExecutionReport, RelayPolicy};
+use sdtd_run::fleet::{Fleet, HostConnector, assign_local_roots};
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::prepare::{
+    DeployOptions, PackagePolicy, PreparedPlan, Request, RequestedAction, prepare_plan,
+};
+use sdtd_run::verify::verify_cluster;
+use sdtd_run::{RunConfig, Session};
 use sdtd_security::ClusterSecrets;
 
 use crate::support::plans;
 
 use driver::FakeDriver;
-use invariants::assert_steps_match_plan;
+use invariants::assert_steps_match_plans;
+use operator::SimulatedOperator;
 use services::SimulatedServices;
 use step_observer::StepObserver;
+
+/// The id of every simulated run.
+const RUN_ID: &str = "simulated";
 
 /// Runs a future with Tokio's clock paused, so that sleeps return at once.
 pub fn with_paused_time<T>(work: impl Future<Output = T>) -> T {
@@ -102,6 +114,7 @@ pub struct Simulator {
     /// The services that sdtd knows.
     pub catalog: Catalog,
     cache_folder: tempfile::TempDir,
+    state_folder: tempfile::TempDir,
     packages: tempfile::TempDir,
 }
 
@@ -109,6 +122,8 @@ pub struct Simulator {
 pub struct RunResult {
     pub plan: Plan,
     pub report: ExecutionReport,
+    pub verification: Verification,
+    pub rollback: Option<RollbackResult>,
     /// The steps that were done, in order.
     pub done: Vec<String>,
 }
@@ -141,6 +156,7 @@ impl Simulator {
             secrets: ClusterSecrets::default(),
             catalog,
             cache_folder: tempfile::tempdir().unwrap(),
+            state_folder: tempfile::tempdir().unwrap(),
             packages,
         };
         simulator.connect_parts();
@@ -177,7 +193,7 @@ impl Simulator {
     /// Parses the inventory.
     pub fn cluster(&self) -> Cluster {
         let mut cluster = plans::cluster(&self.inventory, &self.catalog);
-        sdtd_run::session::assign_local_roots(&mut cluster, "/local".as_ref());
+        assign_local_roots(&mut cluster, "/local".as_ref());
         cluster
     }
 
@@ -195,7 +211,7 @@ impl Simulator {
                 RemoteHost::Fake(FakeHost::new(&self.world, host)),
             )
         };
-        let connected_hosts = Arc::new(cluster.hosts.keys().map(fake).collect());
+        let connected_hosts = cluster.hosts.keys().map(fake).collect();
         let mut services = self.services.lock().unwrap();
         services.load_roles(&cluster, &self.catalog);
         drop(services);
@@ -206,6 +222,10 @@ impl Simulator {
         let hosts = cluster.hosts.iter();
         let addresses = hosts.map(|(name, host)| (host.address.clone(), name.clone()));
         world.addresses.extend(addresses);
+        // A host that died in an earlier run has kept that run's lock, which has expired by now.
+        for host in world.hosts.values_mut() {
+            host.lock.take_if(|(owner, _)| owner.run == RUN_ID);
+        }
         drop(world);
 
         let (world, services) = (Arc::clone(&self.world), Arc::clone(&self.services));
@@ -213,24 +233,27 @@ impl Simulator {
         let package_cache = PackageCache::new(self.cache_folder.path())
             .with_user_packages(self.packages.path())
             .offline();
-        let session = Session {
-            secrets: self.secrets.clone(),
-            cluster,
+        let config = RunConfig {
+            run_id: RUN_ID.to_owned(),
             catalog: self.catalog.clone(),
-            connected_hosts,
-            missing: Vec::new(),
-            host_connector: self.host_connector(),
-            lost: Vec::new(),
             drivers: DriverRegistry::default()
                 .with("kafka", Arc::new(FakeDriver { world, services })),
-            events,
             package_cache: Arc::new(package_cache),
+            state_folder: self.state_folder.path().to_owned(),
             forks: 10,
             patience: 1,
+            lock_wait: std::time::Duration::ZERO,
             relay_policy: RelayPolicy::Always,
-            stop: self.observer.lock().unwrap().stop.clone(),
-            hide_secrets: drop,
             seed: self.seed.clone(),
+            hide_secrets: drop,
+        };
+        let session = Session {
+            config: Arc::new(config),
+            fleet: Fleet::new((connected_hosts, Vec::new()), self.host_connector()),
+            inventory: cluster,
+            secrets: self.secrets.clone(),
+            events,
+            stop: self.observer.lock().unwrap().stop.clone(),
         };
         (session, collected)
     }
@@ -267,10 +290,15 @@ impl Simulator {
         }
     }
 
-    fn outage_policy(&self) -> OutagePolicy {
-        match self.accepts_outage {
-            true => OutagePolicy::Warn,
-            false => OutagePolicy::Refuse,
+    /// Creates an operator who agrees to everything.
+    pub fn create_operator(&self) -> SimulatedOperator {
+        SimulatedOperator {
+            world: Arc::clone(&self.world),
+            services: Arc::clone(&self.services),
+            observer: Arc::clone(&self.observer),
+            reply: Box::new(|_| Answer::Yes),
+            shown: Vec::new(),
+            committed: None,
         }
     }
 
@@ -288,10 +316,14 @@ impl Simulator {
 
     /// Plans twice, and asserts that both results are the same.
     pub async fn plan(&mut self) -> Result<PreparedPlan, CommandFailure> {
-        let (mut session, mut collected) = self.create_session();
+        let (session, mut collected) = self.create_session();
         let request = self.request();
-        let planned = session.prepare_plan(&request, PackagePolicy::Fetch).await;
-        let again = session.prepare_plan(&request, PackagePolicy::Fetch).await;
+        let planned = prepare_plan(&session, &request, PackagePolicy::Fetch).await;
+        let session = match &planned {
+            Ok(planned) => planned.continue_session(&session),
+            Err(_) => session,
+        };
+        let again = prepare_plan(&session, &request, PackagePolicy::Fetch).await;
         match (&planned, &again) {
             (Ok(first), Ok(second)) => {
                 assert_eq!(first.plan, second.plan, "planning twice differs")
@@ -311,133 +343,192 @@ impl Simulator {
         }
     }
 
-    /// Plans and applies, as `sdtd deploy` does, and asserts all invariants.
+    /// Plans and applies, as `sdtd deploy` does, and asserts all invariants. A new run must find
+    /// nothing to do afterwards.
     pub async fn deploy(&mut self) -> Result<RunResult, CommandFailure> {
         let planned = self.plan().await?;
-        let (session, _collected) = self.create_session();
-        let warnings = session
-            .check_outage(&planned.plan, &planned.facts, self.outage_policy())
-            .await?;
-        let warnings = warnings.into_iter().map(|problem| EventKind::Warning {
-            code: problem.code,
-            text: [vec![problem.cause], problem.log].concat().join("; "),
-            help: problem.help,
-        });
-        self.record_events(&warnings.collect::<Vec<_>>());
-        Ok(self.apply_and_verify(planned).await)
-    }
-
-    /// Like `deploy`, but plans only once and skips the outage check, for tests with hundreds of
-    /// runs.
-    pub async fn deploy_fast(&mut self) -> Result<RunResult, CommandFailure> {
-        let (mut session, _collected) = self.create_session();
-        let planned = session
-            .prepare_plan(&self.request(), PackagePolicy::Fetch)
-            .await?;
-        self.secrets = session.secrets;
-        Ok(self.apply_and_verify(planned).await)
-    }
-
-    /// Deploys without asserting convergence. This is for hosts that several clusters share, which
-    /// the simulated services can't tell apart.
-    pub async fn deploy_unverified(&mut self) -> Result<RunResult, CommandFailure> {
-        let (mut session, _collected) = self.create_session();
-        let planned = session
-            .prepare_plan(&self.request(), PackagePolicy::Fetch)
-            .await?;
-        Ok(self.apply(planned).await)
-    }
-
-    async fn apply_and_verify(&mut self, planned: PreparedPlan) -> RunResult {
-        let result = self.apply(planned).await;
+        let result = self.apply(planned).await?;
         if result.report.is_complete() {
             self.assert_converged().await;
+            let verification = &result.verification;
+            assert!(
+                matches!(verification, Verification::Passed | Verification::NotDue),
+                "{verification:?}"
+            );
         }
-        result
+        Ok(result)
     }
 
-    /// Applies a plan, and asserts that only planned steps ran and that no invariant was violated.
-    pub async fn apply(&mut self, planned: PreparedPlan) -> RunResult {
-        let (mut session, mut collected) = self.create_session();
-        let batches = || planned.plan.waves.iter().flat_map(|wave| &wave.batches);
-        if batches().any(|batch| !session.cluster.hosts.contains_key(&batch.host)) {
-            session.fetch_reachable_facts().await;
+    /// Like `deploy`, for tests with hundreds of runs: it plans only once, and relies on the run's
+    /// own verification.
+    pub async fn deploy_fast(&mut self) -> Result<RunResult, CommandFailure> {
+        let result = self.deploy_unverified().await?;
+        if result.report.is_complete() {
+            match &result.verification {
+                Verification::Passed => {
+                    self.reinitialize.clear();
+                    self.assert_data_placed(&result.plan);
+                }
+                Verification::NotDue => self.assert_converged().await,
+                other => panic!("the deploy is not verified: {other:?}"),
+            }
+        }
+        Ok(result)
+    }
+
+    /// Deploys, and ignores how the verification ends. This is for hosts that several clusters
+    /// share, which the simulated services can't tell apart.
+    pub async fn deploy_unverified(&mut self) -> Result<RunResult, CommandFailure> {
+        self.run_request(&self.request(), &mut self.create_operator())
+            .await
+    }
+
+    /// Plans and applies a request with this operator, and asserts the invariants of a run.
+    pub async fn run_request(
+        &mut self,
+        request: &Request,
+        operator: &mut SimulatedOperator,
+    ) -> Result<RunResult, CommandFailure> {
+        let (session, mut collected) = self.create_session();
+        let steps_before = self.world.lock().unwrap().done.len();
+        let outcome = apply::apply(&session, request, operator).await;
+        self.record_events(&collected.take_kinds());
+        self.check_run(outcome, operator, steps_before)
+    }
+
+    /// Applies a plan that was made before, and asserts the invariants of a run.
+    pub async fn apply(&mut self, planned: PreparedPlan) -> Result<RunResult, CommandFailure> {
+        let (session, mut collected) = self.create_session();
+        if planned.observed.cluster.leaving_hosts().next().is_some() {
+            // The session that made the plan has connected to these.
+            observe_reachable(&session.without_events()).await;
         }
 
-        let before = {
-            let world = self.world.lock().unwrap();
-            let mut services = self.services.lock().unwrap();
-            self.observer.lock().unwrap().begin(&world, &mut services);
-            let is_retired =
-                |m: &&sdtd_plan_model::InstanceView| planned.plan.view.role_view(&m.id).is_none();
-            let gone = planned.plan.view.leaving.iter().filter(is_retired);
-            services.retired = gone.map(|m| m.unit.clone()).collect();
-            let view = &planned.plan.view;
-            let of_removed = batches()
-                .filter_map(|batch| batch.instance.as_ref())
-                .filter(|id| view.instances_of_service(&id.service).next().is_none());
-            services.removed = of_removed.map(InstanceId::unit_name).collect();
-            if services.voters.is_empty() {
-                let members = planned.plan.view.members.iter();
-                let voters = members.filter(|m| m.ports.contains_key("controller"));
-                services.first_voters = voters.map(|m| m.id.clone()).collect();
+        let steps_before = self.world.lock().unwrap().done.len();
+        let known_warnings = planned.plan.warnings.len();
+        let mut operator = self.create_operator();
+        let outcome = apply::apply_prepared(&session, planned, &mut operator).await;
+
+        // Warnings of outages are only part of the plan that is shown.
+        let warnings = operator.shown.iter().flat_map(|plan| &plan.warnings);
+        let warnings = warnings
+            .skip(known_warnings)
+            .cloned()
+            .map(|problem| EventKind::Warning {
+                code: problem.code,
+                text: [vec![problem.cause], problem.log].concat().join("; "),
+                help: problem.help,
+            });
+        self.record_events(&warnings.collect::<Vec<_>>());
+        self.record_events(&collected.take_kinds());
+        self.check_run(outcome, &operator, steps_before)
+    }
+
+    fn check_run(
+        &mut self,
+        outcome: RunOutcome,
+        operator: &SimulatedOperator,
+        steps_before: usize,
+    ) -> Result<RunResult, CommandFailure> {
+        let done = self.world.lock().unwrap().done[steps_before..].to_vec();
+        self.assert_unlocked();
+        if let Some(secrets) = &operator.committed {
+            self.secrets = secrets.clone();
+        }
+
+        let (report, verification, rollback) = match outcome {
+            RunOutcome::Complete(run) => (run.report.unwrap_or_default(), run.verification, None),
+            RunOutcome::Incomplete(run) => (
+                run.report,
+                Verification::NotDue,
+                run.rollback.map(|rollback| rollback.result),
+            ),
+            RunOutcome::NoPlan(failure)
+            | RunOutcome::Refused(failure)
+            | RunOutcome::NotBegun(failure) => {
+                assert!(
+                    done.is_empty() && operator.committed.is_none(),
+                    "{failure}\n{done:?}"
+                );
+                return Err(failure);
             }
-            world.done.len()
+            RunOutcome::Declined => {
+                assert!(done.is_empty() && operator.committed.is_none(), "{done:?}");
+                return Err(Problem::new(ErrorCode::NotConfirmed, "declined").into());
+            }
         };
 
-        let PreparedPlan { plan, files, .. } = planned;
-        let report = session.execute_plan(plan.clone(), files).await;
-        self.record_events(&collected.take_kinds());
+        let plan = operator.shown.last().unwrap().clone();
+        let mut plans = vec![&plan];
+        if let Some(RollbackResult::Done(back) | RollbackResult::Incomplete(back)) = &rollback {
+            plans.push(back);
+        }
+        assert_steps_match_plans(&plans, &done, report.is_complete());
+        self.assert_no_violations(&done);
 
-        let done = self.world.lock().unwrap().done[before..].to_vec();
-        assert_steps_match_plan(&plan, &done, report.is_complete());
         self.done.clone_from(&done);
-        let observer = self.observer.lock().unwrap();
-        assert!(
-            observer.violations.is_empty(),
-            "{}\n{}",
-            observer.violations.join("\n"),
-            done.join("\n")
-        );
-        RunResult { plan, report, done }
+        Ok(RunResult {
+            plan,
+            report,
+            verification,
+            rollback,
+            done,
+        })
+    }
+
+    fn assert_no_violations(&self, done: &[String]) {
+        let violations = self.observer.lock().unwrap().violations.join("\n");
+        assert!(violations.is_empty(), "{violations}\n{}", done.join("\n"));
+    }
+
+    fn assert_unlocked(&self) {
+        for (name, host) in &self.world.lock().unwrap().hosts {
+            let is_locked = host
+                .lock
+                .as_ref()
+                .is_some_and(|(owner, _)| owner.run == RUN_ID);
+            assert!(host.dead || !is_locked, "{name} is still locked");
+        }
     }
 
     /// Maintains hosts, as `sdtd maintain` does, and asserts all invariants.
     pub async fn maintain(&mut self, hosts: &[&str], command: &str) -> Result<(), CommandFailure> {
-        let (mut session, mut collected) = self.create_session();
-        let before = {
+        let (session, mut collected) = self.create_session();
+        let steps_before = {
             let world = self.world.lock().unwrap();
             let mut services = self.services.lock().unwrap();
             self.observer.lock().unwrap().begin(&world, &mut services);
             world.done.len()
         };
 
-        let hosts: Vec<HostName> = hosts.iter().map(|h| h.parse().unwrap()).collect();
         let task = MaintenanceTask {
+            hosts: hosts.iter().map(|host| host.parse().unwrap()).collect(),
+            accepts_outage: self.accepts_outage,
             command: command.to_owned(),
             within: std::time::Duration::from_secs(60),
             back_within: std::time::Duration::from_secs(60),
         };
-        let result = session
-            .maintain_hosts(&hosts, &task, self.outage_policy())
-            .await;
+        let outcome = apply::maintain(&session, &task, &mut self.create_operator()).await;
         self.record_events(&collected.take_kinds());
 
-        self.done = self.world.lock().unwrap().done[before..].to_vec();
-        let violations = self.observer.lock().unwrap().violations.join("\n");
-        assert!(violations.is_empty(), "{violations}");
-        if result.is_ok() {
-            self.assert_converged().await;
+        self.done = self.world.lock().unwrap().done[steps_before..].to_vec();
+        self.assert_unlocked();
+        self.assert_no_violations(&self.done);
+        match outcome {
+            MaintenanceOutcome::Done => self.assert_converged().await,
+            MaintenanceOutcome::NotBegun(failure) | MaintenanceOutcome::Incomplete(failure) => {
+                return Err(failure);
+            }
+            MaintenanceOutcome::Declined => unreachable!("the operator agrees to everything"),
         }
-        result
+        Ok(())
     }
 
-    /// Asserts that the next plan is empty, and that verification passes.
+    /// Asserts that a new run has an empty plan, and that verification passes.
     pub async fn assert_converged(&mut self) {
         self.reinitialize.clear();
-        let (mut session, mut collected) = self.create_session();
-        let next = session
-            .prepare_plan(&Request::default(), PackagePolicy::OnlyName)
+        let (session, mut collected) = self.create_session();
+        let next = prepare_plan(&session, &Request::default(), PackagePolicy::OnlyName)
             .await
             .unwrap_or_else(|e| panic!("planning fails after the run: {e}"));
         assert!(
@@ -446,8 +537,21 @@ impl Simulator {
             sdtd_plan::plan_text::plan_text(&next.plan, sdtd_plan::plan_text::PlanDetail::Full)
         );
 
+        self.assert_data_placed(&next.plan);
+
+        let prober = next
+            .continue_session(&session)
+            .create_prober(next.plan.view);
+        let is_verified = verify_cluster(&prober, &session.events).await;
+        let kinds = collected.take_kinds();
+        self.record_events(&kinds);
+        assert!(is_verified, "verification fails: {kinds:?}");
+    }
+
+    /// Asserts that exactly the plan's brokers hold data, and that no move is throttled any more.
+    fn assert_data_placed(&self, plan: &Plan) {
         let holders = self.services.lock().unwrap().holders.clone();
-        let members = next.plan.view.members.iter();
+        let members = plan.view.members.iter();
         let brokers: BTreeSet<_> = members
             .filter(|m| m.id.service.as_str() == "kafka")
             .map(|m| m.id.clone())
@@ -459,12 +563,6 @@ impl Simulator {
 
         let is_throttled = self.services.lock().unwrap().is_throttled;
         assert!(!is_throttled, "a replication throttle was left behind");
-
-        let is_verified =
-            verify_cluster(&session.create_prober(next.plan.view), &session.events).await;
-        let kinds = collected.take_kinds();
-        self.record_events(&kinds);
-        assert!(is_verified, "verification fails: {kinds:?}");
     }
 
     /// Replaces a dead host from the next run on. The new host inherits its ids, and with them its

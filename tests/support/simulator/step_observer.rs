@@ -98,6 +98,10 @@ impl StepObserver {
         self.steps_started += 1;
 
         let line = format!("{host}: {step}");
+        if world.hosts[host].lock.is_none() {
+            self.violations.push(format!("{line}: without the lock"));
+        }
+
         let mut kind = None;
         for rule in &self.rules {
             match rule {

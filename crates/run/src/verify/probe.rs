@@ -67,7 +67,7 @@ impl Prober {
         let dial = Arc::new(ClusterDialer {
             view: Arc::clone(&view),
             credentials: Arc::clone(&credentials),
-            connected_hosts: Arc::clone(&connected_hosts),
+            connected_hosts: connected_hosts.clone(),
             patience: 1,
         });
         Self {
@@ -87,7 +87,7 @@ impl Prober {
         let dialer = Arc::new(ClusterDialer {
             view: Arc::clone(&self.view),
             credentials: Arc::clone(&self.credentials),
-            connected_hosts: Arc::clone(&self.connected_hosts),
+            connected_hosts: self.connected_hosts.clone(),
             patience,
         });
         Self {
@@ -100,7 +100,7 @@ impl Prober {
     /// Returns a prober with the same hosts and drivers for another view of the cluster.
     #[must_use]
     pub fn with_view(&self, view: ClusterView) -> Self {
-        let (connected_hosts, drivers) = (Arc::clone(&self.connected_hosts), self.drivers.clone());
+        let (connected_hosts, drivers) = (self.connected_hosts.clone(), self.drivers.clone());
         Self::new(
             Arc::new(view),
             connected_hosts,
@@ -506,7 +506,7 @@ impl ClusterDialer {
     /// Tries to connect to an address from each host in turn, until the connection is accepted or refused.
     async fn dial_from_any(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let mut first = None;
-        for remote in self.connected_hosts.values() {
+        for (_, remote) in self.connected_hosts.iter() {
             let dialled =
                 tokio::time::timeout(WITHIN * self.patience, remote.dial(address, port)).await;
             let error = match dialled {
@@ -544,7 +544,7 @@ mod tests {
     fn connected_hosts(world: &Arc<Mutex<FakeCluster>>) -> ConnectedHosts {
         let names = ["a", "b"].map(|name| name.parse::<HostName>().unwrap());
         let host = |name: &HostName| (name.clone(), RemoteHost::Fake(FakeHost::new(world, name)));
-        Arc::new(names.iter().map(host).collect())
+        names.iter().map(host).collect()
     }
 
     fn cluster_view(members: Vec<InstanceView>) -> ClusterView {

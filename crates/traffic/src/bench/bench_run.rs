@@ -10,7 +10,7 @@ use sdtd_driver::messaging::{BrokerAddress, MessageClient, TemporaryTopic};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_monitor::Collector;
-use sdtd_run::session::{Facts, Session};
+use sdtd_run::{Observed, Session};
 use sdtd_security::ClientIdentity;
 
 use super::bench_result::BenchResult;
@@ -53,7 +53,7 @@ pub struct BenchRun<'a> {
     /// The connections to the hosts, and the signal that interrupts the run.
     pub session: &'a Session,
     /// The facts of the reachable hosts.
-    pub facts: &'a Facts,
+    pub observed: &'a Observed,
     /// The name of the service's driver.
     pub driver: &'a str,
     /// The client that creates and deletes the topic.
@@ -96,7 +96,7 @@ impl BenchRun<'_> {
         };
         let launcher = WorkerLauncher {
             session: self.session,
-            facts: self.facts,
+            observed: self.observed,
             setup: &setup,
             note: &|text| self.show_note(text),
         };

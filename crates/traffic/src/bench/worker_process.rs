@@ -14,7 +14,8 @@ use sdtd_host::{
 };
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::{CpuArchitecture, HostName};
-use sdtd_run::session::{Facts, Session};
+use sdtd_run::fleet::host_state_paths;
+use sdtd_run::{Observed, Session};
 
 use super::worker_protocol::{WorkerReport, WorkerSetup};
 
@@ -98,7 +99,7 @@ impl WorkerProcess {
 /// The session, facts and setup with which workers are started, and a function that shows notes to the user.
 pub(super) struct WorkerLauncher<'a> {
     pub session: &'a Session,
-    pub facts: &'a Facts,
+    pub observed: &'a Observed,
     pub setup: &'a WorkerSetup,
     pub note: &'a dyn Fn(String),
 }
@@ -153,6 +154,7 @@ impl WorkerLauncher<'_> {
     /// Chooses up to three hosts that can run a worker, most cores first; hosts with brokers only if no other can.
     fn choose_worker_hosts(&self) -> Vec<&HostName> {
         let suitable = self
+            .observed
             .facts
             .keys()
             .filter(|host| self.require_worker_host(host).is_ok());
@@ -167,15 +169,16 @@ impl WorkerLauncher<'_> {
         } else {
             without
         };
-        hosts.sort_by_key(|host| std::cmp::Reverse(self.facts[*host].cpus));
+        hosts.sort_by_key(|host| std::cmp::Reverse(self.observed.facts[*host].cpus));
         hosts.truncate(MAX_WORKERS);
         hosts
     }
 
     /// Returns the connection to a host; fails unless it is a deployed SSH host with this program's architecture.
     fn require_worker_host(&self, host: &HostName) -> Result<&ShellHost> {
+        let hosts = self.session.fleet.hosts();
         let (Some(RemoteHost::Shell(shell)), Some(facts)) =
-            (self.session.connected_hosts.get(host), self.facts.get(host))
+            (hosts.get(host), self.observed.facts.get(host))
         else {
             bail!("it is unreachable")
         };
@@ -197,15 +200,13 @@ impl WorkerLauncher<'_> {
     ) -> Result<WorkerProcess> {
         let shell = self.require_worker_host(host)?;
         ensure!(
-            self.facts[host]
+            self.observed.facts[host]
                 .disks
                 .values()
                 .all(|disk| disk.free_mb << 20 > 2 * upload.size),
             "its disk is almost full"
         );
-        let paths = self
-            .session
-            .host_state_paths()
+        let paths = host_state_paths(&self.observed.cluster)
             .remove(host)
             .context("it is not in the inventory")?;
         let paths = HostStatePaths {

@@ -1,0 +1,114 @@
+//! What follows the last step of a plan: mostly the proof that the cluster works.
+
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event::InstanceSummary;
+use sdtd_plan::planner::missing_marker_warnings;
+use sdtd_plan_model::{ClusterView, Plan};
+
+use crate::prepare::{PackagePolicy, Request, RequestedAction, prepare_plan};
+use crate::session::Session;
+use crate::verify::{instance_summaries, verify_cluster};
+
+use super::outcome::{SkippedHosts, Verification};
+use super::verification_marker::VerificationMarker;
+
+/// What a run does after its plan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FollowUp {
+    /// Verify the cluster, and plan again: the new plan must be empty.
+    VerifyAndPlan,
+    /// Only verify the cluster, since the inventory differs from what a rollback restores.
+    Verify,
+    /// Ask for the state of the instances.
+    ShowInstances,
+    /// Nothing, since the request starts no instances.
+    Nothing,
+}
+
+impl FollowUp {
+    /// Returns what follows the plan of this request.
+    #[must_use]
+    pub fn of_request(request: &Request) -> Self {
+        match request.action {
+            RequestedAction::Rollback => Self::Verify,
+            RequestedAction::Start(_) | RequestedAction::Restart(_) => Self::ShowInstances,
+            RequestedAction::Stop(_)
+            | RequestedAction::Destroy(_)
+            | RequestedAction::FixHosts
+            | RequestedAction::AddSudoersRules(_)
+            | RequestedAction::ChangeJob { .. } => Self::Nothing,
+            _ => Self::VerifyAndPlan,
+        }
+    }
+
+    pub(super) fn verifies(self) -> bool {
+        matches!(self, Self::VerifyAndPlan | Self::Verify)
+    }
+}
+
+/// Verifies the cluster. If it passes, the marker is cleared and the instances are returned too.
+pub(super) async fn verify_change(
+    session: &Session,
+    view: &ClusterView,
+    follow_up: FollowUp,
+    skipped: &SkippedHosts,
+) -> (Verification, Vec<InstanceSummary>) {
+    let verified = tokio::select! {
+        verified = verify_and_plan_again(session, view, follow_up) => verified,
+        () = session.stop.wait_until_requested() => Err(Verification::Interrupted),
+    };
+
+    match verified {
+        Ok(instances) => {
+            VerificationMarker::in_folder(&session.config.state_folder).clear();
+            (Verification::Passed, instances)
+        }
+        Err(Verification::Failed) if !skipped.is_empty() => {
+            (Verification::Inconclusive, Vec::new())
+        }
+        Err(verification) => (verification, Vec::new()),
+    }
+}
+
+async fn verify_and_plan_again(
+    session: &Session,
+    view: &ClusterView,
+    follow_up: FollowUp,
+) -> Result<Vec<InstanceSummary>, Verification> {
+    session.events.emit_phase("verify");
+    let prober = session.create_prober(view.clone());
+    let (has_passed, remaining, (instances, are_healthy)) = tokio::join!(
+        verify_cluster(&prober, &session.events),
+        plan_remaining_changes(session, follow_up),
+        instance_summaries(&prober),
+    );
+
+    if !has_passed {
+        return Err(Verification::Failed);
+    }
+    if let Some(plan) = remaining.map_err(Verification::NoSecondPlan)? {
+        return Err(Verification::NotConverged(Box::new(plan)));
+    }
+
+    // They may have been asked while the checks still waited for them.
+    if !are_healthy {
+        return Ok(instance_summaries(&prober).await.0);
+    }
+    Ok(instances)
+}
+
+async fn plan_remaining_changes(
+    session: &Session,
+    follow_up: FollowUp,
+) -> Result<Option<Plan>, CommandFailure> {
+    if follow_up != FollowUp::VerifyAndPlan {
+        return Ok(None);
+    }
+    let quiet = session.without_events();
+    let again = prepare_plan(&quiet, &Request::default(), PackagePolicy::OnlyName).await?;
+
+    for warning in missing_marker_warnings(session.plan_input(&again.observed)) {
+        session.events.emit_warning(warning);
+    }
+    Ok((!again.plan.is_empty()).then_some(again.plan))
+}

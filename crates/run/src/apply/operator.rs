@@ -1,0 +1,62 @@
+//! Whoever has asked for a change, and decides about it.
+
+use async_trait::async_trait;
+
+use sdtd_model::error::CommandFailure;
+use sdtd_plan_model::Plan;
+use sdtd_security::ClusterSecrets;
+
+use crate::prepare::OutagePolicy;
+
+/// The person or program that a change needs: at a terminal, behind the dashboard, or in a test.
+#[async_trait(?Send)]
+pub trait Operator {
+    /// Shows a plan, with the edit of the inventory that belongs to it.
+    fn show_plan(&mut self, plan: &Plan);
+
+    /// Whether somebody will read a plan's warnings before agreeing to it.
+    fn reads_warnings(&self) -> bool;
+
+    /// Whether [`commit`](Self::commit) changes the inventory. Then even an empty plan needs consent.
+    fn has_edit(&self) -> bool;
+
+    /// Asks whether to go on with what was shown last.
+    ///
+    /// # Errors
+    /// When nobody is there to answer.
+    async fn confirm(&mut self, confirmation: Confirmation) -> Result<Answer, CommandFailure>;
+
+    /// Saves the secrets and the edited inventory. It is called once, under the lock, right before
+    /// the first step: from then on hosts depend on both.
+    ///
+    /// # Errors
+    /// When either can't be saved. No host is changed then.
+    fn commit(&mut self, secrets: &ClusterSecrets) -> Result<(), CommandFailure>;
+}
+
+/// What the operator is asked to agree to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Confirmation {
+    /// A plan, for which a yes is enough.
+    Plan,
+    /// The removal of the whole cluster, to which nobody must agree by habit.
+    Destruction,
+}
+
+/// The operator's answer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Answer {
+    /// Go on.
+    Yes,
+    /// Change nothing.
+    No,
+}
+
+/// An outage needs consent: in advance, or by confirming a plan that warns of it.
+pub(super) fn outage_policy(is_accepted: bool, operator: &dyn Operator) -> OutagePolicy {
+    if is_accepted || operator.reads_warnings() {
+        OutagePolicy::Warn
+    } else {
+        OutagePolicy::Refuse
+    }
+}

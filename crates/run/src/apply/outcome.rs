@@ -1,0 +1,140 @@
+//! How a change has ended, as data. The command line turns it into words and an exit code.
+
+use std::collections::BTreeSet;
+
+use sdtd_host::host_problems;
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event::{ClientAddress, InstanceSummary, Problem};
+use sdtd_model::id::ServiceName;
+use sdtd_plan_model::Plan;
+
+use crate::exec::ExecutionReport;
+use crate::prepare::{PreparedPlan, RequestedAction};
+
+/// How a change has ended. Only in the last two cases may a host have been changed.
+#[derive(Debug)]
+pub enum RunOutcome {
+    /// No plan could be made.
+    NoPlan(CommandFailure),
+    /// The plan would have caused an outage to which nobody has agreed.
+    Refused(CommandFailure),
+    /// The operator said no.
+    Declined,
+    /// Nobody could be asked, the cluster is locked, the plan is outdated, or the commit failed.
+    NotBegun(CommandFailure),
+    /// Steps have failed, or the run was interrupted.
+    Incomplete(Box<IncompleteRun>),
+    /// All steps are done, or there were none.
+    Complete(Box<CompleteRun>),
+}
+
+/// A run that has not done all of its steps. The same request continues it.
+#[derive(Debug)]
+pub struct IncompleteRun {
+    /// What was done and what has failed, also in the rollback.
+    pub report: ExecutionReport,
+    /// The rollback of the failed services, if they ask for one.
+    pub rollback: Option<AutomaticRollback>,
+    /// The hosts that the plan left out.
+    pub skipped: SkippedHosts,
+}
+
+/// A run that has done all of its steps.
+#[derive(Debug)]
+pub struct CompleteRun {
+    /// What was done; `None` if there was nothing to do.
+    pub report: Option<ExecutionReport>,
+    /// How many things were up to date already.
+    pub unchanged: usize,
+    /// The changes that the plan has left for a later run.
+    pub left: Vec<Problem>,
+    /// The hosts that the plan left out.
+    pub skipped: SkippedHosts,
+    /// Whether the cluster works.
+    pub verification: Verification,
+    /// The state of the instances, if they were verified or started.
+    pub instances: Vec<InstanceSummary>,
+    /// Where clients reach the services, after a deployment.
+    pub addresses: Vec<ClientAddress>,
+}
+
+/// The result of verifying a cluster after a change.
+#[derive(Debug)]
+pub enum Verification {
+    /// The request needs none, or nothing has changed since the last one.
+    NotDue,
+    /// All checks have passed, and a second plan is empty.
+    Passed,
+    /// Checks have failed, which the skipped hosts may explain.
+    Inconclusive,
+    /// Checks have failed. Each was reported as an event.
+    Failed,
+    /// The run was interrupted before all checks had answered.
+    Interrupted,
+    /// The checks have passed, but this second plan is not empty.
+    NotConverged(Box<Plan>),
+    /// The checks have passed, but no second plan could be made.
+    NoSecondPlan(CommandFailure),
+}
+
+/// The rollback of services whose change has failed.
+#[derive(Debug)]
+pub struct AutomaticRollback {
+    /// The services.
+    pub services: BTreeSet<ServiceName>,
+    /// How it has ended.
+    pub result: RollbackResult,
+}
+
+/// How an automatic rollback has ended.
+#[derive(Debug)]
+pub enum RollbackResult {
+    /// The earlier version runs again, by this plan.
+    Done(Plan),
+    /// Steps of this plan have failed too.
+    Incomplete(Plan),
+    /// No instance had been changed yet.
+    NotNeeded,
+    /// No plan could be made.
+    NoPlan,
+}
+
+/// The hosts that a run left out because they do not answer, each with its error.
+#[derive(Debug, Default)]
+pub struct SkippedHosts {
+    /// Hosts of the inventory.
+    pub listed: Vec<Problem>,
+    /// Hosts that the inventory no longer lists.
+    pub lost: Vec<Problem>,
+}
+
+impl SkippedHosts {
+    pub(super) fn of_plan(prepared: &PreparedPlan) -> Self {
+        let observed = &prepared.observed;
+        match prepared.request.action {
+            // A job belongs to its engine, not to a host.
+            RequestedAction::ChangeJob { .. } => Self::default(),
+            // No later run would clean these.
+            RequestedAction::Destroy(_) => Self {
+                listed: host_problems(&observed.missing),
+                lost: observed.lost_host_notes(),
+            },
+            _ => Self {
+                listed: host_problems(&observed.missing),
+                lost: Vec::new(),
+            },
+        }
+    }
+
+    /// Whether no host was skipped.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.listed.is_empty() && self.lost.is_empty()
+    }
+
+    /// Returns the problems of all skipped hosts.
+    #[must_use]
+    pub fn into_problems(self) -> Vec<Problem> {
+        [self.listed, self.lost].concat()
+    }
+}

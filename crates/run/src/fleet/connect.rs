@@ -1,0 +1,137 @@
+//! Connects to all hosts at once, each as the inventory says.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+use sdtd_host::{
+    CommandChannel, HostError, LocalMachine, PrivilegeMethod, RemoteHost, ShellHost, SocketPaths,
+    SshConnection, SshOptions,
+};
+use sdtd_inventory::{Host, HostConnection};
+use sdtd_model::id::HostName;
+
+/// Hosts that could not be reached or asked, each with the reason.
+pub type HostErrors = Vec<(HostName, HostError)>;
+
+/// The hosts that are connected, and the errors of the others.
+pub type ConnectResult = (BTreeMap<HostName, RemoteHost>, HostErrors);
+
+/// Options for connecting to hosts: unknown host keys, socket folders, and how many connect at once.
+#[derive(Clone)]
+pub struct ConnectOptions {
+    /// Whether the keys of unknown hosts are accepted and saved.
+    pub accept_new: bool,
+    /// The folder for this run's control sockets; its path must be short.
+    pub sockets: PathBuf,
+    /// The folder for the sockets of persistent connections; its path must be short.
+    pub kept: PathBuf,
+    /// How many hosts are connected to at once.
+    pub forks: usize,
+}
+
+impl ConnectOptions {
+    /// Returns the folders for control sockets.
+    fn socket_paths(&self) -> SocketPaths<'_> {
+        SocketPaths {
+            run: &self.sockets,
+            kept: &self.kept,
+        }
+    }
+}
+
+/// Connects to all hosts, several at once. Returns the connections, and the errors of the other hosts.
+///
+/// Commands run as the login user, until [`super::sudo`] has got root's rights for them.
+pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectResult {
+    let forks = Arc::new(Semaphore::new(access.forks.max(1)));
+    let mut tasks = JoinSet::new();
+    for host in hosts {
+        let (name, host, access) = (host.name.clone(), host.clone(), access.clone());
+        let forks = Arc::clone(&forks);
+        tasks.spawn(async move {
+            let _permit = forks.acquire().await;
+            (name, connect_host(&host, &access).await)
+        });
+    }
+    let mut connected = BTreeMap::new();
+    let mut failed = Vec::new();
+    for (name, result) in tasks.join_all().await {
+        match result {
+            Ok(remote) => _ = connected.insert(name, remote),
+            Err(error) => failed.push((name, error)),
+        }
+    }
+    failed.sort_by(|a, b| a.0.cmp(&b.0));
+    (connected, failed)
+}
+
+/// Connects to a host over SSH; for a local host, returns a shell on this machine.
+async fn connect_host(host: &Host, access: &ConnectOptions) -> Result<RemoteHost, HostError> {
+    let channel = match ssh_options(host, access.accept_new) {
+        None => CommandChannel::Local(LocalMachine),
+        Some(options) => {
+            CommandChannel::Ssh(SshConnection::connect(&options, access.socket_paths()).await?)
+        }
+    };
+    let rights = PrivilegeMethod::No;
+    Ok(RemoteHost::Shell(ShellHost { channel, rights }))
+}
+
+/// Returns a host's SSH options from the inventory; `None` for a local host.
+#[must_use]
+pub fn ssh_options(host: &Host, accept_new: bool) -> Option<SshOptions> {
+    let HostConnection::Ssh {
+        user,
+        port,
+        key,
+        config,
+        kex,
+        persist,
+    } = &host.connection
+    else {
+        return None;
+    };
+    Some(SshOptions {
+        destination: host.address.clone(),
+        user: user.clone(),
+        port: *port,
+        key: key.clone(),
+        config: config.clone(),
+        accept_new,
+        kex: kex.clone(),
+        persist: persist.map(Duration::from_secs),
+    })
+}
+
+/// Asks the user about unknown host keys, connects to accepted hosts, and moves them from `failed` to the connected.
+pub async fn accept_host_keys(
+    hosts: &[Host],
+    access: &ConnectOptions,
+    connected_hosts: &mut BTreeMap<HostName, RemoteHost>,
+    failed: &mut Vec<(HostName, HostError)>,
+) {
+    let is_unknown_key = |e: &HostError| matches!(e, HostError::HostKeyUnknown { .. });
+    let (asked, other_failures): (Vec<_>, Vec<_>) =
+        failed.drain(..).partition(|(_, e)| is_unknown_key(e));
+    failed.extend(other_failures);
+    for (name, error) in asked {
+        let Some(host) = hosts.iter().find(|host| host.name == name) else {
+            continue;
+        };
+        let options = ssh_options(host, access.accept_new).unwrap_or_default();
+        let learned = SshConnection::accept_host_key(&options, &access.sockets).await;
+        if !learned.unwrap_or(false) {
+            failed.push((name, error));
+            continue;
+        }
+        match connect_host(host, access).await {
+            Ok(remote) => _ = connected_hosts.insert(name, remote),
+            Err(error) => failed.push((name, error)),
+        }
+    }
+}

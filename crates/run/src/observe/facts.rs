@@ -1,0 +1,66 @@
+//! Sends the script that collects facts to several hosts at once.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+use tracing::debug;
+
+use sdtd_facts::{Facts, FactsRequest};
+use sdtd_model::event::EventKind;
+use sdtd_model::id::HostName;
+
+use crate::fleet::HostErrors;
+use crate::session::Session;
+
+/// The files, units and so on that each host is asked about.
+pub(crate) type FactsRequests = BTreeMap<HostName, FactsRequest>;
+
+/// Returns the facts of the hosts that answer, and the errors of the others. A host that is not
+/// connected is in neither.
+pub(crate) async fn collect_facts(
+    session: &Session,
+    requests: FactsRequests,
+) -> (Facts, HostErrors) {
+    let forks = Arc::new(Semaphore::new(session.config.forks.max(1)));
+    let mut tasks = JoinSet::new();
+    for (name, request) in requests {
+        let hosts = session.fleet.hosts();
+        let forks = Arc::clone(&forks);
+        tasks.spawn(async move {
+            let _permit = forks.acquire().await;
+            let answer = hosts.get(&name)?.collect_facts(&request).await;
+            Some((name, answer))
+        });
+    }
+
+    let mut facts = Facts::new();
+    let mut failed = HostErrors::new();
+    for (host, answer) in tasks.join_all().await.into_iter().flatten() {
+        match answer {
+            Ok(found) => {
+                session.events.emit(EventKind::HostFacts {
+                    host: host.clone(),
+                    summary: format!("{}, {}, {} MiB", found.os, found.arch, found.memory_mb),
+                });
+                facts.insert(host, found);
+            }
+            Err(error) => {
+                debug!(%host, %error, "could not collect the facts");
+                failed.push((host, error));
+            }
+        }
+    }
+    (facts, failed)
+}
+
+/// Adds `more` to what each host is asked.
+pub(super) fn merge_requests(
+    requests: &mut FactsRequests,
+    more: impl IntoIterator<Item = (HostName, FactsRequest)>,
+) {
+    for (host, request) in more {
+        requests.entry(host).or_default().merge(request);
+    }
+}

@@ -1,0 +1,98 @@
+//! Asks the services that run jobs about them, and changes nothing.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use sdtd_facts::Facts;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{JobName, ServiceName};
+use sdtd_plan_model::job_model::{JobRecord, JobsByEngine};
+
+use crate::jobs::{AgentRequest, HookAgent, JobAgent};
+use crate::observed::Observed;
+use crate::session::Session;
+
+/// How long an agent may take to start and to answer a query.
+const QUERY_WITHIN: Duration = Duration::from_secs(60);
+
+/// Fetches the jobs and their states from all deployed engines at once; a stopped or silent engine gets an error.
+pub async fn observe_jobs(session: &Session, observed: &Observed) -> JobsByEngine {
+    let engines = observed.cluster.services.keys().filter(|name| {
+        session.config.catalog.job_agent_hook(name).is_some() && is_recorded(&observed.facts, name)
+    });
+    let queries = engines.map(async |engine| {
+        (
+            engine.clone(),
+            query_agent(session, observed, engine, async |agent| {
+                agent.observe_jobs().await
+            })
+            .await,
+        )
+    });
+    join_all(queries).await.into_iter().collect()
+}
+
+/// Fetches the last lines of the log of a job's latest run.
+///
+/// # Errors
+/// When the job was never deployed, or its engine does not answer.
+pub async fn read_job_log(
+    session: &Session,
+    observed: &Observed,
+    engine: &ServiceName,
+    job: &JobName,
+) -> Result<Vec<String>, Problem> {
+    query_agent(session, observed, engine, async |agent| {
+        let record: Option<JobRecord> = agent.send_request(Some(job), AgentRequest::Read).await?;
+        let record = record.ok_or_else(|| {
+            Problem::new(ErrorCode::UnknownJob, format!("job {job} is not deployed"))
+        })?;
+        agent
+            .send_request(Some(job), AgentRequest::Log { run: &record.run })
+            .await
+    })
+    .await
+}
+
+/// Starts an engine's agent and runs a query with it; fails after a minute, or at once if no instance runs.
+async fn query_agent<T>(
+    session: &Session,
+    observed: &Observed,
+    engine: &ServiceName,
+    query: impl AsyncFnOnce(&mut HookAgent) -> Result<T, Problem>,
+) -> Result<T, Problem> {
+    let prober = session.create_prober(session.cluster_view(observed));
+    let is_running = prober.view.instances_of_service(engine).any(|instance| {
+        observed
+            .facts
+            .get(&instance.id.host)
+            .is_some_and(|host| host.is_unit_running(&instance.unit))
+    });
+    if !is_running {
+        return Err(Problem::new(
+            ErrorCode::JobAgentLost,
+            format!("{engine} is not running"),
+        ));
+    }
+    let hook = session
+        .config
+        .catalog
+        .job_agent_hook(engine)
+        .unwrap_or_default();
+    let answer = async { query(&mut HookAgent::start(&prober, engine, hook).await?).await };
+    let answer = tokio::time::timeout(QUERY_WITHIN * session.config.patience, answer).await;
+    answer.unwrap_or_else(|_| {
+        Err(Problem::new(
+            ErrorCode::JobAgentLost,
+            format!("{engine} or its storage does not answer"),
+        ))
+    })
+}
+
+/// Whether the record of any host lists a service.
+fn is_recorded(facts: &Facts, service: &ServiceName) -> bool {
+    let mut records = facts.values().filter_map(|host| host.record.as_ref());
+    records.any(|record| record.has_deployed(service.as_str()))
+}

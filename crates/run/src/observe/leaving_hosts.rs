@@ -1,0 +1,111 @@
+//! Finds hosts that have left the inventory by the other hosts' records, and connects to them as
+//! those say.
+
+use std::collections::BTreeMap;
+
+use tracing::debug;
+
+use sdtd_facts::{Facts, HostAccess, HostFacts};
+use sdtd_inventory::{Cluster, Host, HostConnection};
+use sdtd_model::id::HostName;
+use sdtd_plan::facts_requests::facts_requests;
+
+use crate::observed::Observed;
+use crate::session::Session;
+
+use super::facts::collect_facts;
+
+/// Adds the hosts that only records list: as leaving hosts if they still belong to the cluster, and
+/// as lost ones if they do not answer.
+pub(super) async fn add_leaving_hosts(session: &Session, observed: &mut Observed) {
+    let mut hosts = hosts_only_in_records(&observed.cluster, &observed.facts);
+    if hosts.is_empty() {
+        return;
+    }
+    observed.lost = session.fleet.connect_more(&hosts).await;
+    hosts.retain(|host| !observed.is_lost(&host.name));
+
+    // A host's request depends on its place in the cluster, so it is added before it is asked.
+    let names: Vec<HostName> = hosts.iter().map(|host| host.name.clone()).collect();
+    for host in hosts {
+        observed.cluster.hosts.insert(host.name.clone(), host);
+    }
+    let mut requests = facts_requests(&observed.cluster, &session.config.catalog);
+    requests.retain(|name, _| names.contains(name));
+    let (mut answers, failed) = collect_facts(session, requests).await;
+    observed.lost.extend(failed);
+
+    for name in names {
+        let answer = answers.remove(&name);
+        if let Some(facts) = answer.filter(|facts| is_member(&observed.cluster, &name, facts)) {
+            observed.facts.insert(name, facts);
+            continue;
+        }
+
+        // The host is unreachable, was reinstalled, or is another machine by now.
+        let is_lost = observed.is_lost(&name);
+        debug!(host = %name, is_lost, "leaving out a host that only the records list");
+        observed.cluster.hosts.shift_remove(&name);
+        if let Some(replacement) = observed.cluster.replaced.get_mut(&name) {
+            replacement.gone = !is_lost;
+        }
+    }
+}
+
+/// Whether a machine's own record says that it is this host of this cluster.
+fn is_member(cluster: &Cluster, name: &HostName, facts: &HostFacts) -> bool {
+    let record = facts.record.as_ref();
+    record.is_some_and(|record| record.host == *name && record.cluster == cluster.name.as_str())
+}
+
+/// Returns the hosts that records list and the cluster does not, as leaving hosts; renamed ones are left out.
+/// Their connections come from the records.
+fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {
+    let host_records = || facts.values().filter_map(|f| f.record.as_ref());
+    // A renamed host is asked under its new name.
+    let is_recorded_name = |name: &HostName| host_records().any(|record| &record.host == name);
+    let mut hosts = BTreeMap::new();
+    for (name, access) in host_records().flat_map(|record| record.hosts.iter()) {
+        if !cluster.hosts.contains_key(name) && !is_recorded_name(name) {
+            hosts.insert(name.clone(), host_from_record(name, access, cluster));
+        }
+    }
+    hosts.into_values().collect()
+}
+
+/// Creates a leaving host from its entry in another host's record.
+pub(super) fn host_from_record(
+    name: &HostName,
+    host_access: &HostAccess,
+    cluster: &Cluster,
+) -> Host {
+    let connection = match &host_access.root {
+        Some(root) => HostConnection::Local {
+            root: Some(root.into()),
+        },
+        None => connection_from_record(host_access, cluster),
+    };
+    Host {
+        name: name.clone(),
+        address: host_access.address.clone(),
+        outside: host_access.outside.clone(),
+        connection,
+        rack: host_access.rack.clone(),
+        memory_mb: host_access.memory_mb,
+        leaving: true,
+    }
+}
+
+/// Returns the SSH settings of the inventory's first SSH host, or the defaults, with the recorded user and port.
+fn connection_from_record(host_access: &HostAccess, cluster: &Cluster) -> HostConnection {
+    let is_ssh = |host: &&Host| matches!(host.connection, HostConnection::Ssh { .. });
+    let mut connection = cluster
+        .hosts
+        .values()
+        .find(is_ssh)
+        .map_or_else(HostConnection::default_ssh, |host| host.connection.clone());
+    if let HostConnection::Ssh { user, port, .. } = &mut connection {
+        (*user, *port) = (host_access.user.clone(), host_access.port);
+    }
+    connection
+}

@@ -1,0 +1,182 @@
+//! Reads the hosts, and changes nothing: neither them nor the session.
+//!
+//! The usual cluster takes one round trip to each host. What the records say can make more
+//! necessary, in this order:
+//!
+//! 1. They have other versions than the defaults, and those have other files.
+//! 2. A host has a new name (`renamed_hosts`), or they list hosts that have left the inventory
+//!    (`leaving_hosts`).
+//! 3. A setting is migrating, or files or services have left the inventory.
+//!
+//! [`jobs`] and [`security`] ask the running services for what the facts do not show.
+
+pub(crate) mod facts;
+pub mod jobs;
+mod leaving_hosts;
+pub(crate) mod plaintext_clients;
+mod renamed_hosts;
+pub mod security;
+
+use tracing::debug;
+
+use sdtd_facts::FactsError;
+use sdtd_host::{HostError, host_problem, host_problems};
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::event::EventKind;
+use sdtd_model::event_sink::EventSink;
+use sdtd_model::id::HostName;
+use sdtd_plan::extra_files::removed_extra_files;
+use sdtd_plan::facts_requests::facts_requests;
+use sdtd_plan::host_releases::choose_versions;
+use sdtd_plan::host_replacement::add_recorded_replacements;
+use sdtd_plan::migrations::clusters_to_ask_about;
+use sdtd_plan::ownership::{derive_missing_ledgers, taken_host_refusals};
+use sdtd_plan::removed_services::removal_facts_requests;
+use sdtd_plan::secret_settings::secrets_to_mask;
+
+use crate::observed::Observed;
+use crate::session::Session;
+
+use facts::{collect_facts, merge_requests};
+
+/// Observes the hosts that answer, however few they are.
+pub async fn observe_reachable(session: &Session) -> Observed {
+    let mut observed = observe_listed_hosts(session).await;
+
+    renamed_hosts::follow_renamed_hosts(session, &mut observed).await;
+    add_recorded_replacements(&mut observed.cluster, &observed.facts);
+    leaving_hosts::add_leaving_hosts(session, &mut observed).await;
+    security::adopt_recorded_security(session, &mut observed);
+    add_facts_of_transitions(session, &mut observed).await;
+
+    let catalog = &session.config.catalog;
+    derive_missing_ledgers(&observed.cluster, catalog, &mut observed.facts);
+    (session.config.hide_secrets)(secrets_to_mask(session.plan_input(&observed)));
+
+    observed.missing.extend_from_slice(session.fleet.missing());
+    observed.missing.sort_by(|a, b| a.0.cmp(&b.0));
+    observed
+}
+
+/// Observes all hosts of the inventory.
+///
+/// # Errors
+/// When any can't be asked, or has another cluster with the same names.
+pub async fn observe_all(session: &Session) -> Result<Observed, CommandFailure> {
+    session.events.emit_phase("facts");
+    let observed = observe_reachable(session).await;
+    if !observed.missing.is_empty() {
+        return Err(report_unreachable_hosts(&session.events, &observed.missing));
+    }
+    refuse_taken_hosts(observed)
+}
+
+/// Observes the hosts of the inventory, of which a minority may be off.
+///
+/// # Errors
+/// When half of them are out of reach, one answers but refuses sdtd, or one has another cluster
+/// with the same names.
+pub async fn observe_majority(session: &Session) -> Result<Observed, CommandFailure> {
+    session.events.emit_phase("facts");
+    let observed = observe_reachable(session).await;
+
+    // The user hears of each missing host, also if the run goes on without it.
+    let failure = report_unreachable_hosts(&session.events, &observed.missing);
+
+    let cluster = &observed.cluster;
+    let answered = observed.facts.keys().filter(|host| cluster.is_listed(host));
+    let has_majority = answered.count() * 2 > cluster.listed_hosts().count();
+    let is_refused = observed.missing.iter().any(|(_, e)| !e.is_out_of_reach());
+    if is_refused || !has_majority {
+        return Err(failure);
+    }
+    refuse_taken_hosts(observed)
+}
+
+/// Emits an event for each host, and returns their errors as one failure. That is a refusal if all
+/// of them only need a newer sdtd.
+#[must_use]
+pub fn report_unreachable_hosts(
+    events: &EventSink,
+    failed: &[(HostName, HostError)],
+) -> CommandFailure {
+    for (host, error) in failed {
+        events.emit(EventKind::HostFailed {
+            host: host.clone(),
+            error: host_problem(host, error),
+        });
+    }
+
+    let needs_newer_sdtd = failed
+        .iter()
+        .all(|(_, error)| matches!(error, HostError::Facts(FactsError::Newer(_))));
+    let kind = if needs_newer_sdtd {
+        FailureKind::Refused
+    } else {
+        FailureKind::Unreachable
+    };
+    CommandFailure::of_problems(kind, host_problems(failed))
+}
+
+fn refuse_taken_hosts(observed: Observed) -> Result<Observed, CommandFailure> {
+    let refusals = taken_host_refusals(&observed.cluster, &observed.facts);
+    CommandFailure::if_any(FailureKind::Refused, refusals)?;
+    Ok(observed)
+}
+
+/// Asks the inventory's hosts, and settles the versions that the inventory leaves open.
+async fn observe_listed_hosts(session: &Session) -> Observed {
+    let catalog = &session.config.catalog;
+    let mut cluster = session.inventory.clone();
+    let asked = facts_requests(&cluster, catalog);
+    let (mut facts, mut missing) = collect_facts(session, asked.clone()).await;
+
+    if choose_versions(&mut cluster, catalog, &facts) {
+        let needed = facts_requests(&cluster, catalog);
+        let mut all = asked.clone();
+        merge_requests(&mut all, needed.clone());
+        if all != asked {
+            debug!("asking the hosts again: their versions have other files than the defaults");
+            (facts, missing) = collect_facts(&session.without_events(), needed).await;
+        }
+    }
+
+    Observed {
+        cluster,
+        facts,
+        missing,
+        lost: Vec::new(),
+    }
+}
+
+/// Asks again if the hosts may have things that the inventory does not describe: the files of a
+/// migration's intermediate values, and the files and units that have left the inventory.
+async fn add_facts_of_transitions(session: &Session, observed: &mut Observed) {
+    let catalog = &session.config.catalog;
+    let variants = clusters_to_ask_about(&observed.cluster, catalog, &observed.facts);
+    let removed_files = removed_extra_files(&observed.cluster, catalog, &observed.facts);
+    let removed_services = removal_facts_requests(session.plan_input(observed));
+    // The usual case: return before the requests are computed again.
+    if variants.is_empty() && removed_files.is_empty() && removed_services.is_empty() {
+        return;
+    }
+
+    let asked = facts_requests(&observed.cluster, catalog);
+    let mut all = asked.clone();
+    for cluster in variants {
+        merge_requests(&mut all, facts_requests(&cluster, catalog));
+    }
+    for (host, paths) in removed_files {
+        all.entry(host).or_default().paths.extend(paths);
+    }
+    merge_requests(&mut all, removed_services);
+    if all == asked {
+        return;
+    }
+
+    debug!("asking the hosts again: a setting migrates, or something has left the inventory");
+    all.retain(|host, _| observed.facts.contains_key(host));
+    let (facts, failed) = collect_facts(&session.without_events(), all).await;
+    observed.facts = facts;
+    observed.missing.extend(failed);
+}

@@ -1,0 +1,124 @@
+//! Finds clients on ports that the security phase `closed` takes away, in the kernel's list of connections.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::security::SecurityPhase;
+use sdtd_plan_model::{ClusterView, InstanceView};
+
+use crate::session::Session;
+
+/// Prints the established connections twice: those in both lists are no health checks of a load balancer.
+const LIST_TWICE: &str = "grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6; sleep 0.2; grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6";
+/// How long a host may take for that.
+const WITHIN: Duration = Duration::from_secs(10);
+
+/// Asks hosts for plaintext clients, and returns a warning; `None` if there are none, or the phase is not `moved`.
+/// Before that phase, the instances themselves use plaintext.
+pub(crate) async fn find_plaintext_clients(
+    session: &Session,
+    view: &ClusterView,
+) -> Option<Problem> {
+    if view.security.phase != SecurityPhase::Moved {
+        return None;
+    }
+    let found = join_all(
+        view.members
+            .iter()
+            .map(|member| plaintext_clients_of(session, view, member)),
+    )
+    .await;
+    let clients: BTreeSet<String> = found.into_iter().flatten().flatten().collect();
+    let list = Vec::from_iter(clients).join(", ");
+    let cause = format!("clients still come in plaintext: {list}");
+    let help =
+        "the phase `closed` locks them out; `sdtd users show NAME` prints their new settings";
+    (!list.is_empty()).then(|| Problem::new(ErrorCode::PlaintextClients, cause).with_help(help))
+}
+
+/// Asks the host for the clients on an instance's plaintext ports; `None` if TLS replaces no port, or on an error.
+async fn plaintext_clients_of(
+    session: &Session,
+    view: &ClusterView,
+    member: &InstanceView,
+) -> Option<Vec<String>> {
+    let role = session
+        .config
+        .catalog
+        .role_spec(&member.id.service, &member.id.role)?;
+    let replaced = role
+        .tls
+        .as_ref()
+        .map(|tls| &tls.replaced_ports)
+        .filter(|ports| !ports.is_empty())?;
+    let names = replaced
+        .keys()
+        .chain(role.outside.iter().map(|outside| &outside.port));
+    let ports: Vec<u16> = names
+        .filter_map(|name| member.ports.get(name).copied())
+        .collect();
+    let (mut seen, mut clients) = (BTreeSet::new(), Vec::new());
+    // Local hosts share one kernel, also with other clusters.
+    let is_shared = view.roots.contains_key(&member.id.host);
+    session
+        .fleet
+        .hosts()
+        .get(&member.id.host)?
+        .run_script(LIST_TWICE, WITHIN, &mut |line| {
+            let mut ends = line.split_whitespace().filter_map(parse_socket);
+            if let (Some((address, port)), Some(client)) = (ends.next(), ends.next())
+                && ports.contains(&port)
+                && (!is_shared || address.to_string() == member.address)
+                && !seen.insert(client)
+            {
+                clients.push(format!("{} to {} port {port}", client.0, member.id.service));
+            }
+        })
+        .await
+        .ok()?;
+    Some(clients)
+}
+
+/// Parses an address with its port as `/proc/net/tcp` and `tcp6` have them, such as `0100007F:2384`.
+/// An IPv4-mapped address becomes an IPv4 address.
+fn parse_socket(field: &str) -> Option<(IpAddr, u16)> {
+    let (digits, port) = field.split_once(':')?;
+    let address = match digits.len() {
+        8 => IpAddr::from(u32::from_str_radix(digits, 16).ok()?.to_le_bytes()),
+        32 => {
+            // The kernel prints four little-endian words of 32 bits.
+            let mut bytes = u128::from_str_radix(digits, 16).ok()?.to_be_bytes();
+            for word in bytes.chunks_mut(4) {
+                word.reverse();
+            }
+            IpAddr::from(bytes).to_canonical()
+        }
+        _ => return None,
+    };
+    Some((address, u16::from_str_radix(port, 16).ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_mapped_ipv6_address_is_read_as_ipv4() {
+        for (digits, expected) in [
+            ("0100007F", "127.0.0.1"),
+            ("0000000000000000FFFF00000500000A", "10.0.0.5"),
+            ("00000000000000000000000001000000", "::1"),
+            ("B80D012000000000000000000500000A", "2001:db8::a00:5"),
+        ] {
+            let (address, port) = parse_socket(&format!("{digits}:2384")).unwrap();
+            assert_eq!(address.to_string(), expected);
+            assert_eq!(port, 9092);
+        }
+        assert_eq!(parse_socket("12:"), None);
+    }
+}

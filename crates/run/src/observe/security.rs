@@ -1,0 +1,216 @@
+//! Reads the state of security from the records, and asks the running cluster what is amiss.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tracing::debug;
+
+use sdtd_catalog::descriptor::DriverAction;
+use sdtd_driver::{LoginComparison, ProbeAnswer};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::format::shell::quote;
+use sdtd_model::id::ServiceName;
+use sdtd_model::unix_time_seconds;
+use sdtd_plan::certificates::certificate_paths;
+use sdtd_plan::check::certificate_validity::certificate_checks;
+use sdtd_plan::check::{CheckVerdict, HostCheck, problems_with_verdict};
+use sdtd_plan::security_notes::pending_security_notes;
+use sdtd_plan::security_steps::recorded_security;
+use sdtd_plan_model::InstanceView;
+
+use crate::fleet::sudo::is_password_variable;
+use crate::observed::Observed;
+use crate::session::Session;
+use crate::verify::Prober;
+
+use super::plaintext_clients::find_plaintext_clients;
+
+/// How long the questions to services for [`security_notes`] may take.
+const NOTES_WITHIN: Duration = Duration::from_secs(10);
+
+/// Copies into the cluster the secret variables' values, and the recorded security state that all instances accept.
+pub(super) fn adopt_recorded_security(session: &Session, observed: &mut Observed) {
+    // sudo's password is in no file. If it is a word such as `server`, storing it must not change a plan.
+    let variables = session.secrets.variables.iter();
+    observed.cluster.security.secret_values = variables
+        .filter(|(name, _)| !is_password_variable(name))
+        .map(|(_, value)| value.clone())
+        .collect();
+    if let Some(record) = recorded_security(&observed.cluster, &observed.facts) {
+        observed.cluster.security.state = record.common_state().clone();
+    }
+}
+
+/// Checks in the facts the hosts' clocks and certificates; returns no checks if the inventory has no `security:`.
+#[must_use]
+pub fn check_certificates(session: &Session, observed: &Observed) -> Vec<HostCheck> {
+    if observed.cluster.security.is_unset() {
+        return Vec::new();
+    }
+    certificate_checks(
+        session.plan_input(observed),
+        &session.cluster_view(observed),
+        unix_time_seconds(),
+    )
+}
+
+/// Asks the cluster for security issues: pending steps, certificates, logins, and plaintext or refused clients.
+pub async fn security_notes(
+    session: &Session,
+    observed: &Observed,
+    prober: &Prober,
+) -> Vec<Problem> {
+    let Some(recorded) = recorded_security(&observed.cluster, &observed.facts) else {
+        return Vec::new();
+    };
+    let mut notes = match recorded.previous {
+        None => pending_security_notes(&observed.cluster.security),
+        Some(_) => vec![
+            Problem::new(
+                ErrorCode::SecurityUnfinished,
+                format!(
+                    "not all instances have the latest change of security (phase `{}`)",
+                    recorded.state.phase
+                ),
+            )
+            .with_help("`sdtd deploy` continues it"),
+        ],
+    };
+    let checks = check_certificates(session, observed);
+    notes.extend(
+        [CheckVerdict::Fail, CheckVerdict::Warn]
+            .into_iter()
+            .flat_map(|verdict| problems_with_verdict(&checks, verdict)),
+    );
+    notes.extend(prober.credentials.identity().err());
+    if prober.view.security.is_plain() {
+        return notes;
+    }
+    let members = prober.view.members.iter();
+    let (foreign, plaintext, logins, refusals) = tokio::join!(
+        join_all(members.map(|member| foreign_certificate_note(observed, prober, member))),
+        find_plaintext_clients(session, &prober.view),
+        tokio::time::timeout(NOTES_WITHIN, compare_logins(session, prober)),
+        refused_clients_note(session, prober)
+    );
+    notes.extend(foreign.into_iter().flatten().chain(plaintext));
+    let logins = logins.ok().flatten().unwrap_or_default();
+    notes.extend(unlisted_login_note(&logins));
+    for (login, change) in logins.changes {
+        let cause = format!("login {login} differs from the inventory or the secrets");
+        let help = format!("`sdtd deploy` will {change}");
+        notes.push(Problem::new(ErrorCode::ClientRefused, cause).with_help(help));
+    }
+    notes.extend(refusals);
+    notes
+}
+
+/// Reads an instance's certificate from its host, and returns a note if the cluster's authority did not issue it.
+/// Only the certificate leaves the host, not the key in the same file.
+async fn foreign_certificate_note(
+    observed: &Observed,
+    prober: &Prober,
+    member: &InstanceView,
+) -> Option<Problem> {
+    let identity = prober.credentials.identity().ok()??;
+    let path = certificate_paths(&observed.cluster, member).key;
+    let script = format!(
+        "sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' {} 2>/dev/null",
+        quote(&path)
+    );
+    let mut pem = String::new();
+    let host = prober.connected_hosts.get(&member.id.host)?;
+    host.run_script(&script, NOTES_WITHIN, &mut |line| {
+        pem += &format!("{line}\n")
+    })
+    .await
+    .inspect_err(|error| debug!(instance = %member.id, %error, "could not read a certificate"))
+    .ok()?;
+    (!pem.is_empty() && identity.is_foreign_certificate(&pem)).then(|| {
+        let id = &member.id;
+        let cause = format!("the certificate of {id} is not from the cluster's authority");
+        let help = format!(
+            "run `sdtd stop --only {id}`, delete {path} on its host, and run `sdtd deploy`"
+        );
+        Problem::new(ErrorCode::ForeignCertificate, cause).with_help(help)
+    })
+}
+
+/// Probes all instances, and returns one note that lists the clients refused lately; `None` if there are none.
+async fn refused_clients_note(session: &Session, prober: &Prober) -> Option<Problem> {
+    let members = prober.view.members.iter();
+    let found = join_all(members.map(|member| find_refused_clients(session, prober, member))).await;
+    let lines: Vec<String> = found.into_iter().flatten().collect();
+    let note = Problem::new(ErrorCode::ClientRefused, "clients were refused lately");
+    let help = "compare their settings with `sdtd users show NAME`, and their permissions with `sdtd users list`";
+    (!lines.is_empty()).then(|| note.with_log(lines).with_help(help))
+}
+
+/// Probes an instance, and describes the clients it refused lately; `None` if there are none, or it can't tell.
+async fn find_refused_clients(
+    session: &Session,
+    prober: &Prober,
+    member: &InstanceView,
+) -> Option<String> {
+    let tls = session
+        .config
+        .catalog
+        .role_spec(&member.id.service, &member.id.role)?
+        .tls
+        .as_ref()?;
+    let probe = tls
+        .refused_clients
+        .as_ref()
+        .filter(|_| prober.view.is_host_reachable(member))?;
+    match prober.probe_instance(probe, member).await {
+        ProbeAnswer::NotYet(clients) => Some(format!("{}: {clients}", member.id)),
+        _ => None,
+    }
+}
+
+/// Returns the first service that can manage users, with the driver action for them; `None` if there is none.
+pub(crate) fn user_service(session: &Session) -> Option<(&ServiceName, &DriverAction)> {
+    session.inventory.services.keys().find_map(|name| {
+        Some((
+            name,
+            session
+                .config
+                .catalog
+                .service_folder(name)?
+                .descriptor
+                .security
+                .users
+                .as_ref()?,
+        ))
+    })
+}
+
+/// Asks the service how its logins differ from the inventory; `None` without security or an answer.
+pub(crate) async fn compare_logins(session: &Session, prober: &Prober) -> Option<LoginComparison> {
+    let (service, action) = user_service(session).filter(|_| !prober.view.security.is_plain())?;
+    let users = session.config.drivers.get(&action.driver)?.users()?;
+    users
+        .compare_logins(
+            prober.driver_request(&action.action, service, None),
+            &session.inventory.security.logins,
+        )
+        .await
+        .inspect_err(
+            |problem| debug!(%service, cause = problem.cause, "could not compare the logins"),
+        )
+        .ok()
+}
+
+/// Describes the logins that the inventory does not list; `None` if there are none.
+pub(crate) fn unlisted_login_note(logins: &LoginComparison) -> Option<Problem> {
+    let first = logins.unlisted.first()?;
+    let names = Vec::from_iter(logins.unlisted.iter().map(String::as_str)).join(", ");
+    Some(
+        Problem::new(
+            ErrorCode::UnknownLogin,
+            format!("these logins still work, but are not in the inventory: {names}"),
+        )
+        .with_help(format!("`sdtd users delete {first}` deletes one")),
+    )
+}

@@ -1,0 +1,82 @@
+//! What a run has read from the hosts at one moment.
+
+use sdtd_facts::Facts;
+use sdtd_host::HostError;
+use sdtd_inventory::Cluster;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::HostName;
+use sdtd_plan::placement::Placement;
+
+use crate::fleet::HostErrors;
+
+/// The facts of the hosts, and the cluster as the inventory and those facts describe it together.
+#[derive(Clone)]
+pub struct Observed {
+    /// The inventory's cluster, completed from the records: the versions that it leaves open, hosts
+    /// that have left it, replacements, and the state of security.
+    pub cluster: Cluster,
+    /// The facts of the hosts that answered.
+    pub facts: Facts,
+    /// The hosts of the inventory that did not answer, in the order of their names.
+    pub missing: HostErrors,
+    /// The hosts that did not answer, and that only the records still list.
+    pub lost: HostErrors,
+}
+
+impl Observed {
+    /// Whether a host has left the inventory and does not answer.
+    #[must_use]
+    pub fn is_lost(&self, host: &HostName) -> bool {
+        self.lost.iter().any(|(lost, _)| lost == host)
+    }
+
+    /// Returns a note for each host that the inventory no longer lists: what is left there, and
+    /// what to do.
+    #[must_use]
+    pub fn removed_host_notes(&self, placement: &Placement) -> Vec<Problem> {
+        let mut notes = Vec::new();
+        for cause in placement.describe_removed_hosts() {
+            let help = "`sdtd deploy` removes these instances if that is safe";
+            notes.push(Problem::new(ErrorCode::HostRemoved, cause).with_help(help));
+        }
+
+        for (host, _) in self.cluster.leaving_hosts() {
+            if !placement.removed.contains_key(host) {
+                let cause = format!(
+                    "{host} is no longer in the inventory, and has no instances of the cluster"
+                );
+                let help = "`sdtd deploy` removes the remaining files";
+                notes.push(Problem::new(ErrorCode::HostRemoved, cause).with_help(help));
+            }
+        }
+
+        notes.extend(self.lost_host_notes());
+        notes
+    }
+
+    /// Returns a note for each of the [`lost`](Self::lost) hosts, with what to do about it.
+    #[must_use]
+    pub fn lost_host_notes(&self) -> Vec<Problem> {
+        self.lost
+            .iter()
+            .map(|(host, error)| self.lost_host_note(host, error))
+            .collect()
+    }
+
+    pub(crate) fn lost_host_note(&self, host: &HostName, error: &HostError) -> Problem {
+        if let Some(replacement) = self.cluster.replaced.get(host) {
+            let cause = format!("{host} (replaced by {}): {error}", replacement.by);
+            return Problem::new(ErrorCode::HostRemoved, cause).with_help(
+                "its old instances must not start: wipe its disk before you switch it on, or start \
+                 it without a network; once it is reachable, `sdtd deploy` cleans it",
+            );
+        }
+
+        let cause = format!("{host} (no longer in the inventory): {error}");
+        Problem::new(ErrorCode::HostRemoved, cause).with_help(
+            "it is not cleaned; once it is reachable, put it back into the inventory and run \
+             `sdtd destroy`",
+        )
+    }
+}

@@ -1,0 +1,244 @@
+//! Tests the connections between hosts before anything is installed: each host listens on its planned ports for a
+//! moment, and the others connect to them.
+//!
+//! Both ends are small Perl programs, since Debian and its relatives always have `perl-base`. Hosts without it are
+//! reported.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use sdtd_facts::Facts;
+use sdtd_host::ConnectedHosts;
+use sdtd_host::{InteractiveScript, RemoteHost};
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::format::shell::quote;
+use sdtd_model::id::HostName;
+use sdtd_plan::check;
+use sdtd_plan::check::{CheckVerdict, ConnectionFailure, HostCheck, RequiredConnection};
+use sdtd_plan::cluster_view::cluster_view;
+use sdtd_plan::{PlanInput, planner};
+use sdtd_plan_model::{ClusterView, InstanceView};
+
+use crate::session::Session;
+
+use super::planner::plan_failure;
+
+const LISTEN: &str = include_str!("listen.pl");
+const DIAL: &str = include_str!("dial.pl");
+/// The longest that a host listens, and that it may take until it does.
+const LISTENS_FOR: Duration = Duration::from_secs(25);
+const LISTENS_WITHIN: Duration = Duration::from_secs(8);
+/// The longest that a host may take to connect to all others.
+const DIALS_WITHIN: Duration = Duration::from_secs(15);
+/// The answer of a host without Perl.
+const NO_PERL: &str = "no-perl";
+
+/// The results of connection tests between hosts, and the hosts that ran none because they lack Perl.
+#[derive(Debug, Default)]
+pub struct ConnectionTestResults {
+    /// The connections that were tested, each with what blocked it, if anything.
+    pub results: BTreeMap<RequiredConnection, Option<ConnectionFailure>>,
+    /// Hosts without Perl, which could not test connections.
+    pub without_perl: BTreeSet<HostName>,
+}
+
+/// A host that listens on ports for a test, until this value is dropped.
+struct ListeningHost {
+    script: InteractiveScript,
+    ports: BTreeSet<u16>,
+}
+
+/// Tests the connections between hosts from or to the instances that `concerns` selects; returns them as checks.
+///
+/// A host listens on the planned ports during the test.
+///
+/// # Errors
+/// When a template can't be rendered.
+pub async fn check_connections(
+    session: &Session,
+    input: PlanInput<'_>,
+    concerns: impl Fn(&InstanceView) -> bool,
+) -> Result<Vec<HostCheck>, CommandFailure> {
+    let facts = input.facts;
+    let files = planner::rendered_files(input).map_err(plan_failure)?;
+
+    let view = cluster_view(input);
+    let mut connections = check::required_connections(
+        input.cluster,
+        &session.config.catalog,
+        &view,
+        &files,
+        concerns,
+    );
+    connections.retain(|connection| !has_other_listener(connection, &view, facts));
+    let tried = test_connections(&session.fleet.hosts(), connections).await;
+    let mut checks = check::connection_checks(input.cluster, &tried.results);
+    checks.extend(tried.without_perl.iter().map(check::missing_perl_check));
+    Ok(checks)
+}
+
+/// Fails if a connection of an instance that does not run yet is blocked; tests only with two or more SSH hosts.
+///
+/// # Errors
+/// When a firewall is in the way of one.
+pub(super) async fn require_connections(
+    session: &Session,
+    input: PlanInput<'_>,
+) -> Result<(), CommandFailure> {
+    let facts = input.facts;
+    let hosts = session.fleet.hosts();
+    let over_ssh = |host: &HostName| {
+        let remote = hosts.get(host);
+        matches!(remote, Some(RemoteHost::Shell(shell)) if shell.is_remote())
+    };
+    if facts.keys().filter(|host| over_ssh(host)).count() < 2 {
+        return Ok(());
+    }
+    let is_new = |member: &InstanceView| {
+        let host = facts.get(&member.id.host);
+        host.is_some_and(|host| !host.is_unit_running(&member.unit))
+    };
+    if !cluster_view(input).members.iter().any(is_new) {
+        return Ok(());
+    }
+    let checks = check_connections(session, input, is_new).await?;
+    let problems = check::problems_with_verdict(&checks, CheckVerdict::Fail);
+    CommandFailure::if_any(FailureKind::Failed, problems)
+}
+
+/// Whether the facts show a program that is not the cluster's listening on a connection's target port.
+fn has_other_listener(connection: &RequiredConnection, view: &ClusterView, facts: &Facts) -> bool {
+    let Some(host) = facts.get(&connection.to) else {
+        return false;
+    };
+    let is_own = |member: &InstanceView| {
+        let has_port = member.ports.values().any(|port| *port == connection.port);
+        member.id.host == connection.to && has_port && host.is_unit_running(&member.unit)
+    };
+    let is_taken = host
+        .listening
+        .iter()
+        .any(|listener| listener.port == connection.port);
+    is_taken && !view.members.iter().any(is_own)
+}
+
+/// Tests connections at once: targets listen on their ports, sources connect; inconclusive results are left out.
+pub async fn test_connections(
+    connected_hosts: &ConnectedHosts,
+    connections: Vec<RequiredConnection>,
+) -> ConnectionTestResults {
+    let mut tried = ConnectionTestResults::default();
+    let mut ports: BTreeMap<(HostName, String), BTreeSet<u16>> = BTreeMap::new();
+    let mut by_source: BTreeMap<HostName, Vec<RequiredConnection>> = BTreeMap::new();
+    for connection in connections {
+        let server = (connection.to.clone(), connection.address.clone());
+        ports.entry(server).or_default().insert(connection.port);
+        let source = by_source.entry(connection.from.clone()).or_default();
+        source.push(connection);
+    }
+    let mut listening = JoinSet::new();
+    for ((host, address), ports) in ports {
+        let connected_hosts = connected_hosts.clone();
+        listening.spawn(async move {
+            let listener = listen_on_free_ports(connected_hosts.get(&host), &address, &ports).await;
+            (host, listener)
+        });
+    }
+    let listeners: BTreeMap<HostName, Option<ListeningHost>> =
+        listening.join_all().await.into_iter().collect();
+    let mut dialling = JoinSet::new();
+    for (host, connections) in by_source {
+        let connected_hosts = connected_hosts.clone();
+        dialling.spawn(async move {
+            let results = connect_to_targets(connected_hosts.get(&host), &connections).await;
+            (host, connections, results)
+        });
+    }
+    for (host, connections, results) in dialling.join_all().await {
+        let Some(results) = results else {
+            tried.without_perl.insert(host);
+            continue;
+        };
+        for connection in connections {
+            let listener = listeners.get(&connection.to).and_then(Option::as_ref);
+            let listens =
+                listener.is_some_and(|listener| listener.ports.contains(&connection.port));
+            let target = format!("{}:{}", connection.address, connection.port);
+            let blocked = match results.get(&target).map(String::as_str) {
+                Some("open") => None,
+                Some("dropped") => Some(ConnectionFailure::Dropped),
+                // Without a test listener on the port, a refusal says nothing about firewalls.
+                Some("refused") if listens => Some(ConnectionFailure::Refused),
+                _ => continue,
+            };
+            tried.results.insert(connection, blocked);
+        }
+    }
+    let mut closing = JoinSet::new();
+    for listener in listeners.into_values().flatten() {
+        closing.spawn(listener.script.close());
+    }
+    closing.join_all().await;
+    tried
+}
+
+/// Returns the command that runs a Perl program, and prints `no-perl` on a host without Perl.
+fn perl_command(program: &str, arguments: impl Iterator<Item = String>) -> String {
+    let arguments: Vec<String> = arguments.map(|argument| quote(&argument)).collect();
+    format!(
+        "command -v perl >/dev/null || {{ echo {NO_PERL}; exit; }}\nexec perl -e {} -- {}",
+        quote(program),
+        arguments.join(" ")
+    )
+}
+
+/// Lets a host listen on those of the ports that are free; `None` if it can't listen in time.
+async fn listen_on_free_ports(
+    remote: Option<&RemoteHost>,
+    address: &str,
+    ports: &BTreeSet<u16>,
+) -> Option<ListeningHost> {
+    let arguments = std::iter::once(address.to_owned()).chain(ports.iter().map(u16::to_string));
+    let script = perl_command(LISTEN, arguments);
+    let mut script = remote?
+        .start_interactive_script(&script, LISTENS_FOR)
+        .await
+        .ok()??;
+    let answer = async {
+        let mut free = BTreeSet::new();
+        while let Some(line) = script.read_line().await.ok()? {
+            match line.strip_prefix("listening ") {
+                Some(port) => free.extend(port.parse::<u16>()),
+                None if line == "ready" => return Some(free),
+                None => {}
+            }
+        }
+        None
+    };
+    let ports = tokio::time::timeout(LISTENS_WITHIN, answer).await.ok()??;
+    Some(ListeningHost { script, ports })
+}
+
+/// Lets a host connect to others. Returns `open`, `refused` or `dropped` by `ADDRESS:PORT`; `None` if it has no Perl.
+async fn connect_to_targets(
+    remote: Option<&RemoteHost>,
+    connections: &[RequiredConnection],
+) -> Option<BTreeMap<String, String>> {
+    let targets: BTreeSet<String> = connections
+        .iter()
+        .map(|connection| format!("{}:{}", connection.address, connection.port))
+        .collect();
+    let (mut results, mut has_perl) = (BTreeMap::new(), true);
+    let mut parse_result_line = |line: &str| match line.split_once(' ') {
+        Some((result, target)) => _ = results.insert(target.to_owned(), result.to_owned()),
+        None => has_perl &= line != NO_PERL,
+    };
+    let script = format!("(\n{}\n)", perl_command(DIAL, targets.into_iter()));
+    // If the host is lost meanwhile, the next request to it reports that.
+    let _ = remote?
+        .run_script(&script, DIALS_WITHIN, &mut parse_result_line)
+        .await;
+    has_perl.then_some(results)
+}

@@ -1,0 +1,206 @@
+//! Prepares the plan that makes the cluster what the inventory says.
+//!
+//! The order saves the user's time: what can be refused from the facts alone comes first, then
+//! downloads, which may take minutes, and last the questions to running services, whose answers
+//! should be fresh.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use sdtd_inventory::HostReplacement;
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_plan::PlanInput;
+use sdtd_plan::packages::{PackageOffers, missing_packages};
+use sdtd_plan::packages_in_use::different_package_warnings;
+use sdtd_plan::placement::Placement;
+use sdtd_plan::plan_options::SecurityAction;
+use sdtd_plan::planner::removal_refusals;
+use sdtd_plan_model::Plan;
+
+use crate::observe::jobs::observe_jobs;
+use crate::observe::observe_majority;
+use crate::observe::plaintext_clients::find_plaintext_clients;
+use crate::observed::Observed;
+use crate::session::Session;
+
+use super::connections::require_connections;
+use super::data_moves::{add_vote_repairs, plan_moves};
+use super::discovered_values::discover_unrecorded_values;
+use super::dynamic_drift::find_dynamic_drift;
+use super::few_replicas::few_replicas_notes;
+use super::foreign_things::refuse_foreign_things;
+use super::host_replacement::check_may_replace;
+use super::package_search::{FoundPackage, PackagePolicy, find_packages, pack_extra_files};
+use super::package_verification::verify_packages;
+use super::planner::{RequestPlanner, plan_failure};
+use super::preflight::{
+    check_hosts_before_downloads, require_fallback_packages, require_package_sources,
+};
+use super::prepared_plan::{DriftPolicy, PreparedPlan};
+use super::reinitialization::{check_may_reinitialize, mark_instances_to_reinitialize};
+use super::request::{Request, RequestedAction};
+use super::resources::compare_resources;
+use super::security::{plan_logins, prepare_security};
+
+/// The packages that a plan uploads, by SHA-256.
+type PackageFiles = BTreeMap<String, PathBuf>;
+
+/// Plans a deployment. A minority of the hosts may be off; the plan leaves them as they are.
+pub(super) async fn prepare_deployment(
+    session: &Session,
+    request: &Request,
+    package_policy: PackagePolicy,
+) -> Result<PreparedPlan, CommandFailure> {
+    let mut session = session.clone();
+    if let RequestedAction::ReplaceHost { host, by, .. } = &request.action {
+        let replacement = HostReplacement {
+            by: by.clone(),
+            gone: false,
+        };
+        let replaced = &mut session.inventory.replaced;
+        replaced.entry(host.clone()).or_insert(replacement);
+    }
+
+    let mut observed = observe_majority(&session).await?;
+    let refusals = removal_refusals(RequestPlanner::new(&session, request, &observed).input());
+    CommandFailure::if_any(FailureKind::Refused, refusals)?;
+
+    let security = prepare_security(&mut session, &mut observed, request.plan_options().security)?;
+    for found in discover_unrecorded_values(&session, &observed).await? {
+        found.add_to(&mut session.inventory);
+        found.add_to(&mut observed.cluster);
+    }
+    if matches!(&request.action, RequestedAction::Deploy(options) if options.verifies_packages) {
+        verify_packages(&session, &mut observed, package_policy).await?;
+    }
+    check_may_replace(&session, &observed).await?;
+
+    let mut planner = RequestPlanner::new(&session, request, &observed);
+    planner.options.security = security;
+    let (plan, files) = plan_deployment(planner, package_policy).await?;
+
+    let mut prepared = PreparedPlan::new(&session, request, observed, plan);
+    prepared.files = files;
+    prepared.on_drift = DriftPolicy::PlanAgain;
+    Ok(prepared)
+}
+
+async fn plan_deployment(
+    mut planner: RequestPlanner<'_>,
+    package_policy: PackagePolicy,
+) -> Result<(Plan, PackageFiles), CommandFailure> {
+    let session = planner.session;
+    let observed = planner.observed;
+    let placement = session.planned_placement(observed);
+
+    let missing_tools = require_package_sources(session, planner.input()).await?;
+    let (packages, files) = offer_packages(&planner, &placement, package_policy).await?;
+
+    session.events.emit_phase("plan");
+    mark_instances_to_reinitialize(&mut planner, &packages)?;
+    check_may_reinitialize(&planner).await?;
+
+    // All questions to the cluster at once: on a slow network each takes its time.
+    let ((logins, unlisted_logins), jobs, moves, mut resources, live, few_replicas) = tokio::try_join!(
+        async { Ok(plan_logins(&planner).await) },
+        async { Ok(observe_jobs(session, observed).await) },
+        async {
+            let mut moves = plan_moves(&planner, &placement).await?;
+            add_vote_repairs(&planner, &placement, &mut moves).await?;
+            Ok(moves)
+        },
+        compare_resources(&planner),
+        find_dynamic_drift(&planner),
+        async { Ok(few_replicas_notes(&planner, &placement).await) },
+    )?;
+    resources.extend(logins);
+
+    let input = PlanInput {
+        packages: &packages,
+        resources: &resources,
+        jobs: &jobs,
+        moves: &moves,
+        live: &live,
+        ..planner.input()
+    };
+    let mut plan = sdtd_plan::plan(input).map_err(plan_failure)?;
+
+    plan.left.extend(unlisted_logins);
+    let warnings = &mut plan.warnings;
+    warnings.extend(observed.removed_host_notes(&placement));
+    warnings.extend(few_replicas);
+    warnings.extend(missing_tools);
+    // Without a download it is not known whether a source has the cluster's package.
+    if package_policy == PackagePolicy::Fetch {
+        warnings.extend(different_package_warnings(input, &placement));
+    }
+    if planner.options.security == SecurityAction::FinalizePhase && !plan.view.security.is_plain() {
+        warnings.extend(find_plaintext_clients(session, &planner.cluster_view()).await);
+    }
+
+    // A plan without changes shows no warnings, and this one must not get lost.
+    if plan.is_empty() {
+        warn_of_replaced_hosts(session, observed);
+    }
+    Ok((plan, files))
+}
+
+/// Finds or fetches the packages that hosts lack. The hosts are checked first, since downloads take
+/// time.
+async fn offer_packages(
+    planner: &RequestPlanner<'_>,
+    placement: &Placement,
+    package_policy: PackagePolicy,
+) -> Result<(PackageOffers, PackageFiles), CommandFailure> {
+    let session = planner.session;
+    let input = planner.input();
+    let needed = missing_packages(input.cluster, input.catalog, placement, input.facts);
+    let fetches = package_policy == PackagePolicy::Fetch;
+
+    if !needed.is_empty() {
+        refuse_foreign_things(input)?;
+        if fetches {
+            check_hosts_before_downloads(input)?;
+        }
+    }
+    if fetches {
+        require_connections(session, input).await?;
+    }
+
+    let mut offers = PackageOffers::new();
+    let mut files = PackageFiles::new();
+    if !needed.is_empty() {
+        session.events.emit_phase("packages");
+        for (key, found) in find_packages(session, planner.observed, needed, package_policy).await?
+        {
+            if let FoundPackage::File(archive) = &found {
+                files.insert(archive.sha256.clone(), archive.path.clone());
+            }
+            offers.insert(key, found.into_offer());
+        }
+        // Without a download, the distribution only stands in for a source that may work.
+        if fetches {
+            require_fallback_packages(session, input, &offers).await?;
+        }
+    }
+
+    pack_extra_files(
+        session,
+        planner.observed,
+        placement,
+        &mut offers,
+        &mut files,
+    )
+    .await?;
+    Ok((offers, files))
+}
+
+/// A replaced host that does not answer may come back with its old data.
+fn warn_of_replaced_hosts(session: &Session, observed: &Observed) {
+    for (host, error) in &observed.lost {
+        if observed.cluster.replaced.contains_key(host) {
+            let note = observed.lost_host_note(host, error);
+            session.events.emit_warning(note);
+        }
+    }
+}

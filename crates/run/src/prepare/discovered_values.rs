@@ -1,0 +1,72 @@
+//! Asks running services for the values of fixed settings that no record has yet, such as the id
+//! that a cluster gave itself.
+
+use serde_json::Value as Json;
+
+use sdtd_inventory::Cluster;
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::ServiceName;
+use sdtd_plan::migrations::values_to_discover;
+
+use crate::observed::Observed;
+use crate::session::Session;
+
+/// The value that a running service has for one of its settings.
+pub(super) struct DiscoveredValue {
+    service: ServiceName,
+    setting: String,
+    value: String,
+}
+
+impl DiscoveredValue {
+    pub(super) fn add_to(&self, cluster: &mut Cluster) {
+        if let Some(service) = cluster.services.get_mut(&self.service) {
+            let value = Json::from(self.value.as_str());
+            service.settings.insert(self.setting.clone(), value);
+        }
+    }
+}
+
+/// Fails if a service does not answer, or the inventory has another value.
+pub(super) async fn discover_unrecorded_values(
+    session: &Session,
+    observed: &Observed,
+) -> Result<Vec<DiscoveredValue>, CommandFailure> {
+    let config = &session.config;
+    let prober = session.create_prober(session.cluster_view(observed));
+    let wanted = values_to_discover(&observed.cluster, &config.catalog, &observed.facts);
+
+    let mut discovered = Vec::new();
+    for (service, name, setting) in wanted {
+        let Some(action) = &setting.discovered_by else {
+            continue;
+        };
+        let driver = config.drivers.get(&action.driver);
+        let Some(driver) = driver.and_then(|driver| driver.value_discovery()) else {
+            continue;
+        };
+        let value = driver
+            .discover_value(prober.driver_request(&action.action, service, None))
+            .await
+            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+
+        let stated = &observed.cluster.services[service].settings[name];
+        if !stated.is_null() && stated.as_str() != Some(value.as_str()) {
+            let cause = format!(
+                "`{service}.{name}` is `{value}` in the cluster, but {stated} in the inventory"
+            );
+            let help = format!("remove `{name}` from the inventory: sdtd gets it from {service}");
+            let problem = Problem::new(ErrorCode::FixedSettingChanged, cause).with_help(help);
+            return Err(CommandFailure::new(FailureKind::Refused, problem));
+        }
+
+        discovered.push(DiscoveredValue {
+            service: service.clone(),
+            setting: name.clone(),
+            value,
+        });
+    }
+    Ok(discovered)
+}

@@ -1,0 +1,40 @@
+//! Finds settings that running instances can change without a restart.
+
+use futures_util::future::join_all;
+
+use sdtd_catalog::descriptor::DriverAction;
+use sdtd_model::error::CommandFailure;
+use sdtd_plan::dynamic_config_questions::dynamic_config_questions;
+use sdtd_plan_model::dynamic_config::{DriftByInstance, DynamicConfig};
+
+use super::planner::RequestPlanner;
+use super::planner::plan_failure;
+
+/// Asks instances how their runtime-changeable settings differ from the desired ones; omits silent instances.
+///
+/// # Errors
+/// When a template can't be rendered.
+pub(super) async fn find_dynamic_drift(
+    planner: &RequestPlanner<'_>,
+) -> Result<DriftByInstance, CommandFailure> {
+    let asked = dynamic_config_questions(planner.input()).map_err(plan_failure)?;
+    if asked.is_empty() {
+        return Ok(DriftByInstance::new());
+    }
+    let prober = &planner.create_prober();
+    let ask_instance = |(action, live): (DriverAction, DynamicConfig)| async move {
+        let driver = prober.drivers.get(&action.driver)?;
+        let settings = driver.dynamic_configuration()?;
+        let member = prober.view.find_instance(&live.member)?;
+        let driver_request =
+            prober.driver_request(&action.action, &live.member.service, Some(member));
+        Some((
+            live.member.clone(),
+            settings
+                .compare_dynamic_config(driver_request, &live)
+                .await?,
+        ))
+    };
+    let found = join_all(asked.into_iter().map(ask_instance)).await;
+    Ok(found.into_iter().flatten().collect())
+}

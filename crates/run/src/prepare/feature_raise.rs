@@ -1,0 +1,47 @@
+//! Raises the feature levels of a service once its new version is finalized.
+
+use tracing::debug;
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::id::ServiceName;
+use sdtd_plan::{finalization, versions};
+use sdtd_plan_model::ResourceChange;
+
+use crate::verify::Prober;
+
+use super::planner::RequestPlanner;
+
+/// Asks a service for the changes that raise its feature levels; empty unless its version is finalized.
+///
+/// # Errors
+/// When this request finalizes the version, and the service refuses to raise its features.
+pub(super) async fn find_feature_raises(
+    planner: &RequestPlanner<'_>,
+    prober: &Prober,
+    service: &ServiceName,
+) -> Result<Vec<ResourceChange>, CommandFailure> {
+    let input = planner.input();
+    let Some((raises, to)) = versions::feature_raise_after_finalization(
+        input,
+        service,
+        &finalization::versions_not_finalized(input),
+    ) else {
+        return Ok(Vec::new());
+    };
+    let driver = planner.session.config.drivers.get(&raises.action.driver);
+    let Some(driver) = driver.and_then(|driver| driver.feature_upgrade()) else {
+        return Ok(Vec::new());
+    };
+    let driver_request = prober.driver_request(&raises.action.action, service, None);
+    match driver.plan_feature_raise(driver_request, to).await {
+        Ok(changes) => Ok(changes),
+        Err(problem) if planner.options.upgrades_to_finalize.contains(service) => {
+            Err(CommandFailure::new(FailureKind::Refused, problem))
+        }
+        // It was finalized before: a later run raises what is missing.
+        Err(problem) => {
+            debug!(%service, cause = problem.cause, "could not plan to raise the features");
+            Ok(Vec::new())
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Checks that this machine has the tools for the packages that hosts lack: Maven, Go and pip.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::HostName;
+use sdtd_packages::{LocalTool, PackageObstacle, PackageRequest, PackageSource};
+use sdtd_plan::PlanInput;
+use sdtd_plan::check::{CheckVerdict, HostCheck};
+use sdtd_plan::packages::missing_packages;
+use sdtd_plan::packages_in_use::{hosts_lacking, remove_incomplete_sources};
+use sdtd_plan::planning_context::planned_placement;
+
+use crate::session::Session;
+
+use super::package_search::{open_user_packages, package_request};
+
+/// The name of the check.
+const TOOLS: &str = "tools";
+
+/// The packages that a missing tool concerns in the same way, and the hosts that wait for them.
+#[derive(Default)]
+struct ConcernedPackages {
+    names: BTreeSet<String>,
+    hosts: BTreeSet<HostName>,
+}
+
+/// Checks what this machine needs for the packages that hosts lack. A missing tool fails the
+/// check, or warns if upstream's archives do instead. The list is empty if nothing is missing.
+///
+/// # Errors
+/// When the user's bundle is damaged, or the sources of a package can't be rendered.
+pub async fn check_local_tools(
+    session: &Session,
+    input: PlanInput<'_>,
+) -> Result<Vec<HostCheck>, CommandFailure> {
+    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    let needed = missing_packages(
+        input.cluster,
+        &session.config.catalog,
+        &placement,
+        input.facts,
+    );
+    if !needed.is_empty() {
+        let opened = open_user_packages(&session.config.package_cache, &session.events).await;
+        opened.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
+    }
+
+    let mut checks = Vec::new();
+    let mut by_tool: BTreeMap<(LocalTool, CheckVerdict), ConcernedPackages> = BTreeMap::new();
+    for key in needed {
+        let mut request = package_request(input, &key)?;
+        let lacking = remove_incomplete_sources(&mut request, input.cluster);
+        let Some(obstacle) = session.config.package_cache.find_obstacle(&request) else {
+            continue;
+        };
+        let hosts = hosts_lacking(input, &placement, &input.cluster.services[&key.0])
+            .into_iter()
+            .map(|(host, _)| host.clone())
+            .filter(|host| input.facts[host].arch == request.arch);
+
+        match obstacle {
+            PackageObstacle::Impossible(error) => {
+                let problem = Problem::new(error.code(), format!("{}: {error}", key.0))
+                    .with_optional_help(error.help());
+                checks.extend(hosts.map(|host| tool_check(host, CheckVerdict::Fail, &problem)));
+            }
+            PackageObstacle::MissingTool {
+                tool,
+                has_other_source,
+            } => {
+                let verdict = if has_other_source {
+                    CheckVerdict::Warn
+                } else {
+                    CheckVerdict::Fail
+                };
+                let concerned = by_tool.entry((tool, verdict)).or_default();
+                concerned.names.insert(describe_package(&request, lacking));
+                concerned.hosts.extend(hosts);
+            }
+        }
+    }
+
+    for ((tool, verdict), concerned) in by_tool {
+        let problem = missing_tool_problem(tool, verdict, concerned.names);
+        let hosts = concerned.hosts.into_iter();
+        checks.extend(hosts.map(|host| tool_check(host, verdict, &problem)));
+    }
+    Ok(checks)
+}
+
+/// Names a package, and what its archives lack: `removed` if that has ruled them out.
+fn describe_package(request: &PackageRequest, removed: Option<String>) -> String {
+    let lacking = request.sources.iter().find_map(|source| match source {
+        PackageSource::Parts { lacks, .. } => lacks.values().next().cloned(),
+        _ => None,
+    });
+    match removed.or(lacking) {
+        Some(what) => format!("{} (its archives lack {what})", request.name),
+        None => request.name.clone(),
+    }
+}
+
+fn missing_tool_problem(
+    tool: LocalTool,
+    verdict: CheckVerdict,
+    packages: BTreeSet<String>,
+) -> Problem {
+    let command = tool.command();
+    let packages = Vec::from_iter(packages).join(", ");
+    let install = format!(
+        "install it here (on Debian: `sudo apt install {}`)",
+        tool.debian_package()
+    );
+
+    let (cause, help) = match verdict {
+        CheckVerdict::Fail => (
+            format!("this machine needs `{command}` to fetch {packages}"),
+            format!(
+                "{install}, or run `sdtd bundle` on a machine that has it and add `--packages FILE`"
+            ),
+        ),
+        _ => (
+            format!(
+                "this machine has no `{command}`, so upstream's archives are used for {packages}"
+            ),
+            format!(
+                "for the very files that sdtd was tested with, {install} first; hosts keep the package that they get"
+            ),
+        ),
+    };
+    Problem::new(ErrorCode::LocalProgramFailed, cause).with_help(help)
+}
+
+fn tool_check(host: HostName, verdict: CheckVerdict, problem: &Problem) -> HostCheck {
+    HostCheck {
+        what: TOOLS,
+        host,
+        verdict,
+        code: problem.code,
+        found: problem.cause.clone(),
+        help: problem.help.clone(),
+        fix: None,
+    }
+}

@@ -1,0 +1,222 @@
+//! Makes the plan for a request.
+//!
+//! The planner (`sdtd_plan`) is pure, so everything that it needs to know is found out here first:
+//!
+//! - the facts of the hosts ([`crate::observe`]),
+//! - whether the hosts can reach each other and get their packages (`connections`, `preflight`),
+//! - the packages themselves (`package_search`),
+//! - and what only running services know: topics, settings, replicas, votes and logins.
+//!
+//! `deployment` does all that in order. The other requests need only facts, and are planned in this
+//! file. Preparing a plan changes nothing on a host.
+
+mod apt_availability;
+pub mod connections;
+mod data_moves;
+mod deleted_data;
+mod deployment;
+mod discovered_values;
+mod dynamic_drift;
+mod feature_raise;
+mod few_replicas;
+mod foreign_things;
+mod host_replacement;
+mod local_tools;
+mod outage;
+mod package_search;
+mod package_verification;
+mod planner;
+mod preflight;
+mod prepared_plan;
+mod reinitialization;
+mod request;
+mod resources;
+mod security;
+
+use tracing::debug;
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_plan::check::{CheckVerdict, damaged_block_checks, problems_with_verdict};
+use sdtd_plan::fix_planner::{plan_fixes, plan_sudoers_rules};
+use sdtd_plan::job_planner::plan_job_action;
+use sdtd_plan::planner::host_checks;
+use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan::{PlanInput, roll_options, start_stop};
+
+use crate::observe::{observe_all, observe_majority};
+use crate::observed::Observed;
+use crate::session::Session;
+
+pub use apt_availability::check_apt_packages;
+pub use local_tools::check_local_tools;
+pub use outage::{OutagePolicy, check_outage};
+pub use package_search::{PackagePolicy, fetch_packages};
+pub use planner::plan_failure;
+pub use prepared_plan::{DriftPolicy, PreparedPlan};
+pub use request::{DataMoveOptions, DataRemoval, DeployOptions, Request, RequestedAction};
+pub(crate) use security::prepare_security;
+
+use planner::RequestPlanner;
+
+/// Observes the hosts, and makes the plan for a request. `package_policy` says whether missing
+/// packages are fetched.
+///
+/// # Errors
+/// When hosts can't be asked, a package is found nowhere, or there is no safe plan.
+pub async fn prepare_plan(
+    session: &Session,
+    request: &Request,
+    package_policy: PackagePolicy,
+) -> Result<PreparedPlan, CommandFailure> {
+    // This future is large, and would be part of every caller's.
+    let mut prepared = Box::pin(plan_action(session, request, package_policy)).await?;
+    deleted_data::measure_deleted_data(session, &prepared.observed, &mut prepared.plan).await?;
+
+    let steps = prepared.plan.step_count();
+    debug!(waves = prepared.plan.waves.len(), steps, "made a plan");
+    Ok(prepared)
+}
+
+async fn plan_action(
+    session: &Session,
+    request: &Request,
+    package_policy: PackagePolicy,
+) -> Result<PreparedPlan, CommandFailure> {
+    match &request.action {
+        RequestedAction::Rollback => prepare_rollback(session, request).await,
+        RequestedAction::Start(selection)
+        | RequestedAction::Stop(selection)
+        | RequestedAction::Restart(selection) => {
+            prepare_start_stop(session, request, selection).await
+        }
+        RequestedAction::Destroy(removal) => prepare_destruction(session, request, *removal).await,
+        RequestedAction::FixHosts => {
+            let observed = observe_majority(session).await?;
+            let input = session.plan_input(&observed);
+            let plan = plan_fixes(input, &host_checks(input).map_err(plan_failure)?);
+            Ok(PreparedPlan::new(session, request, observed, plan))
+        }
+        RequestedAction::AddSudoersRules(users) => {
+            let observed = observe_majority(session).await?;
+            let plan = plan_sudoers_rules(session.plan_input(&observed), users);
+            Ok(PreparedPlan::new(session, request, observed, plan))
+        }
+        RequestedAction::ChangeJob {
+            engine,
+            job,
+            action,
+        } => {
+            let observed = observe_majority(session).await?;
+            let plan = plan_job_action(session.plan_input(&observed), engine, job, action.clone());
+            Ok(PreparedPlan::new(session, request, observed, plan))
+        }
+        _ => deployment::prepare_deployment(session, request, package_policy).await,
+    }
+}
+
+/// Plans to restore the previous state that each host has kept. The inventory does not count here,
+/// since it may have changed since.
+async fn prepare_rollback(
+    session: &Session,
+    request: &Request,
+) -> Result<PreparedPlan, CommandFailure> {
+    let mut observed = observe_all(session).await?;
+    if observed.facts.values().all(|host| host.record.is_none()) {
+        return Err(no_previous_state("the cluster is not deployed"));
+    }
+    let mut session = session.clone();
+    prepare_security(&mut session, &mut observed, request.plan_options().security)?;
+
+    // Only the planner gets the earlier cluster: the recheck must ask for the same facts as before.
+    let earlier = Observed {
+        cluster: sdtd_plan::cluster_before_last_change(session.plan_input(&observed))
+            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?,
+        ..observed.clone()
+    };
+    let planner = RequestPlanner::new(&session, request, &earlier);
+    let live = dynamic_drift::find_dynamic_drift(&planner).await?;
+    let input = PlanInput {
+        live: &live,
+        ..planner.input()
+    };
+
+    let plan = sdtd_plan::plan(input).map_err(plan_failure)?;
+    if plan.is_empty() {
+        let reason = "nothing was changed since the first deployment";
+        return Err(no_previous_state(reason));
+    }
+    Ok(PreparedPlan::new(&session, request, observed, plan))
+}
+
+async fn prepare_start_stop(
+    session: &Session,
+    request: &Request,
+    selection: &InstanceSelection,
+) -> Result<PreparedPlan, CommandFailure> {
+    let observed = observe_all(session).await?;
+    let planner = RequestPlanner::new(session, request, &observed);
+    let plan = match &request.action {
+        RequestedAction::Start(_) => start_stop::plan_start(planner.input(), selection),
+        RequestedAction::Stop(_) => start_stop::plan_stop(planner.input(), selection),
+        _ => start_stop::plan_restart(planner.input(), selection),
+    };
+
+    if let Some(selector) = selection.first_unknown(&plan.view) {
+        let cause = format!("`{selector}` matches no instance of this cluster");
+        let problem = Problem::new(ErrorCode::UnknownInstance, cause);
+        return Err(CommandFailure::new(FailureKind::Usage, problem));
+    }
+    let refusals = roll_options::refusals(&plan, &session.config.catalog, &request.roll_options);
+    CommandFailure::if_any(FailureKind::Refused, refusals)?;
+
+    Ok(PreparedPlan::new(session, request, observed, plan))
+}
+
+async fn prepare_destruction(
+    session: &Session,
+    request: &Request,
+    removal: DataRemoval,
+) -> Result<PreparedPlan, CommandFailure> {
+    let observed = observe_all(session).await?;
+    foreign_things::check_may_destroy(session, &observed)?;
+    let checks = damaged_block_checks(&observed.cluster, &observed.facts);
+    let damaged = problems_with_verdict(&checks, CheckVerdict::Fail);
+    CommandFailure::if_any(FailureKind::Refused, damaged)?;
+
+    warn_of_removed_hosts(session, &observed);
+    let plan = start_stop::plan_destroy(session.plan_input(&observed), removal);
+    Ok(PreparedPlan::new(session, request, observed, plan))
+}
+
+/// Says which of the hosts that have left the inventory `destroy` cleans too, and which it can't.
+fn warn_of_removed_hosts(session: &Session, observed: &Observed) {
+    for (name, host) in observed.cluster.leaving_hosts() {
+        let address = &host.address;
+        let cause = format!("{name} ({address}) is no longer in the inventory; it is cleaned too");
+        let problem = Problem::new(ErrorCode::HostRemoved, cause);
+        session.events.emit_warning(problem);
+    }
+
+    // Lost hosts are named in the run's result.
+    let mut placement = session.planned_placement(observed);
+    placement
+        .removed
+        .retain(|host, _| !observed.cluster.hosts.contains_key(host) && !observed.is_lost(host));
+    for what in placement.describe_removed_hosts() {
+        let cause = format!("{what}, which are not removed");
+        let help = "to clean it too, put it back into the inventory and run the same command again";
+        let problem = Problem::new(ErrorCode::HostRemoved, cause).with_help(help);
+        session.events.emit_warning(problem);
+    }
+}
+
+fn no_previous_state(reason: &str) -> CommandFailure {
+    let cause = format!("no host has an earlier state: {reason}");
+    let problem = Problem::new(ErrorCode::NoPreviousState, cause);
+    CommandFailure::new(
+        FailureKind::Refused,
+        problem.with_help("`sdtd history` lists the runs from this machine"),
+    )
+}

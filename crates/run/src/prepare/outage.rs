@@ -1,0 +1,143 @@
+//! Finds out what becomes unavailable while a plan restarts members, before anything changes.
+
+use std::collections::BTreeSet;
+
+use sdtd_driver::{OutageImpact, PlannedStops};
+use sdtd_facts::Facts;
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{InstanceId, ServiceName};
+use sdtd_plan::role_moves::interrupted_moves;
+use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange};
+
+use crate::observed::Observed;
+use crate::session::Session;
+
+/// How many of the unavailable things are named in the message.
+const NAMED: usize = 40;
+/// The option by which the user accepts the outage.
+const ACCEPT: &str = "--accept-unavailable";
+
+/// Whether a plan is refused, or only warns, if its restarts would make data unavailable for a moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OutagePolicy {
+    /// The plan is refused.
+    Refuse,
+    /// The user is warned: they agreed before, or are asked afterwards.
+    Warn,
+}
+
+/// Asks drivers what a plan's restarts make unavailable; returns warnings, or fails if that is forbidden.
+///
+/// The services are asked before anything changes.
+///
+/// # Errors
+/// When a service forbids it, or something would be unavailable and that was not agreed to.
+pub async fn check_outage(
+    session: &Session,
+    plan: &Plan,
+    observed: &Observed,
+    policy: OutagePolicy,
+) -> Result<Vec<Problem>, CommandFailure> {
+    let mut notes = Vec::new();
+    let mut refused = Vec::new();
+    for (service, members) in stopped_instances(plan, &observed.facts) {
+        let outage = assess_service_outage(session, plan, observed, &service, &members).await;
+        let outage =
+            outage.map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+        refused.extend(outage.forbidden);
+        notes.extend(outage.warnings);
+        if outage.unavailable.is_empty() {
+            continue;
+        }
+        let problem = unavailable_problem(&service, &outage.unavailable);
+        if policy == OutagePolicy::Warn {
+            notes.push(
+                problem.with_help("no data are lost, and all are available again afterwards"),
+            );
+        } else {
+            refused.push(problem.with_help(format!(
+                    "continue with `{ACCEPT}` (no data are lost, and all are available again afterwards), or add replicas first"
+                )));
+        }
+    }
+    CommandFailure::if_any(FailureKind::Refused, refused)?;
+    Ok(notes)
+}
+
+/// Asks a service's driver what becomes unavailable while these instances are stopped; empty without such a driver.
+async fn assess_service_outage(
+    session: &Session,
+    plan: &Plan,
+    observed: &Observed,
+    service: &ServiceName,
+    stops: &[&InstanceView],
+) -> Result<OutageImpact, Problem> {
+    let folder = session.config.catalog.service_folder(service);
+    let action = folder.and_then(|folder| folder.descriptor.outage.as_ref());
+    let driver = action.and_then(|action| session.config.drivers.get(&action.driver));
+    let driver = driver.and_then(|driver| driver.restart_impact());
+    let (Some(action), Some(driver)) = (action, driver) else {
+        return Ok(OutageImpact::default());
+    };
+    let planned = plan.waves.iter().flat_map(|wave| &wave.resources);
+    let planned: Vec<&ResourceChange> = planned.collect();
+    let journal = interrupted_moves(&observed.cluster, &observed.facts);
+    let begun = journal.values().flat_map(|begun| &begun.changes);
+    let begun: Vec<&ResourceChange> = begun.collect();
+    // If security changes, the instances can't be reached yet as the plan's own view says.
+    let first_view = plan.waves.iter().find_map(|wave| wave.view.as_deref());
+    let prober = session.create_prober(first_view.unwrap_or(&plan.view).clone());
+    let driver_request = prober.driver_request(&action.action, service, None);
+    let stops = PlannedStops {
+        members: stops,
+        planned: &planned,
+        begun: &begun,
+    };
+    driver.assess_outage(driver_request, stops).await
+}
+
+/// Returns the running instances that a plan stops or restarts, by service.
+fn stopped_instances<'a>(
+    plan: &'a Plan,
+    facts: &Facts,
+) -> Vec<(ServiceName, Vec<&'a InstanceView>)> {
+    let stops_instance = |batch: &&Batch| {
+        batch.steps.iter().any(|step| {
+            matches!(step, Step::Unit { to, .. } if matches!(to, UnitChange::Restart | UnitChange::Stop))
+        })
+    };
+    let batches = plan.waves.iter().flat_map(|wave| &wave.batches);
+    let ids: BTreeSet<&InstanceId> = batches
+        .filter(stops_instance)
+        .filter_map(|batch| batch.instance.as_ref())
+        .collect();
+    let mut all: Vec<(ServiceName, Vec<&InstanceView>)> = Vec::new();
+    for member in plan.view.members.iter().filter(|m| ids.contains(&m.id)) {
+        let host = facts.get(&member.id.host);
+        if !host.is_some_and(|host| host.is_unit_running(&member.unit)) {
+            continue;
+        }
+        match all
+            .iter_mut()
+            .find(|(service, _)| *service == member.id.service)
+        {
+            Some((_, members)) => members.push(member),
+            None => all.push((member.id.service.clone(), vec![member])),
+        }
+    }
+    all
+}
+
+/// Returns the problem that names the data that are unavailable during restarts, as they have a single replica.
+fn unavailable_problem(service: &ServiceName, what: &[String]) -> Problem {
+    let cause = format!(
+        "{service}: data with a single replica are unavailable while its member restarts: {} in total",
+        what.len()
+    );
+    let mut log: Vec<String> = what.iter().take(NAMED).cloned().collect();
+    let more = what.len().saturating_sub(NAMED);
+    log.extend((more > 0).then(|| format!("and {more} more")));
+    Problem::new(ErrorCode::ServiceInterrupted, cause).with_log(log)
+}

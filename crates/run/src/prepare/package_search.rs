@@ -1,0 +1,257 @@
+//! Finds each package: on this machine, by a download or a build, or in the hosts' distribution.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use tokio::task::JoinSet;
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{EventKind, Problem};
+use sdtd_model::event_sink::EventSink;
+use sdtd_packages::{PackageArchive, PackageCache, PackageError, PackageProgress, PackageRequest};
+use sdtd_plan::PlanInput;
+use sdtd_plan::extra_files;
+use sdtd_plan::packages;
+use sdtd_plan::packages::{AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers};
+use sdtd_plan::packages_in_use::{hashes_in_use, remove_incomplete_sources};
+use sdtd_plan::placement::Placement;
+
+use crate::observed::Observed;
+use crate::session::Session;
+
+/// What happens to packages that hosts lack: they are fetched, or only named in the plan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PackagePolicy {
+    /// They are downloaded or built, unless this machine has them.
+    Fetch,
+    /// The plan only names them.
+    OnlyName,
+}
+
+/// A package that was found: a file on this machine, or the names of apt packages that hosts install themselves.
+pub(super) enum FoundPackage {
+    File(PackageArchive),
+    Distribution(AptPackages),
+}
+
+impl FoundPackage {
+    /// Converts the found package into the form that the planner takes.
+    pub(super) fn into_offer(self) -> PackageOffer {
+        match self {
+            Self::File(artifact) => PackageOffer::File(to_package_file(&artifact)),
+            Self::Distribution(apt_packages) => PackageOffer::Distribution(apt_packages),
+        }
+    }
+}
+
+/// Returns a cached package, or with `fetch` downloads or builds it; else `apt_packages`, else `None` or the error.
+async fn find_package(
+    package_cache: &PackageCache,
+    request: &PackageRequest,
+    apt_packages: Option<AptPackages>,
+    fetch: Option<&EventSink>,
+) -> Result<Option<FoundPackage>, Problem> {
+    let distribution_package = apt_packages.map(FoundPackage::Distribution);
+    if request.sources.is_empty() && request.given.is_none() && distribution_package.is_some() {
+        return Ok(distribution_package);
+    }
+    let Some(events) = fetch else {
+        return Ok(package_cache
+            .find_cached(request)
+            .map(FoundPackage::File)
+            .or(distribution_package));
+    };
+    // A user with a bundle is offline, so the distribution's mirrors are unreachable too.
+    let distribution_package =
+        distribution_package.filter(|_| request.given.is_none() && !package_cache.has_bundle());
+    let package = format!("{} {}", request.name, request.version);
+    match (
+        fetch_package(package_cache, request, package, events).await,
+        distribution_package,
+    ) {
+        (Ok(artifact), _) => Ok(Some(FoundPackage::File(artifact))),
+        (Err(_), Some(found)) => Ok(Some(found)),
+        (Err(problem), None) => Err(problem),
+    }
+}
+
+/// Downloads or builds these packages at once, unless cached, with progress events; returns all files or all problems.
+///
+/// # Errors
+/// With a problem for each that is found nowhere.
+pub async fn fetch_packages(
+    package_cache: &Arc<PackageCache>,
+    requests: Vec<PackageRequest>,
+    events: &EventSink,
+) -> Result<Vec<(PackageRequest, PackageArchive)>, Vec<Problem>> {
+    open_user_packages(package_cache, events)
+        .await
+        .map_err(|problem| vec![problem])?;
+    let mut tasks = JoinSet::new();
+    for request in requests {
+        let (package_cache, events) = (Arc::clone(package_cache), events.clone());
+        tasks.spawn(async move {
+            let package = format!("{} {} for {}", request.name, request.version, request.arch);
+            let artifact = fetch_package(&package_cache, &request, package, &events).await?;
+            Ok((request, artifact))
+        });
+    }
+    let (mut found, mut problems) = (Vec::new(), Vec::new());
+    for result in tasks.join_all().await {
+        match result {
+            Ok(one) => found.push(one),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    problems.sort_by(|a: &Problem, b| a.cause.cmp(&b.cause));
+    found.sort_by_key(|(wanted, _): &(PackageRequest, _)| (wanted.name.clone(), wanted.arch));
+    if problems.is_empty() {
+        Ok(found)
+    } else {
+        Err(problems)
+    }
+}
+
+/// Opens the bundle or folder that `--packages` names, if any, and emits the progress; fails if it is damaged.
+///
+/// So a damaged bundle is reported only once.
+pub(super) async fn open_user_packages(
+    package_cache: &PackageCache,
+    events: &EventSink,
+) -> Result<(), Problem> {
+    let report = |progress| events.emit(progress_event("packages", progress));
+    package_cache
+        .open_bundle(&report)
+        .await
+        .map_err(|error| package_problem(&error))
+}
+
+/// Converts a package's error into a problem for the user.
+fn package_problem(error: &PackageError) -> Problem {
+    Problem::new(error.code(), error.to_string()).with_optional_help(error.help())
+}
+
+/// Finds a package on this machine, or downloads or builds it, and sends events with the progress.
+async fn fetch_package(
+    package_cache: &PackageCache,
+    request: &PackageRequest,
+    package: String,
+    events: &EventSink,
+) -> Result<PackageArchive, Problem> {
+    let report = |progress: PackageProgress| {
+        events.emit(progress_event(&package, progress));
+    };
+    let found = package_cache.resolve(request, &report).await;
+    let artifact = found.map_err(|error| package_problem(&error))?;
+    events.emit(EventKind::PackageReady {
+        package,
+        origin: artifact.origin.clone(),
+        size: artifact.size,
+    });
+    Ok(artifact)
+}
+
+/// Converts the progress of a package into an event.
+fn progress_event(package: &str, progress: PackageProgress) -> EventKind {
+    let (doing, done, total) = progress.describe();
+    EventKind::Package {
+        package: package.to_owned(),
+        doing,
+        done,
+        total,
+    }
+}
+
+/// Converts a package archive into the form that the planner takes.
+fn to_package_file(archive: &PackageArchive) -> PackageFile {
+    PackageFile {
+        sha256: archive.sha256.clone(),
+        size: archive.size,
+        strip: archive.strip,
+        gzip: archive.format == sdtd_packages::ArchiveFormat::TarGz,
+    }
+}
+
+/// Finds these packages at once; missing ones are downloaded or built, or left out under `PackagePolicy::OnlyName`.
+pub(super) async fn find_packages(
+    session: &Session,
+    observed: &Observed,
+    keys: BTreeSet<PackageKey>,
+    package_policy: PackagePolicy,
+) -> Result<Vec<(PackageKey, FoundPackage)>, CommandFailure> {
+    let opened = open_user_packages(&session.config.package_cache, &session.events).await;
+    opened.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
+    let mut tasks = JoinSet::new();
+    for key in keys {
+        let mut request = package_request(session.plan_input(observed), &key)?;
+        let service = &observed.cluster.services[&key.0];
+        request.in_use = hashes_in_use(session.plan_input(observed), service, &request);
+        remove_incomplete_sources(&mut request, &observed.cluster);
+        let apt_packages = packages::apt_packages(
+            &session.config.catalog,
+            &observed.cluster.services[&key.0],
+            key.1.arch,
+        );
+        let (package_cache, events) = (
+            Arc::clone(&session.config.package_cache),
+            session.events.clone(),
+        );
+        tasks.spawn(async move {
+            let found = find_package(
+                &package_cache,
+                &request,
+                apt_packages,
+                (package_policy == PackagePolicy::Fetch).then_some(&events),
+            )
+            .await?;
+            Ok(found.map(|found| (key, found)))
+        });
+    }
+    let mut found = Vec::new();
+    let mut problems = Vec::new();
+    for result in tasks.join_all().await {
+        match result {
+            Ok(one) => found.extend(one),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    found.sort_by(|a, b| a.0.cmp(&b.0));
+    CommandFailure::if_any(FailureKind::Failed, problems)?;
+    Ok(found)
+}
+
+/// Returns the request by which a service's package is searched for.
+pub(super) fn package_request(
+    input: PlanInput<'_>,
+    key: &PackageKey,
+) -> Result<PackageRequest, CommandFailure> {
+    let wanted = &input.cluster.services[&key.0];
+    packages::package_request(input.catalog, wanted, key.1.clone())
+        .map_err(|e| CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e))
+}
+
+/// Packs the inventory's extra binary files that hosts lack, and adds the archives to `packages` and `files`.
+pub(super) async fn pack_extra_files(
+    session: &Session,
+    observed: &Observed,
+    placement: &Placement,
+    packages: &mut PackageOffers,
+    files: &mut BTreeMap<String, PathBuf>,
+) -> Result<(), CommandFailure> {
+    for (key, request) in
+        extra_files::opaque_files_requests(&observed.cluster, placement, &observed.facts)
+    {
+        let packed = session
+            .config
+            .package_cache
+            .resolve(&request, &|_| {})
+            .await;
+        let artifact = packed
+            .map_err(|error| CommandFailure::new(FailureKind::Failed, package_problem(&error)))?;
+        packages.insert(key, PackageOffer::File(to_package_file(&artifact)));
+        files.insert(artifact.sha256, artifact.path);
+    }
+    Ok(())
+}

@@ -1,0 +1,213 @@
+//! Compares the packages on the hosts with their archives, file by file (`--deep`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+
+use sdtd_host::HostError;
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::format::shell::quote;
+use sdtd_packages as artifact;
+use sdtd_packages::PackageArchive;
+use sdtd_plan::host_platform::host_platform;
+use sdtd_plan::packages;
+use sdtd_plan::packages::PackageKey;
+
+use crate::observed::Observed;
+use crate::session::Session;
+
+use super::package_search::{FoundPackage, PackagePolicy, find_packages};
+
+/// The longest that a host may take to read a package's files.
+const WITHIN: Duration = Duration::from_secs(300);
+/// The exit code of a shell for a program that is not installed.
+const COMMAND_NOT_FOUND: i32 = 127;
+
+/// Has hosts check their package files against the archives (fetched if allowed); adds damaged files to `facts`.
+///
+/// It warns of packages that can't be compared.
+///
+/// # Errors
+/// When an archive can't be fetched or read.
+pub(super) async fn verify_packages(
+    session: &Session,
+    observed: &mut Observed,
+    package_policy: PackagePolicy,
+) -> Result<(), CommandFailure> {
+    let placement = session.planned_placement(observed);
+    let there = packages::packages_on_hosts(
+        &observed.cluster,
+        &session.config.catalog,
+        &placement,
+        &observed.facts,
+    );
+    let keys = there.iter().map(|(_, key, _)| key.clone()).collect();
+    let archives = local_archives(session, keys, observed, package_policy).await?;
+    let mut tasks = JoinSet::new();
+    for (host, key, home) in there {
+        let service = &observed.cluster.services[&key.0];
+        let wheels = packages::wheels_hash_of_service(
+            &session.config.catalog,
+            service,
+            &host_platform(&observed.facts[&host]),
+        );
+        let has_same_wheels = wheels.is_some_and(|hash| home.contains(&hash));
+        let sums = archives
+            .get(&key)
+            .filter(|archive| has_same_wheels || archive.is_source_of(&home));
+        let Some(sums) = sums.map(|archive| Arc::clone(&archive.sums)) else {
+            let text = format!(
+                "{} on {host} was not checked: its original package is not on this machine",
+                key.0
+            );
+            let help = "run the command on the machine that deployed it, or name the package with `--packages`";
+            let problem = Problem::new(ErrorCode::PackageNotVerified, text);
+            session.events.emit_warning(problem.with_help(help));
+            continue;
+        };
+        let connected_hosts = session.fleet.hosts();
+        tasks.spawn(async move {
+            let mut wrong = BTreeSet::new();
+            let mut line = |path: &str| _ = wrong.insert(path.to_owned());
+            let script = verify_script(&home, &sums);
+            let ran = connected_hosts
+                .get(&host)?
+                .run_script(&script, WITHIN, &mut line)
+                .await;
+            Some((
+                host,
+                key.0,
+                home,
+                interruption_reason(ran).map_or(Ok(wrong), Err),
+            ))
+        });
+    }
+    for (host, service, home, looked) in tasks.join_all().await.into_iter().flatten() {
+        let wrong = match looked {
+            Ok(wrong) => wrong,
+            Err(why) => {
+                let text = format!("{service} on {host} was not checked: {why}");
+                let help = "run the same command again to check these files";
+                let problem = Problem::new(ErrorCode::PackageNotVerified, text);
+                session.events.emit_warning(problem.with_help(help));
+                continue;
+            }
+        };
+        let tree = home.rsplit('/').next().unwrap_or_default().to_owned();
+        if let (Some(facts), false) = (observed.facts.get_mut(&host), wrong.is_empty()) {
+            facts.damaged.insert(tree, wrong);
+        }
+    }
+    Ok(())
+}
+
+/// Returns the checksums of these packages' archives and files; may download them, and omits those without archive.
+async fn local_archives(
+    session: &Session,
+    keys: BTreeSet<PackageKey>,
+    observed: &Observed,
+    package_policy: PackagePolicy,
+) -> Result<BTreeMap<PackageKey, LocalArchive>, CommandFailure> {
+    let mut archives = BTreeMap::new();
+    for (key, found) in find_packages(session, observed, keys, package_policy).await? {
+        let FoundPackage::File(artifact) = found else {
+            continue;
+        };
+        let read = tokio::task::spawn_blocking(move || LocalArchive::open(&artifact)).await;
+        let archive = read.map_err(|e| {
+            CommandFailure::from_error(FailureKind::Failed, ErrorCode::InternalError, e)
+        })?;
+        archives.insert(key, archive?);
+    }
+    Ok(archives)
+}
+
+/// Converts the exit of a host's checksum script into why the check did not finish; `None` for exit code 0.
+fn interruption_reason(ran: Result<Option<i32>, HostError>) -> Option<String> {
+    match ran {
+        Ok(Some(0)) => None,
+        Ok(Some(COMMAND_NOT_FOUND)) => {
+            Some("the host lacks `sha256sum` or `sed`; install it".to_owned())
+        }
+        Ok(Some(code)) => Some(format!("the check ended with exit code {code}")),
+        Ok(None) => Some("the check was killed".to_owned()),
+        Err(error) => Some(error.to_string()),
+    }
+}
+
+/// The checksum of a package archive on this machine, and those of the files in it.
+struct LocalArchive {
+    sha256: String,
+    /// The checksums of its files, as `sha256sum -c` reads them.
+    sums: Arc<str>,
+}
+
+impl LocalArchive {
+    /// Reads an archive and computes the checksums of its files.
+    fn open(archive: &PackageArchive) -> Result<Self, CommandFailure> {
+        let content = artifact::file_checksums(archive);
+        let content = content.map_err(|e| {
+            CommandFailure::from_cause(FailureKind::Failed, e.code(), e.to_string())
+        })?;
+        let sums = content.iter().fold(String::new(), |mut sums, (path, sum)| {
+            let _ = writeln!(sums, "{sum}  {path}");
+            sums
+        });
+        Ok(Self {
+            sha256: archive.sha256.clone(),
+            sums: sums.into(),
+        })
+    }
+
+    /// Whether the package in a host's folder was unpacked from this archive, by the hash in the folder's name.
+    fn is_source_of(&self, home: &str) -> bool {
+        self.sha256
+            .get(..12)
+            .is_some_and(|hash| home.contains(hash))
+    }
+}
+
+/// Returns the script that prints the name of each damaged or missing file of a package; it fails without `sha256sum`.
+fn verify_script(home: &str, sums: &str) -> String {
+    // BusyBox has no `--quiet`.
+    format!(
+        "export LC_ALL=C\nif command -v sha256sum >/dev/null; then\n\
+         cd {} && sha256sum -c 2>/dev/null <<'SUMS' | sed '/: OK$/d; s/: FAILED.*$//'\n{sums}SUMS\n\
+         else (exit {COMMAND_NOT_FOUND}); fi\n",
+        quote(home)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use sdtd_model::digest::sha256_hex;
+    use sdtd_shell_testing::ShellTest;
+
+    use super::*;
+
+    #[test]
+    fn damaged_files_are_named_and_a_host_without_sha256sum_does_not_pass() {
+        let sum = sha256_hex("good");
+        let sums = format!("{sum}  good\n{sum}  damaged\n{sum}  missing\n");
+        for mut test in ShellTest::in_each_shell() {
+            test.write("kit/good", "good");
+            test.write("kit/damaged", "bad");
+            let script = verify_script(&test.path_text("kit"), &sums);
+            let output = test.run(&script);
+            assert_eq!(
+                (output.code, output.stdout.as_str()),
+                (Some(0), "damaged\nmissing\n")
+            );
+            test.hide_tools(&["sha256sum"]);
+            // BusyBox may have it built in.
+            if !test.run("command -v sha256sum").is_success() {
+                assert_eq!(test.run(&script).code, Some(COMMAND_NOT_FOUND));
+            }
+        }
+    }
+}

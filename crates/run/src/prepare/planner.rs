@@ -1,0 +1,67 @@
+//! What all questions to running services share while one plan is prepared.
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_plan::cluster_view::cluster_view;
+use sdtd_plan::{PlanError, PlanInput, PlanOptions};
+use sdtd_plan_model::{ClusterView, InstanceView};
+
+use crate::observed::Observed;
+use crate::session::Session;
+use crate::verify::Prober;
+
+use super::request::Request;
+
+/// A request, and the state of the hosts for which its plan is made.
+pub(super) struct RequestPlanner<'s> {
+    pub(super) session: &'s Session,
+    pub(super) request: &'s Request,
+    pub(super) observed: &'s Observed,
+    /// The request's options, extended by what is found out on the way.
+    pub(super) options: PlanOptions,
+}
+
+impl<'s> RequestPlanner<'s> {
+    pub(super) fn new(session: &'s Session, request: &'s Request, observed: &'s Observed) -> Self {
+        Self {
+            session,
+            request,
+            observed,
+            options: request.plan_options(),
+        }
+    }
+
+    /// Returns the planner's input, without packages and without the answers of running services.
+    pub(super) fn input(&self) -> PlanInput<'_> {
+        PlanInput {
+            options: &self.options,
+            ..self.session.plan_input(self.observed)
+        }
+    }
+
+    pub(super) fn cluster_view(&self) -> ClusterView {
+        cluster_view(self.input())
+    }
+
+    pub(super) fn create_prober(&self) -> Prober {
+        self.session.create_prober(self.cluster_view())
+    }
+
+    pub(super) fn is_running(&self, instance: &InstanceView) -> bool {
+        let host = self.observed.facts.get(&instance.id.host);
+        host.is_some_and(|host| host.is_unit_running(&instance.unit))
+    }
+}
+
+/// Converts an error of the planner: a template that can't be rendered is a mistake of the user's,
+/// an unsafe change a refusal, and a failed check of the hosts a failure.
+#[must_use]
+pub fn plan_failure(error: PlanError) -> CommandFailure {
+    match error {
+        PlanError::Render(error) => {
+            CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, error)
+        }
+        PlanError::Refused(problems) => CommandFailure::of_problems(FailureKind::Refused, problems),
+        PlanError::Blocked(problems) => CommandFailure::of_problems(FailureKind::Failed, problems),
+    }
+}

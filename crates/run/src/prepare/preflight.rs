@@ -1,0 +1,80 @@
+//! Checks the hosts and this machine before packages are downloaded, which may take minutes.
+
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event::Problem;
+use sdtd_plan::check::{CheckVerdict, JOBS, missing_apt_packages, problems_with_verdict};
+use sdtd_plan::packages::PackageOffers;
+use sdtd_plan::{PlanError, PlanInput, planner};
+
+use crate::session::Session;
+
+use super::apt_availability::check_apt_packages;
+use super::local_tools::check_local_tools;
+use super::planner::plan_failure;
+
+/// Checks that the packages which hosts lack can be had, as far as that is known without a
+/// download. Returns the warnings.
+///
+/// # Errors
+/// When this machine lacks a tool, or a host can't get a package of its distribution. The failure
+/// also names what else blocks the plan, so that the user learns all of it at once.
+pub(super) async fn require_package_sources(
+    session: &Session,
+    input: PlanInput<'_>,
+) -> Result<Vec<Problem>, CommandFailure> {
+    let mut checks = check_local_tools(session, input).await?;
+    checks.extend(check_apt_packages(session, input, &PackageOffers::new()).await);
+    let mut missing = problems_with_verdict(&checks, CheckVerdict::Fail);
+    if missing.is_empty() {
+        return Ok(problems_with_verdict(&checks, CheckVerdict::Warn));
+    }
+
+    if let Err(PlanError::Blocked(problems)) = sdtd_plan::plan(input) {
+        missing.extend(problems);
+    }
+    Err(plan_failure(PlanError::Blocked(missing)))
+}
+
+/// Checks the packages for which `offers` fall back on the hosts' distribution, since their
+/// other sources have failed.
+///
+/// # Errors
+/// When a host can't get one.
+pub(super) async fn require_fallback_packages(
+    session: &Session,
+    input: PlanInput<'_>,
+    offers: &PackageOffers,
+) -> Result<(), CommandFailure> {
+    let checked = missing_apt_packages(input, &PackageOffers::new());
+    if missing_apt_packages(input, offers) == checked {
+        return Ok(());
+    }
+
+    let checks = check_apt_packages(session, input, offers).await;
+    let missing = problems_with_verdict(&checks, CheckVerdict::Fail);
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(plan_failure(PlanError::Blocked(missing)))
+}
+
+/// Fails if a host does not pass the preflight checks; for a deployed cluster, only those of memory and jobs count.
+///
+/// Whatever else is in the way there may belong to the cluster, and be removed by the plan.
+///
+/// # Errors
+/// When a check fails.
+pub(super) fn check_hosts_before_downloads(input: PlanInput<'_>) -> Result<(), CommandFailure> {
+    // The plan reports what can't be rendered.
+    let Ok(mut checks) = planner::host_checks(input) else {
+        return Ok(());
+    };
+    if input.facts.values().any(|facts| facts.record.is_some()) {
+        checks.retain(|check| check.what == "memory" || check.what == JOBS);
+    }
+    let blocked = problems_with_verdict(&checks, CheckVerdict::Fail);
+    if blocked.is_empty() {
+        return Ok(());
+    }
+    Err(plan_failure(PlanError::Blocked(blocked)))
+}

@@ -1,0 +1,172 @@
+//! What every stage of a run is given: connections, options, and what the operator wants.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, Semaphore};
+
+use sdtd_catalog::Catalog;
+use sdtd_driver::DriverRegistry;
+use sdtd_host::lock::{self, ClusterLock, LockWait};
+use sdtd_inventory::Cluster;
+use sdtd_model::StopSignal;
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event_sink::EventSink;
+use sdtd_packages::PackageCache;
+use sdtd_plan::cluster_view::cluster_view;
+use sdtd_plan::placement::Placement;
+use sdtd_plan::{PlanInput, planning_context};
+use sdtd_plan_model::{ClusterView, Plan};
+use sdtd_security::ClusterSecrets;
+
+use crate::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
+use crate::fleet::{Fleet, host_state_paths};
+use crate::observed::Observed;
+use crate::verify::Prober;
+
+/// The options and tools of a run. They are the same from its start to its end.
+#[derive(Clone)]
+pub struct RunConfig {
+    /// The run's id, by which the cluster's lock names its owner.
+    pub run_id: String,
+    /// The service descriptors.
+    pub catalog: Catalog,
+    /// The clients for services' own protocols.
+    pub drivers: DriverRegistry,
+    /// Finds and downloads packages on this machine.
+    pub package_cache: Arc<PackageCache>,
+    /// The cluster's folder on this machine.
+    pub state_folder: PathBuf,
+    /// How many hosts are asked or changed at once.
+    pub forks: usize,
+    /// The factor by which time limits for hosts and services are multiplied.
+    pub patience: u32,
+    /// How long the run waits while another one holds the cluster's lock.
+    pub lock_wait: Duration,
+    /// When hosts pass packages on to each other.
+    pub relay_policy: RelayPolicy,
+    /// A text that no other cluster has. Generated values are derived from it at the first deploy.
+    pub seed: String,
+    /// Gets secrets as soon as they are known, so that no output shows them.
+    pub hide_secrets: fn(Vec<String>),
+}
+
+/// One run against one cluster. It holds nothing that was read from a host: that is an [`Observed`].
+#[derive(Clone)]
+pub struct Session {
+    /// The options and tools.
+    pub config: Arc<RunConfig>,
+    /// The connections.
+    pub fleet: Fleet,
+    /// The cluster as the inventory describes it. [`Observed::cluster`] adds what the records say.
+    pub inventory: Cluster,
+    /// The operator's secrets.
+    pub secrets: ClusterSecrets,
+    /// Where events go.
+    pub events: EventSink,
+    /// Asks the run to end early.
+    pub stop: StopSignal,
+}
+
+impl Session {
+    /// Returns a copy of the session that reports no events.
+    #[must_use]
+    pub fn without_events(&self) -> Self {
+        Self {
+            events: EventSink::discarding(),
+            ..self.clone()
+        }
+    }
+
+    /// Returns the planner's input, without packages and without the answers of running services.
+    #[must_use]
+    pub fn plan_input<'a>(&'a self, observed: &'a Observed) -> PlanInput<'a> {
+        PlanInput {
+            seed: &self.config.seed,
+            ..PlanInput::of_facts(&observed.cluster, &self.config.catalog, &observed.facts)
+        }
+    }
+
+    /// Returns which instances are on which hosts, and which of them join or leave.
+    #[must_use]
+    pub fn planned_placement(&self, observed: &Observed) -> Placement {
+        let catalog = &self.config.catalog;
+        planning_context::planned_placement(&observed.cluster, catalog, &observed.facts)
+    }
+
+    /// Returns the cluster's roles and instances, with their ports and addresses.
+    #[must_use]
+    pub fn cluster_view(&self, observed: &Observed) -> ClusterView {
+        cluster_view(self.plan_input(observed))
+    }
+
+    /// Creates a prober that checks instances through the connected hosts.
+    #[must_use]
+    pub fn create_prober(&self, view: ClusterView) -> Prober {
+        Prober::new(
+            Arc::new(view),
+            self.fleet.hosts(),
+            self.config.drivers.clone(),
+            self.secrets.clone(),
+        )
+        .with_patience(self.config.patience)
+    }
+
+    /// Runs `work` while this run holds the lock on the hosts of `cluster`.
+    ///
+    /// # Errors
+    /// When another run holds the lock for longer than this one waits, or most hosts can't be asked.
+    pub async fn with_lock<T>(
+        &self,
+        cluster: &Cluster,
+        work: impl AsyncFnOnce(&ClusterLock) -> T,
+    ) -> Result<T, CommandFailure> {
+        let hosts = self.fleet.hosts();
+        let paths = host_state_paths(cluster);
+        lock::with_lock(&hosts, &paths, &self.config.run_id, self.lock_wait(), work).await
+    }
+
+    /// Waits until no run holds the cluster's lock. Unlike taking it, this needs no root.
+    ///
+    /// # Errors
+    /// When another run holds it for longer than this one waits.
+    pub async fn wait_until_unlocked(&self, cluster: &Cluster) -> Result<(), CommandFailure> {
+        let paths = host_state_paths(cluster);
+        lock::wait_until_unlocked(&self.fleet.hosts(), &paths, self.lock_wait()).await
+    }
+
+    fn lock_wait(&self) -> LockWait<'_> {
+        LockWait {
+            timeout: self.config.lock_wait,
+            stop: &self.stop,
+        }
+    }
+
+    /// Executes a plan for `cluster`. `files` are the packages to upload, by SHA-256.
+    ///
+    /// The caller must hold the cluster's lock. Commands call [`crate::apply::apply`] instead.
+    pub async fn execute_plan(
+        &self,
+        cluster: &Cluster,
+        mut plan: Plan,
+        files: BTreeMap<String, PathBuf>,
+    ) -> ExecutionReport {
+        self.events.emit_phase("apply");
+        plan.multiply_timeouts(self.config.patience);
+
+        let executor = Arc::new(Executor {
+            prober: self.create_prober(plan.view.clone()),
+            state_paths: host_state_paths(cluster),
+            packages: files,
+            package_cache: Arc::clone(&self.config.package_cache),
+            events: self.events.clone(),
+            forks: Arc::new(Semaphore::new(self.config.forks.max(1))),
+            rolls: Arc::new(Mutex::new(())),
+            relay: PackageRelay::for_plan(&plan, cluster, self.config.relay_policy),
+            stop: self.stop.clone(),
+        });
+        executor.run_plan(&Arc::new(plan)).await
+    }
+}

@@ -1,0 +1,179 @@
+//! Proves that a whole cluster works, by the probes that its descriptors name.
+
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use tokio::time::Instant;
+
+use sdtd_catalog::Probe;
+use sdtd_driver::ProbeAnswer;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{EventKind, Outcome, Problem};
+use sdtd_model::event_sink::EventSink;
+use sdtd_model::id::{InstanceId, ServiceName};
+use sdtd_plan_model::{ClusterView, InstanceView};
+
+use super::probe::Prober;
+
+/// How long a check is retried before it fails: a leader may just be moving.
+const RETRY_TIME: Duration = Duration::from_secs(30);
+/// How long a check is retried if a host is unreachable, since some checks are then certain to fail.
+const RETRY_TIME_WITH_ABSENT_HOST: Duration = Duration::from_secs(3);
+/// How many checks are under way at the same time.
+const AT_ONCE: usize = 64;
+/// The pause between two attempts of a check.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Checks all instances, quorums and services at once, reports each result, and returns whether all passed.
+/// Checks that do not pass yet are repeated for up to 30 seconds, multiplied by `--patience`.
+pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> bool {
+    let within = if prober.view.absent.is_empty() {
+        RETRY_TIME * prober.patience
+    } else {
+        RETRY_TIME_WITH_ABSENT_HOST
+    };
+    let asked = cluster_checks(&prober.view)
+        .into_iter()
+        .map(|check| async move {
+            let answer = retry_while_not_yet(within, || run_check(prober, &check)).await;
+            (check, answer)
+        });
+    let mut answers = stream::iter(asked).buffered(AT_ONCE);
+    let mut all_passed = true;
+    while let Some((check, answer)) = answers.next().await {
+        all_passed &= report_check(events, &check, answer);
+    }
+    all_passed
+}
+
+/// A probe of an instance, quorum or service that must succeed.
+#[derive(Debug, Clone)]
+struct VerifyCheck {
+    /// The name of the instance, role or service in messages.
+    who: String,
+    probe: Probe,
+    about: CheckSubject,
+}
+
+/// The instance or service that a check is about.
+#[derive(Debug, Clone)]
+enum CheckSubject {
+    Instance(InstanceId),
+    Service(ServiceName),
+}
+
+/// Lists the checks of each instance on a reachable host, of each quorum, and of each service that has instances.
+fn cluster_checks(view: &ClusterView) -> Vec<VerifyCheck> {
+    let mut checks = Vec::new();
+    for role in &view.roles {
+        let of_instance = |who: String, probe: &Probe, member: &InstanceView| VerifyCheck {
+            who,
+            probe: probe.clone(),
+            about: CheckSubject::Instance(member.id.clone()),
+        };
+        for member in view
+            .members_of_role(&role.role)
+            .filter(|m| view.is_host_reachable(m))
+        {
+            let from_outside = role.verify_outside.iter();
+            let from_outside = from_outside.filter(|_| member.outside.is_some());
+            let each = role.verify.iter().chain(from_outside);
+            checks.extend(each.map(|probe| of_instance(member.id.to_string(), probe, member)));
+        }
+        if let (Some(_), Some(first)) = (&role.quorum, view.members_of_role(&role.role).next()) {
+            checks.push(of_instance(role.role.to_string(), &Probe::Quorum, first));
+        }
+    }
+    for (service, probes) in &view.verify {
+        if view.instances_of_service(service).next().is_some() {
+            checks.extend(probes.iter().map(|probe| VerifyCheck {
+                who: service.to_string(),
+                probe: probe.clone(),
+                about: CheckSubject::Service(service.clone()),
+            }));
+        }
+    }
+    checks
+}
+
+/// Runs the probe of a check once, and returns its answer.
+async fn run_check(prober: &Prober, check: &VerifyCheck) -> ProbeAnswer {
+    match &check.about {
+        CheckSubject::Service(service) => prober.probe_service(&check.probe, service).await,
+        CheckSubject::Instance(id) => match prober.view.find_instance(id) {
+            Some(member) => prober.probe_instance(&check.probe, member).await,
+            None => ProbeAnswer::Broken(format!("{id} is not part of the cluster")),
+        },
+    }
+}
+
+/// Repeats a probe until its answer is not "not yet", or until the time is over. Returns the last answer.
+async fn retry_while_not_yet<F, T>(within: Duration, ask: F) -> ProbeAnswer
+where
+    F: Fn() -> T,
+    T: Future<Output = ProbeAnswer>,
+{
+    let until = Instant::now() + within;
+    loop {
+        let answer = ask().await;
+        if !matches!(answer, ProbeAnswer::NotYet(_)) || Instant::now() >= until {
+            return answer;
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// Emits the result of a check as an event, and returns whether it passed; "not yet" counts as failed.
+fn report_check(events: &EventSink, check: &VerifyCheck, answer: ProbeAnswer) -> bool {
+    let has_passed = answer.is_yes();
+    let outcome = match answer {
+        ProbeAnswer::Yes(detail) => Outcome::Ok { detail },
+        ProbeAnswer::NotYet(why) | ProbeAnswer::Broken(why) => Outcome::Failed {
+            error: Problem::new(ErrorCode::VerificationFailed, why),
+        },
+    };
+    events.emit(EventKind::Checked {
+        who: check.who.clone(),
+        what: check.probe.to_string(),
+        outcome,
+    });
+    has_passed
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use serde_json::json;
+
+    use super::*;
+    use sdtd_driver::DriverRegistry;
+    use sdtd_host::ConnectedHosts;
+    use sdtd_security::ClusterSecrets;
+
+    #[tokio::test(start_paused = true)]
+    async fn patience_multiplies_the_time_for_which_a_check_is_repeated() {
+        let member = json!({ "id": "log.broker@a", "address": "", "local_address": "", "ports": {},
+            "version": "", "unit": "", "log": "", "hooks": "", "env": {} });
+        let role = json!({ "role": { "service": "log", "role": "broker" }, "status": {},
+            "verify": [], "ready": [], "ready_within": 20, "stop_within": 10 });
+        let view = json!({ "cluster": "c", "members": [member], "roles": [role], "roots": {},
+            "verify": [] });
+        let mut view: ClusterView = serde_json::from_value(view).unwrap();
+        // The instance has no such port, so the answer is always "not yet".
+        view.roles[0].verify = vec![Probe::Tcp("client".to_owned())];
+        let prober = Prober::new(
+            Arc::new(view),
+            ConnectedHosts::default(),
+            DriverRegistry::default(),
+            ClusterSecrets::default(),
+        );
+
+        for (patience, seconds) in [(1, 30), (3, 90)] {
+            let prober = prober.clone().with_patience(patience);
+            let began = Instant::now();
+            assert!(!verify_cluster(&prober, &EventSink::discarding()).await);
+            assert_eq!(began.elapsed().as_secs(), seconds);
+        }
+    }
+}

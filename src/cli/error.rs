@@ -1,0 +1,47 @@
+//! How a command ends if it does not succeed.
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::event::Problem;
+
+/// The result of a whole command.
+pub type CommandResult = Result<(), CommandError>;
+
+/// Why a command has not succeeded, and whether the user has seen that yet.
+#[derive(Debug)]
+pub enum CommandError {
+    /// A failure that is still to be printed.
+    Failed(CommandFailure),
+    /// The command's own output has said what is wrong.
+    Reported(FailureKind),
+    /// The user has answered a question with no.
+    Declined,
+}
+
+impl CommandError {
+    /// Returns the kind of failure, which decides the exit code.
+    pub fn kind(&self) -> FailureKind {
+        match self {
+            Self::Failed(failure) => failure.kind,
+            Self::Reported(kind) => *kind,
+            Self::Declined => FailureKind::Usage,
+        }
+    }
+}
+
+impl From<CommandFailure> for CommandError {
+    fn from(failure: CommandFailure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<Problem> for CommandError {
+    fn from(problem: Problem) -> Self {
+        Self::Failed(problem.into())
+    }
+}
+
+impl From<anyhow::Error> for CommandError {
+    fn from(error: anyhow::Error) -> Self {
+        Self::Failed(error.into())
+    }
+}
