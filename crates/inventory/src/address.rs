@@ -2,17 +2,21 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Why a text is not a valid host name or IPv4 address, and a help text that says what to write instead.
+use sdtd_model::OutsideAddress;
+
+/// Why a text is not an address, and what to write instead.
 pub(super) struct InvalidAddress {
     pub(super) cause: &'static str,
     pub(super) help: &'static str,
 }
 
-/// Checks that a text is a host name or the IPv4 address of a single host, without a user or a port.
+/// Checks that a text is a host name or the IPv4 address of a single host, without a user or a
+/// port.
 pub(super) fn check_address(text: &str) -> Result<(), InvalidAddress> {
-    let bad = |cause, help| Err(InvalidAddress { cause, help });
     const EXAMPLE: &str =
         "write a host name such as `pi1.local`, or an IPv4 address such as `192.168.1.11`";
+    let bad = |cause, help| Err(InvalidAddress { cause, help });
+
     if text.is_empty() {
         return bad("it is empty", EXAMPLE);
     }
@@ -29,21 +33,15 @@ pub(super) fn check_address(text: &str) -> Result<(), InvalidAddress> {
         );
     }
     if let Some((_, port)) = text.rsplit_once(':') {
-        let port = port.parse::<u16>().is_ok();
-        let help = if port {
-            "write the port under `ssh: { port: … }`, and only the host here"
-        } else {
-            EXAMPLE
-        };
-        return bad(
-            if port {
-                "it contains a port"
-            } else {
-                "it contains a colon"
-            },
-            help,
-        );
+        if port.parse::<u16>().is_ok() {
+            return bad(
+                "it contains a port",
+                "write the port under `ssh: { port: … }`, and only the host here",
+            );
+        }
+        return bad("it contains a colon", EXAMPLE);
     }
+
     if text.chars().all(|c| c.is_ascii_digit() || c == '.') {
         return match text.parse::<Ipv4Addr>() {
             Ok(ip) if ip.is_unspecified() || ip.is_multicast() || ip.is_broadcast() => bad(
@@ -54,19 +52,51 @@ pub(super) fn check_address(text: &str) -> Result<(), InvalidAddress> {
             Err(_) => bad("an IPv4 address has four numbers from 0 to 255", EXAMPLE),
         };
     }
-    let label = |label: &str| {
-        let inner = |c: char| c.is_ascii_alphanumeric() || c == '-';
-        let edges = !label.starts_with('-') && !label.ends_with('-');
-        (1..=63).contains(&label.len()) && edges && label.chars().all(inner)
-    };
+
     let name = text.strip_suffix('.').unwrap_or(text);
-    if name.len() > 253 || !name.split('.').all(label) {
+    if name.len() > 253 || !name.split('.').all(is_dns_label) {
         return bad(
             "a host name has only letters, digits, dashes and dots",
             EXAMPLE,
         );
     }
     Ok(())
+}
+
+fn is_dns_label(label: &str) -> bool {
+    (1..=63).contains(&label.len())
+        && !label.starts_with('-')
+        && !label.ends_with('-')
+        && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+}
+
+/// Parses `address` or `address:port`, the address for clients outside the cluster's network.
+pub(super) fn parse_outside_address(text: &str) -> Result<OutsideAddress, InvalidAddress> {
+    const EXAMPLE: &str =
+        "write a name or an IPv4 address, with or without a port: `home.example.org:19092`";
+    let bad = |cause| InvalidAddress {
+        cause,
+        help: EXAMPLE,
+    };
+
+    if text.contains('/') {
+        return Err(bad("it contains a slash"));
+    }
+    let (address, port) = match text.rsplit_once(':') {
+        Some((address, port)) if !address.contains(':') => (address, Some(port)),
+        _ => (text, None),
+    };
+    check_address(address)?;
+
+    let port = match port.map(str::parse::<u16>) {
+        None => None,
+        Some(Ok(port)) if port > 0 => Some(port),
+        Some(_) => return Err(bad("ports are numbers from 1 to 65535")),
+    };
+    Ok(OutsideAddress {
+        address: address.to_owned(),
+        port,
+    })
 }
 
 /// Whether a text is `localhost` or a loopback address.
@@ -114,5 +144,45 @@ mod tests {
         ] {
             assert!(check_address(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn reads_an_address_with_and_without_a_port() {
+        for good in [
+            "home.example.org",
+            "home.example.org:19092",
+            "203.0.113.7:1",
+            "localhost:19092",
+        ] {
+            let parsed = parse_outside_address(good).map(|outside| outside.to_string());
+            assert_eq!(parsed.ok().as_deref(), Some(good));
+        }
+        for bad in [
+            "",
+            ":19092",
+            "home:",
+            "home:0",
+            "home:70000",
+            "home:x",
+            "http://home",
+            "http://home:80",
+            "fe80::1",
+            "pi@home:1",
+            "0.0.0.0:9",
+        ] {
+            assert!(parse_outside_address(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn each_instance_of_a_host_has_a_port_of_its_own() {
+        let endpoint = |text: &str, own_port, nth| {
+            let outside = parse_outside_address(text).ok().expect("an address");
+            outside.endpoint_of_instance(own_port, nth)
+        };
+        assert_eq!(endpoint("home", 19092, 1), "home:19092");
+        assert_eq!(endpoint("home", 19093, 2), "home:19093");
+        assert_eq!(endpoint("home:5000", 19092, 1), "home:5000");
+        assert_eq!(endpoint("home:5000", 19093, 2), "home:5001");
     }
 }

@@ -1,7 +1,9 @@
 //! Reads `apps:`, and turns each app into a service. `docs/design/apps.md` explains how.
 //!
-//! 1. The keys that say how an app runs make its [`AppDefinition`], from which the catalog makes a service's folder.
-//! 2. `from` and `on` become an entry under `services:`, so that all rules for services apply to apps too.
+//! 1. The keys that say how an app runs make its [`AppDefinition`], from which the catalog makes a
+//!    service's folder.
+//! 2. `from` and `on` become an entry under `services:`, so that all rules for services apply to
+//!    apps too.
 //! 3. The values of its secrets become secret settings of that service.
 
 use std::borrow::Cow;
@@ -14,22 +16,24 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ServiceName;
 
 use super::finding::Finding;
-use super::inventory_keys::{APP, ROUTE, RUNS, SECRET_FILE, TOP};
+use super::inventory_keys::{APP, AppKey, ROUTE, RUNS, RouteKey, SECRET_FILE, TOP};
 use super::model::Cluster;
 use super::nearest::{did_you_mean, quote_for_message, quote_list};
-use super::process_options::{ExtraFile, FileSource, check_variable_name};
+use super::process_model::{ExtraFile, FileSource};
+use super::process_options::check_variable_name;
 use super::reader::{InventoryReader, describe_value};
 use super::setting_values::read_texts;
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue, parse_yaml};
 
-/// The most characters of an app's name. Its user has 32 at most, with `app-` and the cluster's prefix.
+/// The most characters of an app's name. Its user has 32 at most, with `app-` and the cluster's
+/// prefix.
 const LONGEST_NAME: usize = 28;
 /// The most seconds that an instance may take to stop.
 const LONGEST_STOP: u64 = 3600;
 /// The fewest characters of a secret. A shorter one could not be masked in output.
 const SHORTEST_SECRET: usize = 8;
 
-/// The apps read from `apps:`: their definitions, secret values and files, and the `services:` entries made for them.
+/// The apps of an inventory, between their reading and their place in the cluster.
 #[derive(Default)]
 pub(super) struct InventoryApps {
     definitions: BTreeMap<ServiceName, AppDefinition>,
@@ -42,7 +46,8 @@ pub(super) struct InventoryApps {
 }
 
 impl InventoryApps {
-    /// Adds the apps under `services:` in the tree, and returns the reader's catalog with a service for each.
+    /// Adds the apps under `services:` in the tree, and returns the reader's catalog with a service
+    /// for each.
     pub(super) fn add_as_services<'a>(
         &self,
         reader: &mut InventoryReader<'a>,
@@ -53,11 +58,13 @@ impl InventoryApps {
         else {
             return catalog;
         };
+
         if let Err(error) = catalog.to_mut().add_apps(&self.definitions) {
             let cause = error.to_string();
             let finding = Finding::error(ErrorCode::CatalogInvalid, first.key_span, cause);
             reader.add_finding(finding.with_help("correct `_app` in the folder of `--templates`"));
         }
+
         if !top.iter().any(|entry| entry.key == "services") {
             top.push(map_entry("services", first.key_span, Vec::new()));
         }
@@ -71,9 +78,9 @@ impl InventoryApps {
         catalog
     }
 
-    /// Stores the apps' definitions and secret settings in a cluster, and removes secret files from the apps' code.
-    /// A static site would publish these files.
+    /// Stores the apps' definitions and secrets in a cluster.
     pub(super) fn store_in_cluster(self, cluster: &mut Cluster) {
+        // A secret's file may lie in an app's folder, and a static site would publish it.
         if !self.secret_files.is_empty() {
             for app in cluster.services.values_mut().filter(|app| app.is_app()) {
                 app.process
@@ -81,6 +88,7 @@ impl InventoryApps {
                     .retain(|_, file| !self.is_secret_file(file));
             }
         }
+
         for (name, secrets) in self.secrets {
             let Some(service) = cluster.services.get_mut(&name) else {
                 continue;
@@ -93,7 +101,6 @@ impl InventoryApps {
         cluster.apps = self.definitions;
     }
 
-    /// Whether a secret of any app was read from this file.
     fn is_secret_file(&self, file: &ExtraFile) -> bool {
         let ExtraFile::Opaque {
             from: FileSource::Path(path),
@@ -106,16 +113,15 @@ impl InventoryApps {
             .is_ok_and(|path| self.secret_files.contains(&path))
     }
 
-    /// Whether an app is part of a dependency cycle: it reaches itself by following `needs`.
+    /// Whether an app reaches itself by following `needs`.
     fn needs_itself(&self, name: &str) -> bool {
-        let (mut reached, mut queue) = (BTreeSet::new(), vec![name]);
+        let mut reached = BTreeSet::new();
+        let mut queue = vec![name];
         while let Some(app) = queue.pop() {
-            for need in self
-                .definitions
-                .get(app)
-                .into_iter()
-                .flat_map(|app| &app.needs)
-            {
+            let Some(app) = self.definitions.get(app) else {
+                continue;
+            };
+            for need in &app.needs {
                 if reached.insert(need.as_str()) {
                     queue.push(need);
                 }
@@ -125,13 +131,15 @@ impl InventoryApps {
     }
 }
 
-/// Reads `apps:`, and reports its errors. An app without a valid name or without `from` is left out.
+/// Reads `apps:`, and reports its errors. An app without a valid name or without `from` is left
+/// out.
 pub(super) fn read_apps(reader: &mut InventoryReader<'_>, root: &YamlNode) -> InventoryApps {
     let mut apps = InventoryApps::default();
     let all = root.find_path(&["apps"]);
     let Some(all) = all.filter(|node| node.value != YamlValue::Null) else {
         return apps;
     };
+
     for entry in reader.map_entries(all, "`apps`") {
         let Some(name) = read_app_name(reader, root, entry) else {
             continue;
@@ -155,6 +163,7 @@ pub(super) fn read_apps(reader: &mut InventoryReader<'_>, root: &YamlNode) -> In
             apps.definitions.insert(name, app_reader.app);
         }
     }
+
     if let Some(app) = all.entries().iter().find(|app| apps.needs_itself(&app.key)) {
         let cause = format!("app `{}` needs itself, through other apps", app.key);
         let finding = Finding::error(ErrorCode::SettingsConflict, app.key_span, cause);
@@ -163,8 +172,9 @@ pub(super) fn read_apps(reader: &mut InventoryReader<'_>, root: &YamlNode) -> In
     apps
 }
 
-/// Replaces the values of the apps' secrets in an inventory's text by stars, so that positions stay valid.
-/// Their keys can have any name, so nothing else would keep them out of the lines that findings show.
+/// Replaces the values of the apps' secrets in an inventory's text by stars, so that positions stay
+/// valid. Their keys can have any name, so nothing else would keep them out of the lines that
+/// findings show.
 pub(super) fn star_out_app_secrets(text: &str) -> String {
     let Ok((root, yaml_findings)) = parse_yaml(text) else {
         return star_out_possible_secrets(text);
@@ -174,6 +184,7 @@ pub(super) fn star_out_app_secrets(text: &str) -> String {
         true => text.to_owned(),
         false => star_out_possible_secrets(text),
     };
+
     for app in root
         .find_path(&["apps"])
         .into_iter()
@@ -191,8 +202,8 @@ pub(super) fn star_out_app_secrets(text: &str) -> String {
     starred
 }
 
-/// Replaces all values by stars, from each line with the word `secrets` to the next top-level key; positions stay valid.
-/// It is for invalid YAML, whose indentation and brackets don't tell where the secrets end.
+/// Stars out all values from each line with the word `secrets` to the next top-level key. It is for
+/// invalid YAML, whose indentation and brackets don't tell where the secrets end.
 fn star_out_possible_secrets(text: &str) -> String {
     let mut starred = String::with_capacity(text.len());
     let mut may_be_secret = false;
@@ -206,8 +217,10 @@ fn star_out_possible_secrets(text: &str) -> String {
             starred.push_str(line);
             continue;
         }
+
         let rest = &line[key.map_or(0, |key| key.len() + 1)..];
-        let (start, length) = (line.len() - rest.trim_start().len(), rest.trim().len());
+        let start = line.len() - rest.trim_start().len();
+        let length = rest.trim().len();
         starred.push_str(&line[..start]);
         starred.push_str(&"*".repeat(length));
         starred.push_str(&line[start + length..]);
@@ -215,7 +228,8 @@ fn star_out_possible_secrets(text: &str) -> String {
     starred
 }
 
-/// Returns the plain key with which a line of YAML begins, with its indentation; `None` if there is none.
+/// Returns the plain key with which a line of YAML begins, with its indentation; `None` if there is
+/// none.
 fn leading_key(line: &str) -> Option<&str> {
     let (key, rest) = line.split_once(':')?;
     let mut name = key.trim_start().chars();
@@ -223,7 +237,6 @@ fn leading_key(line: &str) -> Option<&str> {
     (is_plain && rest.chars().next().is_none_or(char::is_whitespace)).then_some(key)
 }
 
-/// Reads the name of an app; reports one that is invalid, too long, or the name of a service.
 fn read_app_name(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -257,13 +270,15 @@ struct AppReader<'r, 'a> {
 }
 
 impl AppReader<'_, '_> {
-    /// Reads and checks all keys into `self.app`, and returns the app's entry for `services:`; `None` without `from`.
+    /// Reads all keys into `self.app`, and returns the app's entry for `services:`; `None` without
+    /// `from`.
     fn read_app(&mut self) -> Option<MapEntry> {
         let entry = self.entry;
         let what = format!("app `{}`", entry.key);
-        for option in self.reader.known_entries(&entry.node, &what, APP) {
-            self.read_option(option);
+        for (key, option) in self.reader.known_fields(&entry.node, &what, APP) {
+            self.read_option(key, option);
         }
+
         let Some(from) = entry.node.entry("from") else {
             self.report_missing_key("from", "name the folder with its files: `from: ./api`");
             return None;
@@ -272,6 +287,7 @@ impl AppReader<'_, '_> {
             key: "code".to_owned(),
             ..from.clone()
         }];
+
         let mut instances = 1;
         if let Some(mut on) = entry.node.entry("on").cloned() {
             let hosts = self.root.find_path(&["hosts"]);
@@ -286,6 +302,7 @@ impl AppReader<'_, '_> {
             };
             entries.push(on);
         }
+
         self.report_missing_or_conflicting_keys(instances);
         if self.app.schedule.is_some() && instances > 1 {
             self.app.runs = AppRunMode::One;
@@ -296,44 +313,43 @@ impl AppReader<'_, '_> {
         Some(map_entry(&entry.key, entry.key_span, entries))
     }
 
-    /// Reads one key into the app's definition or secrets, except `from` and `on`; reports invalid values.
-    /// Returns `None` if it gave up on the value.
-    fn read_option(&mut self, option: &MapEntry) -> Option<()> {
-        let (key, node) = (option.key.as_str(), &option.node);
+    /// Returns `None` if it gave up on the value, which it has reported.
+    fn read_option(&mut self, key: AppKey, option: &MapEntry) -> Option<()> {
+        let name = option.key.as_str();
+        let node = &option.node;
         match key {
-            "run" => {
+            AppKey::Run => {
                 // An invalid command is reported only once, and not as a missing one too.
                 self.app.command = Some(String::new());
                 self.reader.read_nonempty_text(node, "`run`")?;
                 self.app.command = Some(self.read_text_with_references(option)?);
             }
-            "static" => _ = self.reader.read_boolean(node, "`static`")?,
-            "python" => self.app.requirements = Some(self.read_lock_file(node)?),
-            "runs" => self.app.runs = self.read_run_mode(node)?,
-            "schedule" => self.app.schedule = Some(self.read_schedule(node)?),
-            "port" => self.app.port = Some(self.reader.read_port(node, key)?),
-            "health" => self.app.health = Some(self.read_url_path(option)?),
-            "route" => self.app.route = Some(self.read_route(node)?),
-            "env" | "secrets" => self.read_variables(option),
-            "needs" => self.read_needs(node)?,
-            "memory" => self.app.memory_mb = self.reader.read_size_mb(node, key)?,
-            "ready_within" => {
-                self.app.ready_within = self.reader.read_seconds(node, key, 10, 6 * 3600)?;
+            AppKey::Static => _ = self.reader.read_boolean(node, "`static`")?,
+            AppKey::Python => self.app.requirements = Some(self.read_lock_file(node)?),
+            AppKey::Runs => self.app.runs = self.read_run_mode(node)?,
+            AppKey::Schedule => self.app.schedule = Some(self.read_schedule(node)?),
+            AppKey::Port => self.app.port = Some(self.reader.read_port(node, name)?),
+            AppKey::Health => self.app.health = Some(self.read_url_path(option)?),
+            AppKey::Route => self.app.route = Some(self.read_route(node)?),
+            AppKey::Env | AppKey::Secrets => self.read_variables(option),
+            AppKey::Needs => self.read_needs(node)?,
+            AppKey::Memory => self.app.memory_mb = self.reader.read_size_mb(node, name)?,
+            AppKey::ReadyWithin => {
+                self.app.ready_within = self.reader.read_seconds(node, name, 10, 6 * 3600)?;
             }
-            "stop_within" => {
-                self.app.stop_within = self.reader.read_seconds(node, key, 1, LONGEST_STOP)?
+            AppKey::StopWithin => {
+                self.app.stop_within = self.reader.read_seconds(node, name, 1, LONGEST_STOP)?
             }
-            _ => {}
+            // They become keys of the app's service, and are checked there.
+            AppKey::From | AppKey::On => {}
         }
         Some(())
     }
 
-    /// Whether the app has `static: true`.
     fn is_static(&self) -> bool {
         self.entry.node.find_path(&["static"]).and_then(scalar_text) == Some("true")
     }
 
-    /// Reports keys that the app lacks although others need them, and keys that contradict each other.
     fn report_missing_or_conflicting_keys(&mut self, instances: usize) {
         let node = &self.entry.node;
         if self.is_static() {
@@ -359,6 +375,7 @@ impl AppReader<'_, '_> {
             }
             return;
         }
+
         let needs_port =
             self.is_static() || node.entry("health").is_some() || node.entry("route").is_some();
         if needs_port && node.entry("port").is_none() && node.entry("schedule").is_none() {
@@ -366,7 +383,6 @@ impl AppReader<'_, '_> {
         }
     }
 
-    /// Reports each of these keys that the app has as one that can't be used, with the reason.
     fn refuse_keys(&mut self, keys: &[&str], reason: &str) {
         for entry in keys.iter().filter_map(|key| self.entry.node.entry(key)) {
             let cause = format!("`{}` can't be used here: {reason}", entry.key);
@@ -375,21 +391,19 @@ impl AppReader<'_, '_> {
         }
     }
 
-    /// Reports that the app lacks a key.
     fn report_missing_key(&mut self, key: &str, help: &str) {
         let cause = format!("app `{}` has no `{key}`", self.entry.key);
         let finding = Finding::error(ErrorCode::MissingKey, self.entry.key_span, cause);
         self.reader.add_finding(finding.with_help(help));
     }
 
-    /// Adds an "invalid value" error at the node to the findings, and always returns `None`.
+    /// Reports an invalid value, and always returns `None`.
     fn refuse_value<T>(&mut self, node: &YamlNode, cause: String, help: &str) -> Option<T> {
         let finding = Finding::error(ErrorCode::InvalidValue, node.span, cause);
         self.reader.add_finding(finding.with_help(help));
         None
     }
 
-    /// Reads `runs`, and reports an unknown value.
     fn read_run_mode(&mut self, node: &YamlNode) -> Option<AppRunMode> {
         match self.reader.read_text(node, "`runs`")? {
             "all" => Some(AppRunMode::All),
@@ -403,7 +417,7 @@ impl AppReader<'_, '_> {
         }
     }
 
-    /// Reads `schedule`, and reports a text that is not the five fields of a crontab with numbers in their ranges.
+    /// Reads the five fields of a crontab: minute, hour, day, month and weekday.
     fn read_schedule(&mut self, node: &YamlNode) -> Option<String> {
         const RANGES: [(u32, u32); 5] = [(0, 59), (0, 23), (1, 31), (1, 12), (0, 7)];
         let text = self.reader.read_text(node, "`schedule`")?;
@@ -414,12 +428,12 @@ impl AppReader<'_, '_> {
         {
             return Some(fields.join(" "));
         }
+
         let cause = format!("{} is not a schedule", describe_value(node));
         let help = "write minute, hour, day, month and weekday as numbers: `\"30 2 * * *\"` is each night at 02:30 UTC, `\"*/10 * * * *\"` every ten minutes";
         self.refuse_value(node, cause, help)
     }
 
-    /// Reads the path of a URL, and reports one that does not begin with `/` or that has unusual characters.
     fn read_url_path(&mut self, entry: &MapEntry) -> Option<String> {
         let text = self
             .reader
@@ -435,27 +449,26 @@ impl AppReader<'_, '_> {
         self.refuse_value(&entry.node, cause, help)
     }
 
-    /// Reads `route`, the load balancer's port (default 80) and path (default `/`) for the app; reports invalid values.
-    /// A longer path loses its final slash.
     fn read_route(&mut self, node: &YamlNode) -> Option<AppRoute> {
-        let (mut port, mut path) = (80, String::new());
-        for entry in self.reader.known_entries(node, "`route`", ROUTE) {
-            match entry.key.as_str() {
-                "port" => port = self.reader.read_port(&entry.node, "port")?,
-                _ => path = self.read_url_path(entry)?,
+        let mut port = 80;
+        let mut path = String::new();
+        for (key, entry) in self.reader.known_fields(node, "`route`", ROUTE) {
+            match key {
+                RouteKey::Port => port = self.reader.read_port(&entry.node, "port")?,
+                RouteKey::Path => path = self.read_url_path(entry)?,
             }
         }
         let path = format!("/{}", path.trim_matches('/'));
         Some(AppRoute { port, path })
     }
 
-    /// Adds the names under `needs` to the app; reports the first that is no other app or service, and returns `None`.
     fn read_needs(&mut self, node: &YamlNode) -> Option<()> {
         let catalog = self.reader.context.catalog;
         let apps = self.root.find_path(&["apps"])?.entries().iter();
         let mut known: Vec<&str> = apps.map(|app| app.key.as_str()).collect();
         known.extend(catalog.service_names().map(ServiceName::as_str));
         known.retain(|name| *name != self.entry.key && name.parse::<ServiceName>().is_ok());
+
         for name in read_texts(self.reader, node, "`needs`")? {
             if !known.contains(&name.as_str()) {
                 let cause = format!(
@@ -470,7 +483,6 @@ impl AppReader<'_, '_> {
         Some(())
     }
 
-    /// Reports a name that is not among the `known` ones, with the most similar one or else all of them.
     fn report_unknown_name(&mut self, span: SourceSpan, cause: String, name: &str, known: &[&str]) {
         let help = did_you_mean(name, known.iter().copied())
             .unwrap_or_else(|| format!("there are {}", quote_list(known.iter().copied())));
@@ -478,7 +490,7 @@ impl AppReader<'_, '_> {
         self.reader.add_finding(finding.with_help(help));
     }
 
-    /// Returns the text of the lock file that `python` names inside `from`; reports one unreadable or without hashes.
+    /// Returns the text of the lock file that `python` names inside `from`.
     fn read_lock_file(&mut self, node: &YamlNode) -> Option<String> {
         let name = self.reader.read_nonempty_text(node, "`python`")?;
         let from = self.entry.node.find_path(&["from"])?;
@@ -490,13 +502,13 @@ impl AppReader<'_, '_> {
             Ok(_) => "is not a lock file: it has no hashes".to_owned(),
             Err(error) => format!("can't be read: {error}"),
         };
+
         let help = format!(
             "run `sdtd lock-requirements {folder}/requirements.txt`, and write `python: requirements.lock`"
         );
         self.refuse_value(node, format!("`{folder}/{name}` {problem}"), &help)
     }
 
-    /// Adds the variables under `env` or `secrets` to the app; reports and leaves out invalid ones.
     fn read_variables(&mut self, option: &MapEntry) {
         let what = quote_for_message(&option.key);
         for entry in self.reader.map_entries(&option.node, &what) {
@@ -511,8 +523,7 @@ impl AppReader<'_, '_> {
         }
     }
 
-    /// Adds a secret to the app from its text or file; reports one under 8 characters, and skips an empty text.
-    /// One without a value is generated later.
+    /// A secret without a value is generated later. One with an empty text is left out.
     fn read_secret(&mut self, entry: &MapEntry) -> Option<()> {
         let (name, what) = (&entry.key, quote_for_message(&entry.key));
         let value = match &entry.node.value {
@@ -526,6 +537,7 @@ impl AppReader<'_, '_> {
                 text => text.to_owned(),
             },
         };
+
         if value.chars().count() < SHORTEST_SECRET {
             let cause = format!("{what} needs at least {SHORTEST_SECRET} characters");
             let help = "use a longer one, or move it to `env` if it is no secret";
@@ -533,19 +545,20 @@ impl AppReader<'_, '_> {
             self.reader.add_finding(finding.with_help(help));
             return None;
         }
+
         self.app.secrets.insert(name.clone());
         self.secrets.insert(name.clone(), value);
         Some(())
     }
 
-    /// Reads the file that `{ file: PATH }` names and notes its path as secret; reports a missing or unreadable one.
-    /// Final line breaks are removed.
+    /// Reads `{ file: PATH }`, and notes the path, so that the file is not sent to hosts as code.
     fn read_secret_file(&mut self, node: &YamlNode, what: &str) -> Option<String> {
         self.reader.known_entries(node, what, SECRET_FILE);
         let help = "write `{ file: PATH }`; a relative path begins at the inventory's folder";
         let Some(file) = node.find_path(&["file"]) else {
             return self.refuse_value(node, format!("{what} has no `file`"), help);
         };
+
         let path = self.reader.read_path(file, "`file`")?;
         self.secret_files.extend(path.canonicalize());
         match std::fs::read_to_string(path) {
@@ -557,7 +570,8 @@ impl AppReader<'_, '_> {
         }
     }
 
-    /// Reads a text, and adds its `${service.name}` references and their services to the app; reports unknown ones.
+    /// Reads a text, and notes its `${service.name}` references. The app needs each service that it
+    /// refers to.
     fn read_text_with_references(&mut self, entry: &MapEntry) -> Option<String> {
         let what = quote_for_message(&entry.key);
         let text = self.reader.read_long_text(&entry.node, &what)?;
@@ -572,6 +586,7 @@ impl AppReader<'_, '_> {
                 self.report_unknown_name(entry.node.span, cause, reference, &known);
                 continue;
             }
+
             self.app.references.insert(reference.to_owned());
             let service = reference
                 .split('.')
@@ -583,14 +598,16 @@ impl AppReader<'_, '_> {
     }
 }
 
-/// Returns the dotted names in `${…}` in a text, such as `db.url`; skips plain variables and those with a default.
+/// Returns the dotted names in `${…}`, such as `db.url`. Plain variables are no references, nor are
+/// those with a default.
 fn references_in(text: &str) -> impl Iterator<Item = &str> {
     let names = text.split("${").skip(1);
     let names = names.filter_map(|rest| Some(rest.split_once('}')?.0));
     names.filter(|name| name.contains('.') && !name.contains(":-"))
 }
 
-/// Whether a value has a reference only in the escaped form `$${name}`, which stands for the plain text `${name}`.
+/// Whether a value has a reference only in the escaped form `$${name}`, which stands for the plain
+/// text `${name}`.
 fn is_escaped_reference(node: &YamlNode, reference: &str) -> bool {
     let YamlValue::Scalar(scalar) = &node.value else {
         return false;
@@ -600,7 +617,8 @@ fn is_escaped_reference(node: &YamlNode, reference: &str) -> bool {
     written.contains(&format!("$${{{reference}}}")) && !unescaped.any(|name| name == reference)
 }
 
-/// Whether a text is a field of a crontab with numbers in a range: a list of `*`, `N` or `N-M`, each with any `/STEP`.
+/// Whether a text is a field of a crontab with numbers in a range: a list of `*`, `N` or `N-M`,
+/// each with any `/STEP`.
 fn is_crontab_field(field: &str, least: u32, most: u32) -> bool {
     field.split(',').all(|item| {
         let (values, step) = item.split_once('/').unwrap_or((item, "1"));
@@ -613,7 +631,6 @@ fn is_crontab_field(field: &str, least: u32, most: u32) -> bool {
     })
 }
 
-/// Returns the text of a single value; `None` for nothing, a list or a map.
 fn scalar_text(node: &YamlNode) -> Option<&str> {
     match &node.value {
         YamlValue::Scalar(scalar) => Some(&scalar.text),

@@ -1,6 +1,10 @@
-//! Reads maps of upstream keys, and checks the keys against those known.
+//! Reads `config:`, a map of upstream keys: those of the service's own configuration.
+//!
+//! A key that sdtd sets itself is refused. An unknown key only gives a warning, and is passed on.
 
 use std::collections::BTreeMap;
+
+use tracing::debug;
 
 use sdtd_catalog::TemplateRenderer;
 use sdtd_catalog::descriptor::{ReservedKey, parse_known_keys};
@@ -11,12 +15,12 @@ use super::nearest::{did_you_mean, quote_for_message};
 use super::reader::InventoryReader;
 use super::yaml_tree::{YamlNode, YamlValue};
 
-/// The known and the reserved keys of a service's own configuration, against which a `config:` map is checked.
+/// The keys against which a `config:` map is checked.
 pub(super) struct UpstreamKeys<'a> {
     /// The service or topic that the keys belong to, for messages.
     pub(super) owner: &'a str,
-    /// The known keys, one per line: `prefix.*` matches all keys with a prefix, `#` begins a comment. `None` if there
-    /// is no list.
+    /// The known keys, one per line: `prefix.*` matches all keys with a prefix, `#` begins a
+    /// comment. `None` if there is no list.
     pub(super) known: Option<&'a str>,
     /// Keys that can't be set, since sdtd sets them, with the reason.
     pub(super) reserved: Option<&'a BTreeMap<String, ReservedKey>>,
@@ -34,6 +38,7 @@ impl UpstreamKeys<'_> {
     fn describe_expected_value(&self, key: &str, value: &str) -> Option<String> {
         let mut known = parse_known_keys(self.known.unwrap_or_default());
         let (_, value_type) = known.find(|(name, _)| *name == key)?;
+
         // A list may have spaces after its commas, and some lists may be empty.
         let value = &value.trim().replace(", ", ",");
         match value_type {
@@ -68,17 +73,24 @@ impl UpstreamKeys<'_> {
 
     /// Returns the rule for a key that can't be set because sdtd sets it; `None` for other keys.
     fn reserved_key(&self, key: &str) -> Option<&ReservedKey> {
-        let reserved = self.reserved?.iter();
-        let mut found = reserved.filter(|(pattern, _)| matches_key_pattern(pattern, key));
-        found.next().map(|(_, reserved)| reserved)
+        self.reserved?
+            .iter()
+            .find(|(pattern, _)| matches_key_pattern(pattern, key))
+            .map(|(_, reserved)| reserved)
     }
 
-    /// Returns the inventory line to suggest instead of a reserved `config:` key; `None` if it has no substitute here.
+    /// Returns the inventory line to suggest instead of a reserved `config:` key; `None` if it has
+    /// no substitute here.
     fn substitute_line(&self, reserved: &ReservedKey, node: &YamlNode) -> Option<String> {
         let value = short_plain_text(node)?;
         let values = minijinja::context! { value };
         let line = TemplateRenderer::new().render("instead", reserved.substitute()?, &values);
-        let line = line.ok().filter(|line| !line.contains('\n'))?;
+        let line = line
+            .inspect_err(
+                |error| debug!(%error, "could not render the substitute of a reserved key"),
+            )
+            .ok()
+            .filter(|line| !line.contains('\n'))?;
         let (key, _) = line.split_once(':')?;
         self.sibling_keys.contains(&key).then_some(line)
     }
@@ -97,7 +109,6 @@ pub(super) fn matches_key_pattern(pattern: &str, key: &str) -> bool {
     }
 }
 
-/// Reads a `config:` map. Reports and leaves out reserved and malformed keys; unknown keys are kept with a warning.
 pub(super) fn read_config(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -121,6 +132,7 @@ pub(super) fn read_config(
             );
             continue;
         }
+
         let is_allowed = |c: char| c.is_ascii_graphic() && !"=:#!\\'\"".contains(c);
         if key.is_empty() || !key.chars().all(is_allowed) {
             let finding = Finding::error(
@@ -132,6 +144,7 @@ pub(super) fn read_config(
             reader.add_finding(finding);
             continue;
         }
+
         if !keys.is_known(key) {
             let cause = format!("{} has no known key {}", keys.owner, quote_for_message(key));
             let help = did_you_mean(key, keys.patterns()).unwrap_or_else(|| {
@@ -141,6 +154,7 @@ pub(super) fn read_config(
                 Finding::warning(ErrorCode::UnknownKey, entry.key_span, cause).with_help(help),
             );
         }
+
         let Some(value) = read_config_value(reader, &entry.node, key) else {
             continue;
         };
@@ -167,7 +181,8 @@ fn describe_unit(key: &str) -> &'static str {
     }
 }
 
-/// Returns a text or comma-joined list as written; `None` for a map, or if empty, multi-line or over 80 characters.
+/// Returns a text or comma-joined list as written; `None` for a map, or if empty, multi-line or
+/// over 80 characters.
 fn short_plain_text(node: &YamlNode) -> Option<String> {
     const LONGEST: usize = 80;
     let text = match &node.value {
@@ -182,7 +197,6 @@ fn short_plain_text(node: &YamlNode) -> Option<String> {
     (is_short && !text.chars().any(char::is_control)).then_some(text)
 }
 
-/// Reads the value of an upstream key as text, which may have several lines. Reports lists, maps and missing values.
 fn read_config_value(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,

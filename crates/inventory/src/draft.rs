@@ -10,7 +10,7 @@ use sdtd_catalog::{Catalog, ServiceFolder};
 use sdtd_model::format::yaml::write_scalar;
 use sdtd_model::id::{ClusterName, HostName, ServiceName};
 
-/// The cluster's name, hosts and services with instance counts from which `sdtd init` writes a first inventory.
+/// The answers from which `sdtd init` writes a first inventory.
 #[derive(Debug, Clone)]
 pub struct InventoryDraft {
     /// The cluster's name.
@@ -98,17 +98,19 @@ impl InventoryDraft {
             self.cluster
         );
         out.push_str(&self.hosts.to_yaml());
+
         out.push_str(
             "\n# The number of instances, which sdtd places; or a list of hosts, such as [a, b, c]. Packages that they\n\
              # need are added automatically. Upstream settings go below `config: { key: value }`.\nservices:\n",
         );
-        let mut topics = false;
+        let mut has_topics = false;
         for (name, counts) in &self.services {
             let folder = catalog.service_folder(name);
-            topics |= folder.is_some_and(|folder| folder.descriptor.topics.is_some());
+            has_topics |= folder.is_some_and(|folder| folder.descriptor.topics.is_some());
             out.push_str(&service_line(name, folder, self.variants.get(name), counts));
         }
-        if topics {
+
+        if has_topics {
             out.push_str(
                 "\n# Each deploy creates these topics and keeps them as written here.\n# topics:\n#   events: { partitions: 6 }\n",
             );
@@ -117,9 +119,8 @@ impl InventoryDraft {
     }
 }
 
-/// Formats the inventory line of a service: its default version, the settings of its variant,
-/// instance counts, and `on: all` for roles on all hosts.
-/// The version is written, since a newer sdtd may have another default.
+/// Formats the line of a service. The version is written, since a newer sdtd may have another
+/// default.
 fn service_line(
     name: &ServiceName,
     folder: Option<&ServiceFolder>,
@@ -128,6 +129,7 @@ fn service_line(
 ) -> String {
     let version = folder.and_then(|folder| folder.descriptor.default_version());
     let version = version.map(|version| format!("version: {}", write_scalar(version)));
+
     let settings = variant
         .iter()
         .flat_map(|variant| &variant.settings)
@@ -136,12 +138,14 @@ fn service_line(
             // JSON is valid YAML.
             None => format!("{key}: {value}"),
         });
+
     let counts = counts.iter().map(|(key, n)| format!("{key}: {n}"));
     let mut roles = folder
         .into_iter()
         .flat_map(|folder| folder.descriptor.roles.values());
     let everywhere = roles.any(|role| matches!(role.count, CountRule::Everywhere));
     let on = everywhere.then(|| "on: all".to_owned());
+
     let options: Vec<String> = version
         .into_iter()
         .chain(settings)

@@ -11,7 +11,7 @@ use super::nearest::quote_for_message;
 use super::reader::InventoryReader;
 use super::yaml_tree::SourceSpan;
 
-/// A host's name, with the position to show in findings: that of its key, its address or its root folder.
+/// A host's name, with the position to show in findings: its key, address or root folder.
 #[derive(Clone, Copy)]
 pub(super) struct NamedHost<'a> {
     pub(super) name: &'a HostName,
@@ -35,16 +35,22 @@ impl SeenValues {
     ) {
         let key = address.trim_end_matches('.').to_lowercase();
         if let Some((other, first)) = self.addresses.get(&key) {
-            let finding = Finding::error(ErrorCode::DuplicateEntry, span, format!("hosts `{other}` and `{name}` have the same address, {}", quote_for_message(address)))
-            .with_related(*first, format!("the address of `{other}`"))
-            .with_help("give each host its own address; to run several servers on one machine, list it as one host");
+            let cause = format!(
+                "hosts `{other}` and `{name}` have the same address, {}",
+                quote_for_message(address)
+            );
+            let help = "give each host its own address; to run several servers on one machine, list it as one host";
+            let finding = Finding::error(ErrorCode::DuplicateEntry, span, cause)
+                .with_related(*first, format!("the address of `{other}`"))
+                .with_help(help);
             reader.add_finding(finding);
         } else {
             self.addresses.insert(key, (name.clone(), span));
         }
     }
 
-    /// Remembers the root folder of a local host, or reports an error if it overlaps another host's.
+    /// Remembers the root folder of a local host, or reports an error if it overlaps another
+    /// host's.
     pub(super) fn note_root(
         &mut self,
         reader: &mut InventoryReader<'_>,

@@ -1,4 +1,7 @@
 //! Changes one value in the user's own file, and nothing else: comments, order and layout stay.
+//!
+//! The text is spliced at the positions of the tree, and then parsed again. The edit is refused
+//! unless the new document differs from the old one in exactly that value.
 
 use serde_json::Value as Json;
 
@@ -7,7 +10,7 @@ use sdtd_model::format::yaml::write_scalar;
 use super::nearest::quote_for_message;
 use super::yaml_tree::{self, YamlNode, YamlValue};
 
-/// Why an edit is refused: invalid YAML, a missing key, a list or map, an alias, a variable, or side effects.
+/// Why an edit is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EditError {
     /// The file could not be read as YAML.
@@ -49,16 +52,17 @@ pub enum EditError {
     Unsafe(String),
 }
 
-/// Sets the single value at a path of keys in a YAML text, and returns the new text. A missing last key is added.
+/// Sets the single value at a path of keys in a YAML text, and returns the new text. A missing last
+/// key is added.
 ///
 /// # Errors
-/// When there is no such place, or it holds something else than a value written there.
+/// [`EditError::Missing`] if a key before the last is missing; another [`EditError`] if the place
+/// does not hold a single value that is written there.
 pub fn set_scalar(text: &str, path: &[&str], new: &str) -> Result<String, EditError> {
     set_value(text, path, &write_scalar(new), Json::from(new))
 }
 
-/// Returns the YAML text with the value at a path of keys set to `word`, without quotes; a missing last key is added.
-/// It is for words such as `on`.
+/// Like [`set_scalar`], but never quotes the value. It is for words such as `on`.
 ///
 /// # Errors
 /// As [`set_scalar`].
@@ -66,11 +70,12 @@ pub fn set_keyword(text: &str, path: &[&str], word: &str) -> Result<String, Edit
     set_value(text, path, word, Json::from(word))
 }
 
-/// Sets the list at a path of keys in a YAML text, and returns the new text. An existing list can only be extended.
-/// A single value becomes a list, and a missing last key is added.
+/// Sets the list at a path of keys in a YAML text, and returns the new text. An existing list can
+/// only be extended. A single value becomes a list, and a missing last key is added.
 ///
 /// # Errors
-/// When there is no such place, what is there is written elsewhere, or the list that is there does not begin `new`.
+/// When there is no such place, what is there is written elsewhere, or the list that is there does
+/// not begin `new`.
 pub fn set_list(text: &str, path: &[&str], new: &[&str]) -> Result<String, EditError> {
     let items: Vec<String> = new.iter().map(|item| write_scalar(item)).collect();
     let flow = format!("[{}]", items.join(", "));
@@ -95,7 +100,7 @@ pub fn list_names(text: &str, path: &[&str]) -> Option<Vec<String>> {
     }
 }
 
-/// Returns the text with the value at `path` set to `new` (YAML); fails unless only that changes, to `meant` (JSON).
+/// `new` is the value as it is to be written, and `meant` what it must be read as afterwards.
 fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String, EditError> {
     let name = || path.join(".");
     let (root, _) =
@@ -106,6 +111,7 @@ fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String
     let parent = root
         .find_path(above)
         .ok_or_else(|| EditError::Missing(above.join(".")))?;
+
     let changed = match parent.entry(last) {
         Some(entry) => match (&entry.node.value, &meant) {
             (YamlValue::Seq(items), Json::Array(all)) if !entry.node.borrowed => {
@@ -122,6 +128,8 @@ fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String
             add_key(text, parent, &pair, &name())?
         }
     };
+
+    // Splicing knows little of YAML's layouts, so the result is checked.
     let (after, _) = yaml_tree::parse_yaml(&changed).map_err(|_| EditError::Unsafe(name()))?;
     let mut wanted = to_json(&root);
     set_json(&mut wanted, path, meant);
@@ -132,12 +140,13 @@ fn set_value(text: &str, path: &[&str], new: &str, meant: Json) -> Result<String
     }
 }
 
-/// Returns the text with a single value replaced. Fails for lists, maps, and values from a variable or an alias.
 fn replace_value(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<String, EditError> {
-    let (path, line) = (path.to_owned(), node.span.line);
+    let path = path.to_owned();
+    let line = node.span.line;
     if node.borrowed {
         return Err(EditError::Elsewhere { path, line });
     }
+
     let kind = node.type_name();
     match &node.value {
         YamlValue::Seq(_) | YamlValue::Map(_) => {
@@ -152,6 +161,7 @@ fn replace_value(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<S
         }
         YamlValue::Scalar(_) | YamlValue::Null => {}
     }
+
     let space = if node.span.start == node.span.end {
         " "
     } else {
@@ -160,8 +170,8 @@ fn replace_value(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<S
     splice(text, node, &path, &format!("{space}{new}"))
 }
 
-/// Returns the text with the non-empty list `node` extended by the items of `all` beyond its length, in the same style.
-/// `path` is for errors.
+/// Appends the items of `all` that the non-empty list `node` does not have yet, in the list's own
+/// style.
 fn append_to_list(
     text: &str,
     node: &YamlNode,
@@ -177,18 +187,21 @@ fn append_to_list(
     let (Some(first), Some(last)) = (items.first(), items.last()) else {
         return Err(fail());
     };
+
     let (before, after) = text.split_at_checked(last.span.end).ok_or_else(fail)?;
     if text[node.span.start..].starts_with('[') {
         let more: String = more.map(|item| format!(", {item}")).collect();
         return Ok(format!("{before}{more}{after}"));
     }
+
     // Each new item gets a line below the last item and its comment.
     let begin = before[..first.span.start]
         .rfind('\n')
         .map_or(0, |at| at + 1);
     let dash = &text[begin..first.span.start];
     let dash = (dash.trim() == "-").then_some(dash).ok_or_else(fail)?;
-    let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+
+    let end = line_ending(text);
     let line = after.find('\n').map_or(after.len(), |at| at + 1);
     let (rest, below) = after.split_at(line);
     let gap = if rest.ends_with('\n') { "" } else { end };
@@ -196,8 +209,7 @@ fn append_to_list(
     Ok(format!("{before}{rest}{gap}{more}{below}"))
 }
 
-/// Returns the text with `pair` (`key: value`) first in the map or empty value `parent`; fails for alias, text or list.
-/// `path` is for errors.
+/// Adds `pair` (`key: value`) as the first entry of `parent`, a map or an empty value.
 fn add_key(text: &str, parent: &YamlNode, pair: &str, path: &str) -> Result<String, EditError> {
     let line = parent.span.line;
     if parent.borrowed {
@@ -206,6 +218,7 @@ fn add_key(text: &str, parent: &YamlNode, pair: &str, path: &str) -> Result<Stri
             line,
         });
     }
+
     let unsafe_here = || EditError::Unsafe(path.to_owned());
     match &parent.value {
         YamlValue::Null => splice(text, parent, path, &format!("{{ {pair} }}")),
@@ -218,7 +231,7 @@ fn add_key(text: &str, parent: &YamlNode, pair: &str, path: &str) -> Result<Stri
             let first = entries.first().ok_or_else(unsafe_here)?.key_span.start;
             let begin = text[..first].rfind('\n').map_or(0, |at| at + 1);
             let indent = &text[begin..first];
-            let end = if text.contains("\r\n") { "\r\n" } else { "\n" };
+            let end = line_ending(text);
             Ok(format!(
                 "{}{pair}{end}{indent}{}",
                 &text[..first],
@@ -233,11 +246,17 @@ fn add_key(text: &str, parent: &YamlNode, pair: &str, path: &str) -> Result<Stri
     }
 }
 
-/// Returns the text with `new` in place of a node, or after the colon of a key without a value. `path` is for errors.
+fn line_ending(text: &str) -> &'static str {
+    if text.contains("\r\n") { "\r\n" } else { "\n" }
+}
+
+/// Puts `new` in place of a node.
 fn splice(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<String, EditError> {
     let fail = || EditError::Unsafe(path.to_owned());
-    let (before, after) = (text.get(..node.span.start), text.get(node.span.end..));
-    let (before, after) = before.zip(after).ok_or_else(fail)?;
+    let before = text.get(..node.span.start).ok_or_else(fail)?;
+    let after = text.get(node.span.end..).ok_or_else(fail)?;
+
+    // A key without a value has the span of the key, so the value goes behind its colon.
     let written = &text[node.span.start..node.span.end];
     if node.value == YamlValue::Null && !matches!(written, "~" | "null" | "Null" | "NULL") {
         let colon = node.span.end + after.find(':').ok_or_else(fail)? + 1;
@@ -246,7 +265,7 @@ fn splice(text: &str, node: &YamlNode, path: &str, new: &str) -> Result<String, 
     Ok(format!("{before}{new}{after}"))
 }
 
-/// Converts a node to JSON, with all single values as texts, to compare documents without positions.
+/// Converts a node to JSON, with all single values as texts, to compare without positions.
 fn to_json(node: &YamlNode) -> Json {
     match &node.value {
         YamlValue::Null => Json::Null,
@@ -261,7 +280,8 @@ fn to_json(node: &YamlNode) -> Json {
     }
 }
 
-/// Sets the value at a path of keys in a JSON tree. Creates missing maps; does nothing if a text or list is in the way.
+/// Sets the value at a path of keys in a JSON tree. Creates missing maps; does nothing if a text or
+/// list is in the way.
 fn set_json(tree: &mut Json, path: &[&str], new: Json) {
     let Some((first, rest)) = path.split_first() else {
         *tree = new;

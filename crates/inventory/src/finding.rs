@@ -25,7 +25,7 @@ pub enum FindingSeverity {
 /// The maximum number of findings that are shown; the others are only counted.
 const MAX_DRAWN: usize = 200;
 
-/// An error or a warning about the inventory, with its code, cause, help text and positions in the file.
+/// An error or a warning about a place in the inventory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The error code.
@@ -47,7 +47,8 @@ pub struct Finding {
     pub also: Vec<RelatedLocation>,
 }
 
-/// Another position in the file that is related to a [`Finding`], such as the first of two duplicates.
+/// Another position in the file that is related to a [`Finding`], such as the first of two
+/// duplicates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct RelatedLocation {
     /// Where it is.
@@ -118,7 +119,7 @@ pub enum FindingStyle {
     Coloured,
 }
 
-/// All errors and warnings of an inventory file in the order of its lines, with its path and text to show them.
+/// All errors and warnings of a file, in the order of its lines. It keeps the text to show them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Findings {
     /// The file, as the user named it.
@@ -130,7 +131,8 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Creates the findings of a file with its path and text: sorted by position, and without duplicates.
+    /// Creates the findings of a file with its path and text: sorted by position, and without
+    /// duplicates.
     #[must_use]
     pub fn new(path: &Path, text: &str, mut findings: Vec<Finding>) -> Self {
         findings
@@ -161,8 +163,8 @@ impl Findings {
     #[must_use]
     pub fn to_problems(&self, severity: FindingSeverity) -> Vec<Problem> {
         let path = self.path.display();
-        let findings = self.findings.iter();
-        findings
+        self.findings
+            .iter()
             .filter(|finding| finding.severity == severity)
             .map(|finding| {
                 let cause = format!("{path}:{}: {}", finding.span.line, finding.cause);
@@ -171,13 +173,15 @@ impl Findings {
             .collect()
     }
 
-    /// Formats the first 200 findings as text, each with its lines of the file, then the number of errors and warnings.
+    /// Formats the first 200 findings as text, each with its lines of the file, then the number of
+    /// errors and warnings.
     #[must_use]
     pub fn render(&self, style: FindingStyle) -> String {
         let renderer = match style {
             FindingStyle::Plain => Renderer::plain(),
             FindingStyle::Coloured => Renderer::styled(),
         };
+
         let drawn = self.findings.iter().take(MAX_DRAWN);
         let mut blocks: Vec<String> = drawn
             .map(|finding| self.draw_finding(&renderer, finding))
@@ -191,7 +195,7 @@ impl Findings {
         blocks.join("\n\n")
     }
 
-    /// Returns a line with the number of errors and warnings; `None` if there are fewer than two findings.
+    /// A single finding needs no count.
     fn describe_count(&self) -> Option<String> {
         let errors = self
             .findings
@@ -199,15 +203,19 @@ impl Findings {
             .filter(|it| it.severity == FindingSeverity::Error)
             .count();
         let warnings = self.findings.len() - errors;
-        let say = |n: usize, noun: &str| {
-            (n > 0).then(|| format!("{n} {noun}{}", if n == 1 { "" } else { "s" }))
-        };
-        let parts: Vec<_> = [say(errors, "error"), say(warnings, "warning")]
-            .into_iter()
-            .flatten()
-            .collect();
-        let path = self.path.display();
-        (self.findings.len() > 1).then(|| format!("{path}: {}", parts.join(", ")))
+        if self.findings.len() < 2 {
+            return None;
+        }
+
+        let mut parts = Vec::new();
+        for (count, noun) in [(errors, "error"), (warnings, "warning")] {
+            match count {
+                0 => {}
+                1 => parts.push(format!("1 {noun}")),
+                _ => parts.push(format!("{count} {noun}s")),
+            }
+        }
+        Some(format!("{}: {}", self.path.display(), parts.join(", ")))
     }
 
     /// Formats one finding with its lines of the file, as compilers do. Secrets are masked.
@@ -216,26 +224,32 @@ impl Findings {
             FindingSeverity::Error => Level::ERROR,
             FindingSeverity::Warning => Level::WARNING,
         };
-        // The renderer counts lines from the beginning of what it gets: give it the lines that it will show.
-        let places =
-            || std::iter::once(finding.span).chain(finding.also.iter().map(|also| also.span));
-        let from = places()
+
+        // The renderer counts lines from the beginning of what it gets, so it gets only the lines
+        // that it will show.
+        let mut spans = vec![finding.span];
+        spans.extend(finding.also.iter().map(|also| also.span));
+        let from = spans
+            .iter()
             .map(|span| floor_boundary(&self.text, span.start))
             .min()
             .unwrap_or_default();
         let from = self.text[..from].rfind('\n').map_or(0, |at| at + 1);
-        let to = places()
-            .map(|span| self.first_line_range(span).end)
+        let to = spans
+            .iter()
+            .map(|span| self.first_line_range(*span).end)
             .max()
             .unwrap_or_default();
         let to = self.text[to..]
             .find('\n')
             .map_or(self.text.len(), |at| to + at);
-        let line = places().map(|span| span.line).min().unwrap_or(1);
+        let line = spans.iter().map(|span| span.line).min().unwrap_or(1);
+
         let range = |span| {
             let range = self.first_line_range(span);
             range.start - from..range.end - from
         };
+
         let first = AnnotationKind::Primary.span(range(finding.span));
         let first = match &finding.label {
             Some(label) => first.label(label.as_str()),
@@ -246,6 +260,7 @@ impl Findings {
                 .span(range(also.span))
                 .label(also.label.as_str())
         });
+
         let shown = star_out_secrets(&self.text[from..to]);
         let snippet = Snippet::source(&shown)
             .line_start(line)
@@ -263,7 +278,7 @@ impl Findings {
         renderer.render(&[group])
     }
 
-    /// Returns the byte range of the part of a span that is on its first line, without trailing blanks.
+    /// Returns the bytes of a span that are on its first line, without trailing blanks.
     fn first_line_range(&self, span: SourceSpan) -> std::ops::Range<usize> {
         let start = floor_boundary(&self.text, span.start);
         let line = self.text[start..]
@@ -275,13 +290,11 @@ impl Findings {
     }
 }
 
-/// Returns the last character boundary that is not after `at`.
 fn floor_boundary(text: &str, at: usize) -> usize {
     text.floor_char_boundary(at.min(text.len()))
 }
 
 impl fmt::Display for Findings {
-    /// Formats all findings without colors.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.render(FindingStyle::Plain))
     }

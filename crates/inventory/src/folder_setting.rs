@@ -1,4 +1,5 @@
-//! Reads a setting of the type `folder`: hashes the files of a local folder, which the service's hosts then get.
+//! Reads a setting of the type `folder`: hashes the files of a local folder, which the service's
+//! hosts then get.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,16 +15,16 @@ use sdtd_model::id::ClusterName;
 
 use super::finding::Finding;
 use super::model::Service;
-use super::process_options::{ExtraFile, FileSource, read_bytes};
+use super::process_model::{ExtraFile, FileSource};
+use super::process_options::read_bytes;
 use super::reader::{InventoryReader, describe_value};
 use super::yaml_tree::MapEntry;
 
 /// The largest number of files in a folder. Each command reads all of them.
 const MOST_FILES: usize = 20_000;
 
-/// Hashes a local folder's files, adds them to the service and lists their paths in the setting; reports errors.
-/// They are named `<setting>/<path>`. The folder must be readable, have files, and not contain the inventory.
-/// The cluster's secrets file is left out.
+/// Adds the files of a local folder to the service as `<setting>/<path>`, and lists their paths in
+/// the setting.
 pub(super) fn read_folder_setting(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -32,6 +33,7 @@ pub(super) fn read_folder_setting(
     let Some(folder) = reader.read_path(&entry.node, "the folder") else {
         return;
     };
+
     let inventory_folder = reader.context.folder.canonicalize();
     if let (Ok(inventory_folder), Ok(folder)) = (inventory_folder, folder.canonicalize())
         && inventory_folder.starts_with(folder)
@@ -44,6 +46,7 @@ pub(super) fn read_folder_setting(
         reader.add_finding(finding.with_help("move the files into a folder of their own"));
         return;
     }
+
     let mut files = BTreeMap::new();
     let secrets_file = reader.secrets_file.as_deref();
     let problem = match collect_files(&folder, "", secrets_file, &mut files) {
@@ -59,23 +62,27 @@ pub(super) fn read_folder_setting(
         }
         Err(error) => format!("can't be read: {error}"),
     };
+
     let cause = format!("the folder {} {problem}", describe_value(&entry.node));
     let finding = Finding::error(ErrorCode::LocalFileFailed, entry.node.span, cause);
     reader.add_finding(finding.with_help("a relative path begins at the inventory's folder"));
 }
 
-/// Rehashes the SHA-256 of each file from a service's folder settings together with the cluster's prefix.
-/// Only the service's user can read them on a host, so clusters with other users must not share them.
+/// Makes the hashes of the files from folder settings depend on the cluster's prefix.
+///
+/// Only the service's user can read these files on a host, so clusters with other users must not
+/// share them.
 pub(super) fn add_prefix_to_hashes(service: &mut Service, prefix: &ClusterName) {
     for (name, file) in &mut service.process.files {
-        if let (true, ExtraFile::Opaque { sha256, .. }) = (name.contains('/'), file) {
+        if name.contains('/')
+            && let ExtraFile::Opaque { sha256, .. } = file
+        {
             *sha256 = sha256_hex(&format!("{prefix} {sha256}"));
         }
     }
 }
 
-/// Hashes the files below a folder into `files` as `<prefix><path>`, except hidden, secret and Python cache files.
-/// Links are followed. Fails for more than 20,000 files.
+/// Hashes the files below a folder into `files`, as `<prefix><path>`. Links are followed.
 fn collect_files(
     folder: &Path,
     prefix: &str,
@@ -93,6 +100,7 @@ fn collect_files(
             collect_files(&path, &format!("{name}/"), secrets_file, files)?;
             continue;
         }
+
         if files.len() == MOST_FILES {
             let cause = format!("it has more than {MOST_FILES} files");
             return Err(io::Error::other(cause));
@@ -105,8 +113,8 @@ fn collect_files(
     Ok(())
 }
 
-/// Whether a path is not sent to hosts: hidden (but `.well-known`), Python's cache or virtualenv, `*.secrets.yaml`,
-/// or the cluster's secrets file under any name.
+/// Whether a path is not sent to hosts: hidden (but `.well-known`), Python's cache or virtualenv,
+/// `*.secrets.yaml`, or the cluster's secrets file under any name.
 fn stays_on_this_machine(path: &Path, secrets_file: Option<&Path>) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     (name.starts_with('.') && name != ".well-known")

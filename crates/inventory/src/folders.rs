@@ -7,7 +7,7 @@ use super::reader::InventoryReader;
 use super::service_options::DataFolderLimit;
 use super::yaml_tree::{YamlNode, YamlValue};
 
-/// Reads `data:`, a folder on the hosts or, if `limit` allows, several. Reports and leaves out invalid ones.
+/// Reads `data:`, a folder on the hosts or, if `limit` allows, several.
 pub(super) fn read_folders(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -36,23 +36,26 @@ pub(super) fn read_folders(
         YamlValue::Seq(items) => items.as_slice(),
         _ => std::slice::from_ref(node),
     };
+
     nodes
         .iter()
         .filter_map(|node| read_folder(reader, node))
         .collect()
 }
 
-/// Reads the path of a data folder. Reports one that is relative, malformed, or lost when the host restarts.
 fn read_folder(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String> {
+    /// Folders whose files don't survive a reboot.
     const LOST: [&str; 7] = [
         "/tmp", "/var/tmp", "/run", "/var/run", "/dev", "/proc", "/sys",
     ];
+
     let text = reader.read_nonempty_text(node, "`data`")?;
     let path = text.trim_end_matches('/');
     let within = |folder: &&str| {
         path.strip_prefix(*folder)
             .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
+
     let (cause, help) = if !text.starts_with('/') {
         (
             "a data folder must be a full path on the hosts",

@@ -8,12 +8,14 @@ use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 /// The longest list of hosts that is written out in a message.
 const MOST_SHOWN: usize = 8;
 
-/// Suggests a valid name for a host from its address or its invalid name; for an IP address, `h` and the number `nth`.
+/// Suggests a valid name for a host from its address or its invalid name; for an IP address, `h`
+/// and the number `nth`.
 pub(super) fn suggest_host_name(text: &str, nth: usize) -> Option<HostName> {
     let is_number = text.chars().all(|c| c.is_ascii_digit() || c == '.');
     if is_number || text.contains(':') {
         return format!("h{nth}").parse().ok();
     }
+
     let first = text.split('.').next().unwrap_or(text).to_lowercase();
     let name: String = first
         .chars()
@@ -51,12 +53,12 @@ pub(super) fn corrected_host_line(entry: &MapEntry, name: &HostName) -> String {
     }
 }
 
-/// Whether a text is an IP address.
 fn is_ip_address(text: &str) -> bool {
     text.parse::<std::net::IpAddr>().is_ok()
 }
 
-/// Suggests `hosts: { … }` for the first 8 hosts of a list; `None` if it is empty or one of them has no valid address.
+/// Suggests `hosts: { … }` for the first 8 hosts of a list; `None` if it is empty or one of them
+/// has no valid address.
 pub(super) fn corrected_host_map(items: &[YamlNode]) -> Option<String> {
     let lines = items
         .iter()
@@ -72,29 +74,35 @@ pub(super) fn corrected_host_map(items: &[YamlNode]) -> Option<String> {
     Some(format!("hosts: {{ {}{more} }}", lines.join(", ")))
 }
 
-/// Suggests `name: address` for a host list item, with the name corrected or derived; `None` if either stays invalid.
+/// Suggests `name: address` for a host list item, with the name corrected or derived; `None` if
+/// either stays invalid.
 fn corrected_list_item(item: &YamlNode, nth: usize) -> Option<String> {
-    let text = |node: &YamlNode| match &node.value {
-        YamlValue::Scalar(scalar) => Some(scalar.written.as_ref().unwrap_or(&scalar.text).clone()),
-        _ => None,
-    };
     let (name, address) = match &item.value {
-        YamlValue::Scalar(_) => (None, text(item)?),
+        YamlValue::Scalar(_) => (None, written_text(item)?),
         YamlValue::Map(entries) => match entries.as_slice() {
             [entry] if entry.key != "name" && entry.key != "address" => {
-                (Some(entry.key.clone()), text(&entry.node)?)
+                (Some(entry.key.clone()), written_text(&entry.node)?)
             }
             _ => {
-                let value = |key: &str| text(&item.entry(key)?.node);
+                let value = |key: &str| written_text(&item.entry(key)?.node);
                 let name = value("name");
                 (name.clone(), value("address").or(name)?)
             }
         },
         _ => return None,
     };
+
     super::address::check_address(&address).ok()?;
     let name = suggest_host_name(name.as_ref().unwrap_or(&address), nth)?;
     Some(format!("{name}: {address}"))
+}
+
+/// Returns a single value as the user wrote it, without what its variables hold.
+fn written_text(node: &YamlNode) -> Option<String> {
+    match &node.value {
+        YamlValue::Scalar(scalar) => Some(scalar.written.as_ref().unwrap_or(&scalar.text).clone()),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

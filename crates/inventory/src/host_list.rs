@@ -9,8 +9,10 @@ use super::address;
 /// The maximum number of hosts in a range; a longer one is most likely a typing error.
 const LONGEST: u32 = 1000;
 
-/// Parses hosts such as `pi[1-5].local db=10.0.0.7` to (name, address) pairs, with ranges expanded and names derived.
-/// Hosts are separated by commas or blanks. One without `NAME=` gets a name that is derived from its address.
+/// Parses hosts such as `pi[1-5].local db=10.0.0.7` to (name, address) pairs.
+///
+/// Hosts are separated by commas or blanks. One without `NAME=` gets a name that is derived from
+/// its address.
 ///
 /// # Errors
 /// One problem for each invalid or repeated address or name, or one for an empty list.
@@ -18,15 +20,20 @@ pub fn parse_host_list(text: &str) -> Result<Vec<(HostName, String)>, Vec<Proble
     let parts = text
         .split([',', ' ', '\t', '\n'])
         .filter(|part| !part.is_empty());
-    let (mut hosts, mut problems) = (Vec::new(), Vec::new());
+
+    let mut hosts = Vec::new();
+    let mut problems = Vec::new();
     for part in parts {
         match expand_range(part) {
-            Ok(some) => some.into_iter().for_each(|(given_name, address)| {
-                add_host(&mut hosts, &mut problems, given_name, &address);
-            }),
+            Ok(expanded) => {
+                for (given_name, address) in expanded {
+                    add_host(&mut hosts, &mut problems, given_name, &address);
+                }
+            }
             Err(problem) => problems.push(problem),
         }
     }
+
     if hosts.is_empty() && problems.is_empty() {
         let help = "write addresses such as `pi1.local pi2.local`, or `pi[1-5].local`";
         problems
@@ -39,7 +46,8 @@ pub fn parse_host_list(text: &str) -> Result<Vec<(HostName, String)>, Vec<Proble
     }
 }
 
-/// Expands `pi[1-5].local`, `ADDRESS` or `NAME=ADDRESS` to pairs of the given name, if any, and the address.
+/// Expands `pi[1-5].local`, `ADDRESS` or `NAME=ADDRESS` to pairs of the given name, if any, and the
+/// address.
 fn expand_range(part: &str) -> Result<Vec<(Option<&str>, String)>, Problem> {
     let (given_name, address) = match part.split_once('=') {
         Some((name, address)) => (Some(name), address),
@@ -48,6 +56,7 @@ fn expand_range(part: &str) -> Result<Vec<(Option<&str>, String)>, Problem> {
     let Some((before, rest)) = address.split_once('[') else {
         return Ok(vec![(given_name, address.to_owned())]);
     };
+
     let wrong = |cause: &str| {
         let help = "write a range as `pi[1-5].local`, the smaller number first";
         Problem::new(ErrorCode::InvalidArgument, format!("`{part}`: {cause}")).with_help(help)
@@ -69,13 +78,13 @@ fn expand_range(part: &str) -> Result<Vec<(Option<&str>, String)>, Problem> {
     if last < first || last - first >= LONGEST {
         return Err(wrong("the range is empty or too long"));
     }
+
     // `[01-12]` keeps its zeros.
     let width = if from.starts_with('0') { from.len() } else { 0 };
     let host_with_number = |n: u32| (None, format!("{before}{n:0width$}{after}"));
     Ok((first..=last).map(host_with_number).collect())
 }
 
-/// Adds a host under its given or a derived name, or a problem if its address or name is invalid or already used.
 fn add_host(
     hosts: &mut Vec<(HostName, String)>,
     problems: &mut Vec<Problem>,
@@ -97,6 +106,7 @@ fn add_host(
         );
         return;
     }
+
     let taken = |name: &HostName| hosts.iter().any(|(other, _)| other == name);
     let name = match given_name {
         Some(name) => name.parse().ok(),
@@ -116,7 +126,8 @@ fn add_host(
     }
 }
 
-/// Derives a name that is valid and not `taken`: the address's first label, else all of it with dashes, else `h<nth>`.
+/// Derives a name that is valid and not `taken`: the address's first label, else all of it with
+/// dashes, else `h<nth>`.
 fn derive_host_name(
     address: &str,
     nth: usize,

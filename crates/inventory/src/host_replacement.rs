@@ -5,11 +5,13 @@ use std::ops::Range;
 use super::edit::EditError;
 use super::yaml_tree::{self, MapEntry, YamlNode, YamlValue};
 
-/// Returns the inventory text without `host` and its overrides, and with `by` in its place in each list of hosts.
-/// `is_host_list_key` takes a service and one of its keys, and says whether the key can list hosts.
+/// Returns the inventory text without `host` and its overrides, and with `by` in its place in each
+/// list of hosts. `is_host_list_key` takes a service and one of its keys, and says whether the key
+/// can list hosts.
 ///
 /// # Errors
-/// When an entry comes from an alias or a merged map, or can't be removed without changing others.
+/// [`EditError::Elsewhere`] if an entry comes from an alias or a merged map; [`EditError::Unsafe`]
+/// if it can't be removed without changing others.
 pub fn replace_host(
     text: &str,
     host: &str,
@@ -18,17 +20,22 @@ pub fn replace_host(
 ) -> Result<String, EditError> {
     let mut text = text.to_owned();
     let swap = HostSwap { host, by };
+
     // One place after another, each found again in the text as it is by then.
     for _ in 0..=text.len() {
         let (root, _) =
             yaml_tree::parse_yaml(&text).map_err(|finding| EditError::NotYaml(finding.cause))?;
-        let Some((path, change)) = next_replacement(&text, &root, swap, is_host_list_key)? else {
+        let Some(TextReplacement { path, range, new }) =
+            next_replacement(&text, &root, swap, is_host_list_key)?
+        else {
             return Ok(text);
         };
-        let (range, new) = change;
-        let (before, after) = (text.get(..range.start), text.get(range.end..));
-        let (before, after) = before.zip(after).ok_or(EditError::Unsafe(path.clone()))?;
+        let (Some(before), Some(after)) = (text.get(..range.start), text.get(range.end..)) else {
+            return Err(EditError::Unsafe(path));
+        };
         let changed = format!("{before}{new}{after}");
+
+        // The result must still be YAML, and a removal must have removed something.
         let (seen, _) =
             yaml_tree::parse_yaml(&changed).map_err(|_| EditError::Unsafe(path.clone()))?;
         if count_values(&seen) >= count_values(&root) && new.is_empty() {
@@ -39,17 +46,23 @@ pub fn replace_host(
     Err(EditError::Unsafe(host.to_owned()))
 }
 
-/// The name of a host to take out of the inventory, and the name of the host that takes its place in lists.
+/// The host to take out of the inventory, and the one that takes its place in lists.
 #[derive(Clone, Copy)]
 struct HostSwap<'a> {
     host: &'a str,
     by: &'a str,
 }
 
-/// A change of the inventory's text: the key that it concerns, the byte range to replace, and the new text.
-type TextReplacement = (String, (Range<usize>, String));
+/// A change of the inventory's text.
+struct TextReplacement {
+    /// The key that it concerns, for errors.
+    path: String,
+    /// The bytes to replace.
+    range: Range<usize>,
+    new: String,
+}
 
-/// Returns the change that removes or replaces the host at the next place that names it; `None` if none does.
+/// Returns the change for the next place that names the host; `None` if none does.
 fn next_replacement(
     text: &str,
     root: &YamlNode,
@@ -62,44 +75,47 @@ fn next_replacement(
     {
         return remove_entry(text, &hosts.node, host, &format!("hosts.{host}")).map(Some);
     }
+
     let services = root.entry("services").map(|entry| &entry.node);
     for service in services.into_iter().flat_map(YamlNode::entries) {
         for entry in service.node.entries() {
             let path = format!("services.{}.{}", service.key, entry.key);
             if entry.key == "hosts" && entry.node.entry(host).is_some() {
-                let alone = entry.node.entries().len() == 1;
-                let taken = match alone {
-                    true => remove_entry(text, &service.node, "hosts", &path),
-                    false => remove_entry(text, &entry.node, host, &format!("{path}.{host}")),
+                // Without its last entry, `hosts:` would have no value, which is an error.
+                let taken = if entry.node.entries().len() == 1 {
+                    remove_entry(text, &service.node, "hosts", &path)
+                } else {
+                    remove_entry(text, &entry.node, host, &format!("{path}.{host}"))
                 };
                 return taken.map(Some);
             }
             if is_host_list_key(&service.key, &entry.key)
                 && let Some(change) = replace_in_list(text, entry, swap, &path)?
             {
-                return Ok(Some((path, change)));
+                return Ok(Some(change));
             }
         }
     }
+
     let apps = root.entry("apps").map(|entry| &entry.node);
     for app in apps.into_iter().flat_map(YamlNode::entries) {
         let path = format!("apps.{}.on", app.key);
         if let Some(entry) = app.node.entry("on")
             && let Some(change) = replace_in_list(text, entry, swap, &path)?
         {
-            return Ok(Some((path, change)));
+            return Ok(Some(change));
         }
     }
     Ok(None)
 }
 
-/// Returns the range and text that replace `host` by `by` in a list, or drop it if `by` is there; `None` if absent.
+/// Replaces `host` by `by` in a list, or drops it if `by` is there already.
 fn replace_in_list(
     text: &str,
     entry: &MapEntry,
     swap: HostSwap<'_>,
     path: &str,
-) -> Result<Option<(Range<usize>, String)>, EditError> {
+) -> Result<Option<TextReplacement>, EditError> {
     let HostSwap { host, by } = swap;
     let named =
         |node: &YamlNode, name: &str| matches!(&node.value, YamlValue::Scalar(s) if s.text == name);
@@ -108,6 +124,7 @@ fn replace_in_list(
         YamlValue::Scalar(_) => vec![&entry.node],
         _ => Vec::new(),
     };
+
     let Some(at) = items.iter().position(|item| named(item, host)) else {
         return Ok(None);
     };
@@ -117,18 +134,24 @@ fn replace_in_list(
         let path = path.to_owned();
         return Err(EditError::Elsewhere { path, line });
     }
+
+    let path = path.to_owned();
+    let range = item.span.start..item.span.end;
     if !items.iter().any(|item| named(item, by)) {
-        return Ok(Some((item.span.start..item.span.end, by.to_owned())));
+        let new = by.to_owned();
+        return Ok(Some(TextReplacement { path, range, new }));
     }
-    let range = match text[entry.node.span.start..].starts_with('[') {
-        true => range_with_comma(text, item.span.start..item.span.end),
-        false => Some(whole_lines(text, item.span.start..item.span.end)),
+
+    let range = if text[entry.node.span.start..].starts_with('[') {
+        range_with_comma(text, range).ok_or_else(|| EditError::Unsafe(path.clone()))?
+    } else {
+        whole_lines(text, range)
     };
-    let unsafe_here = || EditError::Unsafe(path.to_owned());
-    Ok(Some((range.ok_or_else(unsafe_here)?, String::new())))
+    let new = String::new();
+    Ok(Some(TextReplacement { path, range, new }))
 }
 
-/// Returns the change that removes a map entry with its comma or lines; fails if it is missing or comes from an alias.
+/// Removes an entry of a map, with its comma or its lines.
 fn remove_entry(
     text: &str,
     map: &YamlNode,
@@ -138,19 +161,27 @@ fn remove_entry(
     let unsafe_here = || EditError::Unsafe(path.to_owned());
     let entry = map.entry(key).ok_or_else(unsafe_here)?;
     if entry.node.borrowed || map.borrowed {
-        let (path, line) = (path.to_owned(), entry.key_span.line);
-        return Err(EditError::Elsewhere { path, line });
+        return Err(EditError::Elsewhere {
+            path: path.to_owned(),
+            line: entry.key_span.line,
+        });
     }
+
     let end = entry.node.span.end.max(entry.key_span.end);
     let whole_entry = entry.key_span.start..end;
     let range = match text[map.span.start..].starts_with('{') {
         true => range_with_comma(text, whole_entry).ok_or_else(unsafe_here)?,
         false => whole_lines(text, whole_entry),
     };
-    Ok((path.to_owned(), (range, String::new())))
+    Ok(TextReplacement {
+        path: path.to_owned(),
+        range,
+        new: String::new(),
+    })
 }
 
-/// Extends an item's range by the comma after it, or else before it, if any; `None` if the range is not in the text.
+/// Extends an item's range by the comma after it, or else before it, if any; `None` if the range is
+/// not in the text.
 fn range_with_comma(text: &str, range: Range<usize>) -> Option<Range<usize>> {
     let after = text.get(range.end..)?;
     let blanks = |text: &str| text.len() - text.trim_start().len();
@@ -162,6 +193,7 @@ fn range_with_comma(text: &str, range: Range<usize>) -> Option<Range<usize>> {
         let more = blanks(&rest[..line]);
         return Some(range.start..range.end + gap + 1 + more);
     }
+
     let before = text.get(..range.start)?.trim_end();
     match before.strip_suffix(',') {
         Some(before) => Some(before.len()..range.end),

@@ -11,15 +11,14 @@ use super::address;
 use super::duplicates::{NamedHost, SeenValues};
 use super::finding::Finding;
 use super::host_hints::{corrected_host_line, corrected_host_map, suggest_host_name};
-use super::inventory_keys;
+use super::inventory_keys::{self, HostKey};
 use super::model::{Host, HostConnection, HostMap};
 use super::nearest::{did_you_mean, find_nearest, quote_for_message};
-use super::outside_addresses::parse_outside_address;
 use super::reader::{InventoryReader, describe_value};
 use super::ssh::{self, SshSettings};
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// The values given for one host before they are checked together: addresses, connection, rack, memory, root and SSH.
+/// The values given for one host, before they are checked together.
 #[derive(Default)]
 struct HostDraft<'n> {
     address: Option<(&'n str, SourceSpan)>,
@@ -33,7 +32,7 @@ struct HostDraft<'n> {
     ssh: Option<(SshSettings, SourceSpan)>,
 }
 
-/// The state while `hosts:` is read: the common SSH settings, the values seen so far, and the number of local hosts.
+/// What the reading of one host needs to know of the others.
 struct HostListState {
     common_ssh: Option<SshSettings>,
     seen: SeenValues,
@@ -47,6 +46,7 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
     let common_ssh = root
         .entry("ssh")
         .map(|entry| ssh::read_ssh_settings(reader, &entry.node, "`ssh`", inventory_keys::SSH));
+
     let mut hosts = HostMap::new();
     let Some(all) = root.entry("hosts") else {
         let help = "add `hosts:` with a line such as `pi1: pi1.local` for each host";
@@ -60,6 +60,7 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
         );
         return hosts;
     };
+
     let entries = match &all.node.value {
         YamlValue::Null => &[],
         YamlValue::Seq(items) => {
@@ -79,6 +80,7 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
                 .with_help(help),
         );
     }
+
     let mut state = HostListState {
         common_ssh,
         seen: SeenValues::default(),
@@ -92,6 +94,7 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
         if !is_named && hosts.contains_key(&name) {
             continue;
         }
+
         let draft = if is_named {
             read_host_draft(reader, entry)
         } else {
@@ -107,6 +110,7 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
         let host = finish_host(reader, &mut state, named, draft);
         hosts.insert(name, host);
     }
+
     if let Some(entry) = root
         .entry("ssh")
         .filter(|_| state.locals > 0 && state.locals as usize == entries.len())
@@ -122,7 +126,7 @@ pub(super) fn read_hosts(reader: &mut InventoryReader<'_>, root: &YamlNode) -> H
     hosts
 }
 
-/// Reads a host's name; reports an invalid one and returns a suggested valid name instead, or `None` if there is none.
+/// For an invalid name it returns the suggested one, so that the host's values are still checked.
 fn read_host_name(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -133,6 +137,7 @@ fn read_host_name(
     if let Ok(name) = entry.key.parse() {
         return Some(name);
     }
+
     let name = suggest_host_name(&entry.key, nth);
     let help = match &name {
         Some(name) => format!(
@@ -148,7 +153,7 @@ fn read_host_name(
     name
 }
 
-/// Reads a host whose key is not a valid name; without an address, it uses the key if that is a valid address.
+/// Reads a host whose key is not a valid name. The key may well be its address.
 fn read_misnamed_host<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry) -> HostDraft<'n> {
     let mut draft = match &entry.node.value {
         YamlValue::Null => HostDraft::default(),
@@ -161,7 +166,7 @@ fn read_misnamed_host<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry)
     draft
 }
 
-/// Reads the values given for one host: its address alone, or a map. Reports and leaves out invalid ones.
+/// Reads the values given for one host: its address alone, or a map.
 fn read_host_draft<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry) -> HostDraft<'n> {
     let mut draft = HostDraft::default();
     let what = format!("host `{}`", entry.key);
@@ -170,6 +175,7 @@ fn read_host_draft<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry) ->
         draft.addressed = true;
         return draft;
     }
+
     if entry.node.value == YamlValue::Null {
         let finding = Finding::error(
             ErrorCode::MissingKey,
@@ -184,28 +190,33 @@ fn read_host_draft<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry) ->
         draft.addressed = true;
         return draft;
     }
-    // A value that is not a map, or a misspelt `address`, is reported already: don't report a missing address too.
+
+    // A value that is not a map, or a misspelt `address`, is reported already: don't report a
+    // missing address too.
     let misspelt =
         |entry: &MapEntry| find_nearest(&entry.key, [inventory_keys::HOST[0].name]).is_some();
     draft.addressed =
         !matches!(entry.node.value, YamlValue::Map(_)) || entry.node.entries().iter().any(misspelt);
-    for field in reader.known_entries(&entry.node, &what, inventory_keys::HOST) {
+
+    for (key, field) in reader.known_fields(&entry.node, &what, inventory_keys::HOST) {
         let node = &field.node;
-        match field.key.as_str() {
-            "address" => {
+        match key {
+            HostKey::Address => {
                 draft.address = read_address(reader, node);
                 draft.addressed = true;
             }
-            "outside" => draft.outside = read_outside_address(reader, node),
-            "connection" => draft.local = read_is_local(reader, node),
-            "rack" => draft.rack = reader.read_nonempty_text(node, "`rack`").map(str::to_owned),
-            "memory" => draft.memory_mb = reader.read_size_mb(node, "memory"),
-            "root" => {
+            HostKey::Outside => draft.outside = read_outside_address(reader, node),
+            HostKey::Connection => draft.local = read_is_local(reader, node),
+            HostKey::Rack => {
+                draft.rack = reader.read_nonempty_text(node, "`rack`").map(str::to_owned)
+            }
+            HostKey::Memory => draft.memory_mb = reader.read_size_mb(node, "memory"),
+            HostKey::Root => {
                 draft.root = reader
                     .read_path(node, "`root`")
                     .map(|path| (path, node.span))
             }
-            _ => {
+            HostKey::Ssh => {
                 let ssh = ssh::read_ssh_settings(
                     reader,
                     node,
@@ -219,7 +230,6 @@ fn read_host_draft<'n>(reader: &mut InventoryReader<'_>, entry: &'n MapEntry) ->
     draft
 }
 
-/// Reads `connection:`, and returns whether it is `local`. Reports any value but `ssh` and `local`.
 fn read_is_local(reader: &mut InventoryReader<'_>, node: &YamlNode) -> bool {
     let Some(text) = reader.read_text(node, "`connection`") else {
         return false;
@@ -239,7 +249,6 @@ fn read_is_local(reader: &mut InventoryReader<'_>, node: &YamlNode) -> bool {
     text == "local"
 }
 
-/// Reads the address of a host, and returns it with its position; reports an invalid one and returns `None`.
 fn read_address<'n>(
     reader: &mut InventoryReader<'_>,
     node: &'n YamlNode,
@@ -258,13 +267,12 @@ fn read_address<'n>(
     }
 }
 
-/// Reads `outside:`, the address for clients outside the cluster's network, and reports an invalid one.
 fn read_outside_address(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
 ) -> Option<OutsideAddress> {
     let text = reader.read_text(node, "`outside`")?;
-    match parse_outside_address(text) {
+    match address::parse_outside_address(text) {
         Ok(outside) => Some(outside),
         Err(bad) => {
             let cause = format!("{} is not an address: {}", describe_value(node), bad.cause);
@@ -277,8 +285,7 @@ fn read_outside_address(
     }
 }
 
-/// Creates a host from its own values and the common SSH settings. Reports missing, duplicate and conflicting values.
-/// A local host without an address gets a loopback address.
+/// Checks the values of a host together, and against those of the hosts before it.
 fn finish_host(
     reader: &mut InventoryReader<'_>,
     state: &mut HostListState,
@@ -303,11 +310,13 @@ fn finish_host(
         }
         given.map(|(text, _)| text.to_owned()).unwrap_or_default()
     };
+
     if given.is_some() || draft.local {
         let span = given.map_or(span, |(_, span)| span);
         let at_address = NamedHost { name, span };
         state.seen.note_address(reader, at_address, &address);
     }
+
     let connection = if draft.local {
         local_connection(reader, &mut state.seen, name, &draft)
     } else {
@@ -324,7 +333,7 @@ fn finish_host(
     }
 }
 
-/// Returns a local host's address, if one is given. Reports any but a loopback address, but returns it too.
+/// Returns a local host's address, if one is given, even one that it reports.
 fn read_local_address(
     reader: &mut InventoryReader<'_>,
     given: Option<(&str, SourceSpan)>,
@@ -346,7 +355,6 @@ fn read_local_address(
     Some(text.to_owned())
 }
 
-/// Returns the connection of a local host. Reports `ssh:`, which it can't have, and an unsuitable root folder.
 fn local_connection(
     reader: &mut InventoryReader<'_>,
     seen: &mut SeenValues,
@@ -362,6 +370,7 @@ fn local_connection(
         .with_help("remove `ssh`, or remove `connection: local`");
         reader.add_finding(finding);
     }
+
     let root = draft.root.as_ref();
     if let Some((path, span)) = root {
         if path.parent().is_none() {
@@ -373,7 +382,9 @@ fn local_connection(
             .with_help("name another directory, or leave out `root`");
             reader.add_finding(finding);
         }
-        // Java finds no files by other letters where the locale is C, and the services' logging reads `%`.
+
+        // Where the locale is C, Java finds no file whose path is not ASCII; and the services'
+        // logging reads `%`.
         let is_strange = |c: &char| !c.is_ascii() || *c == '%';
         if let Some(strange) = path.to_string_lossy().chars().find(is_strange) {
             let cause = format!("the services can't use a directory with `{strange}` in its path");
@@ -388,7 +399,7 @@ fn local_connection(
     }
 }
 
-/// Returns the SSH connection of a host: its own settings, then the common ones. Reports `root:`, which it can't have.
+/// The host's own settings override the common ones.
 fn ssh_connection(
     reader: &mut InventoryReader<'_>,
     draft: &HostDraft<'_>,
@@ -403,6 +414,7 @@ fn ssh_connection(
         .with_help("remove it, or add `connection: local`");
         reader.add_finding(finding);
     }
+
     let common = common.cloned().unwrap_or_default();
     let own_ssh = draft
         .ssh

@@ -1,6 +1,9 @@
 //! The keys of an inventory: one table for the reader, the JSON Schema and the reference.
+//!
+//! A table whose keys a reader goes through is declared with `key_table!`, which also gives it an
+//! enum. The reader matches on that, so the compiler finds a key that nothing reads.
 
-/// The type of value that an inventory key accepts, such as a name, path, bounded number, size, choice, list or map.
+/// The type of value that a key accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum InventoryKeyType {
     /// A name as of a host or service.
@@ -67,13 +70,38 @@ pub(super) struct InventoryKey {
     pub(super) help: &'static str,
 }
 
-/// Creates the definition of an inventory key.
 const fn inventory_key(
     name: &'static str,
     takes: InventoryKeyType,
     help: &'static str,
 ) -> InventoryKey {
     InventoryKey { name, takes, help }
+}
+
+/// A key of a table, as a variant of the table's enum.
+pub(super) trait TableKey: Copy {
+    fn from_name(name: &str) -> Option<Self>;
+}
+
+/// Declares a table of keys, and an enum with a variant for each.
+macro_rules! key_table {
+    ($(#[$doc:meta])* const $table:ident, enum $keys:ident; $($variant:ident => $key:expr,)+) => {
+        $(#[$doc])*
+        pub(super) const $table: &[InventoryKey] = &[$($key),+];
+
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub(super) enum $keys {
+            $($variant),+
+        }
+
+        impl TableKey for $keys {
+            fn from_name(name: &str) -> Option<Self> {
+                let at = $table.iter().position(|key| key.name == name)?;
+                Some([$(Self::$variant),+][at])
+            }
+        }
+    };
 }
 
 /// The inventory key under which upstream keys are set.
@@ -206,77 +234,79 @@ pub(super) const TOP: &[InventoryKey] = &[
     ),
 ];
 
-/// The keys under the top-level `ssh:`.
-pub(super) const SSH: &[InventoryKey] = &[
-    inventory_key("user", InventoryKeyType::Text, "The login name."),
-    inventory_key(
+key_table! {
+    /// The keys under the top-level `ssh:`.
+    const SSH, enum SshKey;
+    User => inventory_key("user", InventoryKeyType::Text, "The login name."),
+    Port => inventory_key(
         "port",
         InventoryKeyType::Port,
         "The port of the SSH server.",
     ),
-    inventory_key(
+    Key => inventory_key(
         "key",
         InventoryKeyType::Path,
         "The file of the private key; `~` and paths relative to the inventory are allowed.",
     ),
-    inventory_key(
+    Config => inventory_key(
         "config",
         InventoryKeyType::Path,
         "An SSH configuration file to read instead of the user's own.",
     ),
-    inventory_key(
+    Persist => inventory_key(
         "persist",
         InventoryKeyType::Time,
         "How long unused connections stay open for the next run, such as `10m`; `sdtd disconnect` closes them. If not given, they close at the end of the run.",
     ),
-    inventory_key(
+    Kex => inventory_key(
         "kex",
         InventoryKeyType::Text,
         "The key exchange methods, as for `KexAlgorithms` of ssh; they take most of the time of a new connection. `^mlkem768x25519-sha256` prefers a fast one that is safe against quantum computers, if both sides support it (OpenSSH 9.9).",
     ),
-];
+}
 
 /// The keys under `ssh:` of a host.
 pub(super) const HOST_SSH: &[InventoryKey] = &[SSH[0], SSH[1], SSH[2]];
 
-/// The keys of a host.
-pub(super) const HOST: &[InventoryKey] = &[
-    inventory_key(
+key_table! {
+    /// The keys of a host.
+    const HOST, enum HostKey;
+    Address => inventory_key(
         "address",
         InventoryKeyType::Address,
         "The name or IPv4 address by which other hosts and clients reach it. Required, except for local hosts, which get 127.0.0.2, 127.0.0.3 and so on.",
     ),
-    inventory_key(
+    Outside => inventory_key(
         "outside",
         InventoryKeyType::AddressWithPort,
         "The address for clients outside the cluster's network (port forwarding, containers, a second network), or `address:port` if the port differs from the service's own. Services with such clients open a separate port for them.",
     ),
-    inventory_key(
+    Connection => inventory_key(
         "connection",
         InventoryKeyType::OneOf(CONNECTIONS),
         "`ssh`, or `local` for a directory on this machine with its own loopback address; `ssh` if not given.",
     ),
-    inventory_key(
+    Rack => inventory_key(
         "rack",
         InventoryKeyType::Text,
         "Its rack: replicas are spread over racks. Give it for all hosts or for none.",
     ),
-    inventory_key(
+    Memory => inventory_key(
         "memory",
         InventoryKeyType::Size,
         "The memory that may be used, such as `1G` or `900M`; what the host reports if not given.",
     ),
-    inventory_key(
+    Root => inventory_key(
         "root",
         InventoryKeyType::Path,
         "The directory of a local host.",
     ),
-    inventory_key(
+    Ssh => inventory_key(
         "ssh",
         InventoryKeyType::Mapping(HOST_SSH),
         "Settings for this host that differ from `ssh:` at the top.",
     ),
-];
+}
 
 /// Options of the Java virtual machine.
 pub(super) const JVM: InventoryKey = inventory_key(
@@ -297,6 +327,14 @@ pub(super) const FILES: InventoryKey = inventory_key(
     "Files to copy to its hosts, by name: a path on your machine, or a text. Under `jvm`, `env` and `config`, `{NAME}` means the path on the host; a change restarts the service.",
 );
 
+key_table! {
+    /// The keys that change how the processes of a service are started.
+    const PROCESS, enum ProcessKey;
+    Jvm => JVM,
+    Env => ENV,
+    Files => FILES,
+}
+
 /// The keys of a role under `roles:` of a service.
 pub(super) const ROLE: &[InventoryKey] = &[JVM, ENV];
 
@@ -307,187 +345,197 @@ pub(super) const FILE: &[InventoryKey] = &[inventory_key(
     "The file's text.",
 )];
 
-/// The keys of a host under `hosts:` of a service.
-pub(super) const OVERRIDE: &[InventoryKey] = &[
-    inventory_key("heap", InventoryKeyType::Size, "The heap on this host."),
-    inventory_key(
+key_table! {
+    /// The keys of a host under `hosts:` of a service.
+    const OVERRIDE, enum OverrideKey;
+    Heap => inventory_key("heap", InventoryKeyType::Size, "The heap on this host."),
+    Cache => inventory_key(
         "cache",
         InventoryKeyType::Size,
         "The cache on this host, for a service that has one instead of a heap.",
     ),
-    inventory_key(
+    Config => inventory_key(
         "config",
         InventoryKeyType::Config,
         "Upstream settings that override those of the service.",
     ),
-    inventory_key(
+    Data => inventory_key(
         "data",
         InventoryKeyType::Folders,
         "The data folders on this host.",
     ),
-    JVM,
-    ENV,
-    FILES,
-];
+    Jvm => JVM,
+    Env => ENV,
+    Files => FILES,
+}
 
-/// The keys of a topic.
-pub(super) const TOPIC: &[InventoryKey] = &[
-    inventory_key(
+/// The fewest and the most partitions of a topic.
+pub(super) const PARTITIONS: (i64, i64) = (1, 100_000);
+/// The fewest and the most replicas of a partition.
+pub(super) const REPLICAS: (i64, i64) = (1, i16::MAX as i64);
+
+key_table! {
+    /// The keys of a topic.
+    const TOPIC, enum TopicKey;
+    Partitions => inventory_key(
         "partitions",
-        InventoryKeyType::Number(1, 100_000),
+        InventoryKeyType::Number(PARTITIONS.0, PARTITIONS.1),
         "The number of partitions; 1 if not given. It can only grow.",
     ),
-    inventory_key(
+    Replication => inventory_key(
         "replication",
-        InventoryKeyType::Number(1, i16::MAX as i64),
+        InventoryKeyType::Number(REPLICAS.0, REPLICAS.1),
         "The number of replicas of each partition; 3 if not given, or one per server if there are fewer.",
     ),
-    inventory_key(
+    Config => inventory_key(
         "config",
         InventoryKeyType::Config,
         "The topic's settings, by their upstream keys.",
     ),
-];
+}
 
-/// The keys of a job.
-pub(super) const JOB: &[InventoryKey] = &[
-    inventory_key(
+key_table! {
+    /// The keys of a job.
+    const JOB, enum JobKey;
+    File => inventory_key(
         "file",
         InventoryKeyType::Path,
         "The program: a `.sql`, `.jar` or `.py` file, relative to the inventory. Required.",
     ),
-    inventory_key(
+    Engine => inventory_key(
         "engine",
         InventoryKeyType::Name,
         "The service that runs it. Required if the inventory has several that run jobs.",
     ),
-    inventory_key(
+    Class => inventory_key(
         "class",
         InventoryKeyType::Text,
         "The main class of a jar; that of its manifest if not given.",
     ),
-    inventory_key(
+    Args => inventory_key(
         "args",
         InventoryKeyType::Texts,
         "The arguments of the program; SQL has none.",
     ),
-    inventory_key(
+    Parallelism => inventory_key(
         "parallelism",
         InventoryKeyType::Number(1, 1000),
         "The number of its tasks that run at once; 1 if not given.",
     ),
-    inventory_key(
+    Config => inventory_key(
         "config",
         InventoryKeyType::Config,
         "Settings of the engine for this job, by their upstream keys.",
     ),
-    inventory_key(
+    ReadyWithin => inventory_key(
         "ready_within",
         InventoryKeyType::Time,
         "How long it may take from its submission to its first checkpoint; `5m` if not given.",
     ),
-];
+}
 
 /// The values of an app's `runs:`.
 pub(super) const RUNS: &[&str] = &["all", "one", "once"];
 
-/// The keys of an app.
-pub(super) const APP: &[InventoryKey] = &[
-    inventory_key(
+key_table! {
+    /// The keys of an app.
+    const APP, enum AppKey;
+    From => inventory_key(
         "from",
         InventoryKeyType::Path,
         "The folder with its files, which is its read-only working directory. Required.",
     ),
-    inventory_key(
+    Run => inventory_key(
         "run",
         InventoryKeyType::Text,
         "Its shell command, which can use `$BIND`, `$PORT` and `$APP_DATA`. Required, unless it is `static`.",
     ),
-    inventory_key(
+    Static => inventory_key(
         "static",
         InventoryKeyType::Boolean,
         "Whether a web server serves its files as they are, instead of `run`.",
     ),
-    inventory_key(
+    Python => inventory_key(
         "python",
         InventoryKeyType::Text,
         "The lock file of its Python requirements, inside `from`; `sdtd lock-requirements` writes one.",
     ),
-    inventory_key(
+    On => inventory_key(
         "on",
         InventoryKeyType::Placement,
         "The number of its instances, a list of hosts, or `all`; 1 if not given.",
     ),
-    inventory_key(
+    Runs => inventory_key(
         "runs",
         InventoryKeyType::OneOf(RUNS),
         "Whether `all` instances run the command, `one` at a time, or the only one `once` for each version; `all` if not given.",
     ),
-    inventory_key(
+    Schedule => inventory_key(
         "schedule",
         InventoryKeyType::Text,
         "When the command runs on one of the instances, as in a crontab and in UTC: `\"30 2 * * *\"`.",
     ),
-    inventory_key(
+    Port => inventory_key(
         "port",
         InventoryKeyType::Port,
         "The port on which it listens.",
     ),
-    inventory_key(
+    Health => inventory_key(
         "health",
         InventoryKeyType::Text,
         "The path that answers with status 200 while it is healthy, such as `/up`.",
     ),
-    inventory_key(
+    Route => inventory_key(
         "route",
         InventoryKeyType::Mapping(ROUTE),
         "The port and path at which the load balancer accepts its requests.",
     ),
-    inventory_key(
+    Env => inventory_key(
         "env",
         InventoryKeyType::Variables,
         "Its environment variables. They can use references to services, as `${SERVICE.NAME}`.",
     ),
-    inventory_key(
+    Secrets => inventory_key(
         "secrets",
         InventoryKeyType::SecretVariables,
         "Its secret environment variables: `\"${NAME}\"`, `{ file: PATH }`, or no value to generate one. An empty text is left out.",
     ),
-    inventory_key(
+    Needs => inventory_key(
         "needs",
         InventoryKeyType::Texts,
         "The services and apps that must be ready before it starts, besides those that it refers to.",
     ),
-    inventory_key(
+    Memory => inventory_key(
         "memory",
         InventoryKeyType::Size,
         "The memory that an instance needs, which sdtd plans with but does not enforce; 128M if not given, 32M if it is `static`.",
     ),
-    inventory_key(
+    ReadyWithin => inventory_key(
         "ready_within",
         InventoryKeyType::Time,
         "How long an instance may take to become healthy, or a one-time job to end; `2m` if not given.",
     ),
-    inventory_key(
+    StopWithin => inventory_key(
         "stop_within",
         InventoryKeyType::Time,
         "How long an instance may take to stop before it is killed; `30s` if not given.",
     ),
-];
+}
 
-/// The keys of an app's `route:`.
-pub(super) const ROUTE: &[InventoryKey] = &[
-    inventory_key(
+key_table! {
+    /// The keys of an app's `route:`.
+    const ROUTE, enum RouteKey;
+    Port => inventory_key(
         "port",
         InventoryKeyType::Port,
         "The port on the load balancer; 80 if not given.",
     ),
-    inventory_key(
+    Path => inventory_key(
         "path",
         InventoryKeyType::Text,
         "The beginning of the requests' paths, which the app gets too; `/` if not given.",
     ),
-];
+}
 
 /// The keys of an app's secret that is read from a file.
 pub(super) const SECRET_FILE: &[InventoryKey] = &[inventory_key(

@@ -14,7 +14,7 @@ use sdtd_model::{DesiredJob, JobDefinition};
 
 use super::config::{UpstreamKeys, read_config};
 use super::finding::Finding;
-use super::inventory_keys;
+use super::inventory_keys::{self, JobKey};
 use super::model::Service;
 use super::nearest::{quote_for_message, quote_list};
 use super::reader::InventoryReader;
@@ -31,7 +31,7 @@ struct EngineService<'a> {
     spec: &'a JobEngineSpec,
 }
 
-/// Reads `jobs:` and hashes their files. Reports errors; a job without a valid name, engine or file is left out.
+/// Reads `jobs:`, and hashes their files. A job without a valid name, engine or file is left out.
 pub(super) fn read_jobs(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -44,6 +44,7 @@ pub(super) fn read_jobs(
     else {
         return jobs;
     };
+
     let mut engines = Vec::new();
     for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
         if let (Some(service), Some(spec)) = (services.get(name), &folder.descriptor.jobs) {
@@ -54,6 +55,7 @@ pub(super) fn read_jobs(
             });
         }
     }
+
     for entry in reader.map_entries(&all.node, "`jobs`") {
         match entry.key.parse::<JobName>() {
             Ok(name) => jobs.extend(read_job(reader, entry, &engines).map(|job| (name, job))),
@@ -66,14 +68,13 @@ pub(super) fn read_jobs(
     jobs
 }
 
-/// Reads a job, and reports its errors; `None` if it has no valid engine or file.
 fn read_job(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
     engines: &[EngineService<'_>],
 ) -> Option<DesiredJob> {
     let what = format!("job `{}`", entry.key);
-    let options = reader.known_entries(&entry.node, &what, inventory_keys::JOB);
+    let options = reader.known_fields(&entry.node, &what, inventory_keys::JOB);
     let Some(file_entry) = entry.node.entry("file") else {
         let finding = Finding::error(
             ErrorCode::MissingKey,
@@ -83,6 +84,7 @@ fn read_job(
         reader.add_finding(finding.with_help("name its program, such as `file: jobs/count.sql`"));
         return None;
     };
+
     let engine = choose_engine(reader, entry, engines)?;
     let file = reader.read_path(&file_entry.node, "`file`")?;
     let definition = read_program(reader, &file_entry.node, &file, engine)?;
@@ -92,13 +94,13 @@ fn read_job(
         ready_within: READY_WITHIN,
         definition,
     };
-    for option in options {
-        read_job_option(reader, option, engine, &mut job);
+    for (key, option) in options {
+        read_job_option(reader, key, option, engine, &mut job);
     }
     Some(job)
 }
 
-/// Returns the service that a job names as `engine`, or else the only engine; otherwise reports an error: `None`.
+/// Returns the service that a job names as `engine`, or else the only one that runs jobs.
 fn choose_engine<'a>(
     reader: &mut InventoryReader<'_>,
     job: &MapEntry,
@@ -129,6 +131,7 @@ fn choose_engine<'a>(
             )
         }
     };
+
     let help = if engines.is_empty() {
         let known = reader
             .context
@@ -149,7 +152,7 @@ fn choose_engine<'a>(
     None
 }
 
-/// Reads and hashes a job's file into a default definition; reports an unreadable, empty or unsupported file.
+/// Hashes a job's file, if the engine can run it. The rest of the definition has defaults.
 fn read_program(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -197,26 +200,37 @@ fn read_program(
     None
 }
 
-/// Reads `class`, `args`, `parallelism`, `ready_within` or `config` into a job; reports an invalid or useless key.
-/// Returns `None` then, except for errors inside `config`. Other keys are ignored.
+/// Returns `None` if it gave up on the value, which it has reported.
 fn read_job_option(
     reader: &mut InventoryReader<'_>,
+    key: JobKey,
     option: &MapEntry,
     engine: &EngineService<'_>,
     job: &mut DesiredJob,
 ) -> Option<()> {
-    let (key, node, definition) = (option.key.as_str(), &option.node, &mut job.definition);
-    if key == "class" && definition.kind != "jar" || key == "args" && definition.kind == "sql" {
-        let cause = format!("`{key}` has no effect on a `.{}` file", definition.kind);
+    let name = option.key.as_str();
+    let node = &option.node;
+    let definition = &mut job.definition;
+
+    let has_effect = match key {
+        JobKey::Class => definition.kind == "jar",
+        JobKey::Args => definition.kind != "sql",
+        _ => true,
+    };
+    if !has_effect {
+        let cause = format!("`{name}` has no effect on a `.{}` file", definition.kind);
         reader.add_finding(
             Finding::error(ErrorCode::KeyWithoutEffect, option.key_span, cause)
                 .with_help("remove it"),
         );
         return None;
     }
+
     match key {
-        "class" => definition.class = Some(reader.read_nonempty_text(node, "`class`")?.to_owned()),
-        "args" => {
+        JobKey::Class => {
+            definition.class = Some(reader.read_nonempty_text(node, "`class`")?.to_owned())
+        }
+        JobKey::Args => {
             let YamlValue::Seq(items) = &node.value else {
                 reader.report_wrong_type(node, "`args`", "a list", "write `args: [first, second]`");
                 return None;
@@ -227,11 +241,11 @@ fn read_job_option(
                     .push(reader.read_text(item, "an argument")?.to_owned());
             }
         }
-        "parallelism" => {
-            definition.parallelism = reader.read_number(node, key, 1, 1000)?.try_into().ok()?
+        JobKey::Parallelism => {
+            definition.parallelism = reader.read_number(node, name, 1, 1000)?.try_into().ok()?
         }
-        "ready_within" => job.ready_within = reader.read_seconds(node, key, 30, 6 * 3600)?,
-        "config" => {
+        JobKey::ReadyWithin => job.ready_within = reader.read_seconds(node, name, 30, 6 * 3600)?,
+        JobKey::Config => {
             let config = engine.folder.descriptor.config.as_ref();
             let keys = UpstreamKeys {
                 owner: engine.service.name.as_str(),
@@ -241,7 +255,8 @@ fn read_job_option(
             };
             definition.config = read_config(reader, node, &keys);
         }
-        _ => {}
+        // `read_job` has read them, since the others depend on them.
+        JobKey::File | JobKey::Engine => {}
     }
     Some(())
 }

@@ -17,15 +17,16 @@ use super::model::{Cluster, Service};
 use super::nearest::quote_for_message;
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// One `config:` map of a service, host or topic to check against rules: its node, and its own and inherited values.
+/// One `config:` map of a service, a host or a topic.
 struct ConfigScope<'a> {
     keys_of: KeyScope,
     node: &'a YamlNode,
+    /// Its own values, and those that it inherits.
     config: BTreeMap<String, String>,
 }
 
-/// Adds findings for `config:` keys of services and topics that break a descriptor's `refuses` or `warns` rules.
-/// Skips services whose number of instances is unknown.
+/// Adds findings for `config:` keys of services and topics that break a descriptor's `refuses` or
+/// `warns` rules. Skips services whose number of instances is unknown.
 pub(super) fn check_key_rules(
     cluster: &Cluster,
     root: &YamlNode,
@@ -40,26 +41,29 @@ pub(super) fn check_key_rules(
             Some((service.name.as_str(), service_values(service, folder)))
         })
         .collect();
+
     for service in cluster.services.values() {
-        if let Some(folder) = catalog.service_folder(&service.name)
-            // Where a count is missing, another finding says why.
-            && has_all_counts(service, folder)
-        {
-            let mut scopes = config_scopes(service, root);
-            if folder.descriptor.topics.is_some() {
-                scopes.extend(topic_scopes(cluster, root));
-            }
-            for scope in scopes {
-                let mut values = facts[service.name.as_str()].clone();
-                values["config"] = config_to_json(&scope.config);
-                values["services"] = json!(facts);
-                findings.extend(check_config_scope(service, folder, &scope, &values));
-            }
+        let Some(folder) = catalog.service_folder(&service.name) else {
+            continue;
+        };
+        // Where a count is missing, another finding says why.
+        if !has_all_counts(service, folder) {
+            continue;
+        }
+
+        let mut scopes = config_scopes(service, root);
+        if folder.descriptor.topics.is_some() {
+            scopes.extend(topic_scopes(cluster, root));
+        }
+        for scope in scopes {
+            let mut values = facts[service.name.as_str()].clone();
+            values["config"] = config_to_json(&scope.config);
+            values["services"] = json!(facts);
+            findings.extend(check_config_scope(service, folder, &scope, &values));
         }
     }
 }
 
-/// Returns an error or warning for each key of a `config:` map that breaks a `refuses` or `warns` rule of the service.
 fn check_config_scope(
     service: &Service,
     folder: &ServiceFolder,
@@ -68,6 +72,7 @@ fn check_config_scope(
 ) -> Vec<Finding> {
     /// A constructor of findings: `Finding::error` or `Finding::warning`.
     type NewFinding = fn(ErrorCode, SourceSpan, String) -> Finding;
+
     let mut findings = Vec::new();
     let descriptor = &folder.descriptor;
     for (rules, new_finding) in [
@@ -99,15 +104,15 @@ fn check_config_scope(
 /// Returns the `config:` maps of a service: its own, and those of hosts, which inherit its values.
 fn config_scopes<'a>(service: &Service, root: &'a YamlNode) -> Vec<ConfigScope<'a>> {
     let name = service.name.as_str();
-    let own_config = root.find_path(&["services", name, "config"]);
-    let mut scopes: Vec<_> = own_config
-        .map(|node| ConfigScope {
+    let mut scopes = Vec::new();
+    if let Some(node) = root.find_path(&["services", name, "config"]) {
+        scopes.push(ConfigScope {
             keys_of: KeyScope::Service,
             node,
             config: service.config.clone(),
-        })
-        .into_iter()
-        .collect();
+        });
+    }
+
     for (host, differs) in &service.hosts {
         let path = ["services", name, "hosts", host.as_str(), "config"];
         if let Some(node) = root.find_path(&path) {
@@ -123,7 +128,6 @@ fn config_scopes<'a>(service: &Service, root: &'a YamlNode) -> Vec<ConfigScope<'
     scopes
 }
 
-/// Returns the `config:` map of each topic that has one, with its YAML node and its values.
 fn topic_scopes<'a>(cluster: &Cluster, root: &'a YamlNode) -> Vec<ConfigScope<'a>> {
     let topics = cluster.topics.iter();
     let scopes = topics.filter_map(|(name, topic)| {
@@ -136,7 +140,8 @@ fn topic_scopes<'a>(cluster: &Cluster, root: &'a YamlNode) -> Vec<ConfigScope<'a
     scopes.collect()
 }
 
-/// Returns the configuration, numbers of instances and settings of a service as JSON, for the expressions in rules.
+/// Returns the configuration, numbers of instances and settings of a service as JSON, for the
+/// expressions in rules.
 fn service_values(service: &Service, folder: &ServiceFolder) -> Json {
     let mut count: BTreeMap<&str, usize> = BTreeMap::new();
     for (role, amount) in &service.roles {
@@ -155,7 +160,6 @@ fn service_values(service: &Service, folder: &ServiceFolder) -> Json {
     })
 }
 
-/// Whether the number of instances is known for all roles of a service.
 fn has_all_counts(service: &Service, folder: &ServiceFolder) -> bool {
     let mut roles = folder.descriptor.roles_with(&service.settings);
     roles.all(|(role, spec)| {
@@ -165,8 +169,8 @@ fn has_all_counts(service: &Service, folder: &ServiceFolder) -> bool {
 
 /// Converts a `config:` map to JSON, with texts such as `3` and `true` as numbers and booleans.
 fn config_to_json(config: &BTreeMap<String, String>) -> Json {
-    let pairs = config.iter();
-    pairs
+    config
+        .iter()
         .map(|(key, text)| (key.clone(), text_to_json(text)))
         .collect::<serde_json::Map<_, _>>()
         .into()
@@ -175,14 +179,18 @@ fn config_to_json(config: &BTreeMap<String, String>) -> Json {
 /// Converts a text to JSON: to a number or a boolean if it looks like one.
 fn text_to_json(text: &str) -> Json {
     let text = text.trim();
+    if let Ok(boolean) = text.parse::<bool>() {
+        return Json::Bool(boolean);
+    }
+    if let Ok(integer) = text.parse::<i64>() {
+        return Json::from(integer);
+    }
+
+    // Rust parses words such as `inf` and `nan` too.
     let is_number = text.starts_with(|c: char| c.is_ascii_digit() || c == '-');
-    let number = || text.parse::<f64>().ok().filter(|_| is_number);
-    match text {
-        "true" => Json::Bool(true),
-        "false" => Json::Bool(false),
-        _ => (text.parse::<i64>().ok().map(Json::from))
-            .or_else(|| number().map(Json::from))
-            .unwrap_or_else(|| Json::from(text)),
+    match text.parse::<f64>() {
+        Ok(number) if is_number => Json::from(number),
+        _ => Json::from(text),
     }
 }
 
@@ -192,7 +200,8 @@ struct RuleViolation {
     help: String,
 }
 
-/// Returns the rendered message and help if a key's value violates a rule; `None` if not, or if it is no single value.
+/// Returns the rendered message and help if a key's value violates a rule; `None` if not, or if it
+/// is no single value.
 fn check_key(
     rule: &SettingConflict,
     entry: &MapEntry,
@@ -201,12 +210,14 @@ fn check_key(
     let YamlValue::Scalar(scalar) = &entry.node.value else {
         return Ok(None);
     };
+
     let mut values = values.clone();
     values["key"] = json!(entry.key);
     values["value"] = text_to_json(&scalar.text);
     let Some(limit) = find_rule_violation(rule, &values)? else {
         return Ok(None);
     };
+
     // Messages never show what a variable holds.
     if let Some(written) = &scalar.written {
         values["value"] = json!(written);
@@ -219,13 +230,15 @@ fn check_key(
     }))
 }
 
-/// Evaluates a rule's condition and limits: `None` if not violated, else the crossed limit, or "" if it has no limits.
+/// Evaluates a rule's condition and limits: `None` if not violated, else the crossed limit, or ""
+/// if it has no limits.
 fn find_rule_violation(
     rule: &SettingConflict,
     values: &Json,
 ) -> Result<Option<Rendered>, RenderError> {
     let context = Rendered::from(Serde(values));
     let evaluate = |text: &str| TemplateRenderer::new().evaluate("a rule", text, &context);
+
     if let Some(condition) = &rule.condition
         && !evaluate(condition)?.is_true()
     {
@@ -234,6 +247,7 @@ fn find_rule_violation(
     if rule.above.is_none() && rule.below.is_none() {
         return Ok(Some(Rendered::from("")));
     }
+
     let Some(value) = values["value"].as_f64() else {
         return Ok(None);
     };
@@ -271,7 +285,6 @@ fn message_values(values: &Json, limit: Rendered) -> Rendered {
         .into()
 }
 
-/// Creates the error for a rule that can't be evaluated.
 fn broken_rule_finding(service: &Service, entry: &MapEntry, error: &RenderError) -> Finding {
     let cause = format!(
         "a rule of `{}` for {} can't be checked: {}",

@@ -9,6 +9,7 @@ mod config;
 mod draft;
 mod duplicates;
 pub mod edit;
+mod endpoint_ports;
 pub mod finding;
 mod folder_setting;
 mod folders;
@@ -27,7 +28,8 @@ pub mod model;
 pub mod nearest;
 mod outside_addresses;
 mod placed_role;
-pub mod process_options;
+mod process_model;
+mod process_options;
 mod reader;
 mod reference;
 mod role_placement;
@@ -64,7 +66,7 @@ pub use model::{
     Cluster, Host, HostConnection, HostOverride, HostReplacement, RolePlacement, Service,
     VersionChoice,
 };
-pub use process_options::{ExtraFile, FileSource, ProcessOptions};
+pub use process_model::{ExtraFile, FileSource, ProcessOptions};
 pub use reader::ReadContext;
 pub use reference::inventory_reference;
 pub use role_placement::{placement_problem, suggested_count};

@@ -2,15 +2,11 @@
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::LoadBalancedEndpoint;
-use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::RoleName;
 
-use super::finding::Finding;
 use super::model::{Cluster, Service};
-use super::nearest::quote_list;
-use super::yaml_tree::YamlNode;
 
-/// A port at which clients reach a service through the load balancer, with its service, role, name and definition.
+/// A port at which clients reach a service through the load balancer.
 #[derive(Debug, Clone, Copy)]
 pub struct PlacedEndpoint<'a> {
     /// The service that it belongs to.
@@ -31,19 +27,19 @@ impl PlacedEndpoint<'_> {
         given.copied().unwrap_or(self.spec.balancer_port)
     }
 
-    /// Returns the port of the instances behind the load balancer: the inventory's, else the default, else `None`.
+    /// Returns the port of the instances behind the load balancer: the inventory's, else the
+    /// default, else `None`.
     #[must_use]
     pub fn backend_port(&self, catalog: &Catalog) -> Option<u16> {
-        let given = self.service.ports.get(&self.spec.port);
-        let role = || {
-            catalog
-                .service_folder(&self.service.name)?
-                .descriptor
-                .roles
-                .get(self.role)
-        };
-        given
-            .or_else(|| role()?.ports.get(&self.spec.port))
+        if let Some(given) = self.service.ports.get(&self.spec.port) {
+            return Some(*given);
+        }
+        let descriptor = &catalog.service_folder(&self.service.name)?.descriptor;
+        descriptor
+            .roles
+            .get(self.role)?
+            .ports
+            .get(&self.spec.port)
             .copied()
     }
 
@@ -55,7 +51,8 @@ impl PlacedEndpoint<'_> {
 }
 
 impl Cluster {
-    /// Lists all services' load-balanced endpoints whose port is open in the security phase, even without a balancer.
+    /// Lists all services' load-balanced endpoints whose port is open in the security phase, even
+    /// without a balancer.
     #[must_use]
     pub fn balanced_endpoints<'a>(&'a self, catalog: &'a Catalog) -> Vec<PlacedEndpoint<'a>> {
         let mut all = Vec::new();
@@ -77,38 +74,4 @@ impl Cluster {
         }
         all
     }
-}
-
-/// Returns a warning for each endpoint port that the inventory sets although the cluster has no load balancer.
-pub(super) fn unused_endpoint_ports(
-    cluster: &Cluster,
-    root: &YamlNode,
-    catalog: &Catalog,
-) -> Vec<Finding> {
-    let is_load_balancer = |name| {
-        let folder = catalog.service_folder(name);
-        folder.is_some_and(|f| f.descriptor.is_load_balancer())
-    };
-    if cluster.services.keys().any(&is_load_balancer) {
-        return Vec::new();
-    }
-    let endpoints = cluster.balanced_endpoints(catalog);
-    let has_port = |endpoint: &&PlacedEndpoint<'_>| {
-        let ports = &endpoint.service.ports;
-        ports.contains_key(endpoint.name)
-    };
-    let given_port = endpoints.iter().filter(has_port).map(|endpoint| {
-        let (service, name) = (endpoint.service.name.as_str(), endpoint.name);
-        let span = root.span_to_show(&["services", service, "ports", name]);
-        let cause = format!("`{name}` is a port of a load balancer, and `{service}` has none");
-        let able = catalog
-            .service_names()
-            .filter(|name| is_load_balancer(name));
-        let help = match quote_list(able.map(|name| name.as_str())).as_str() {
-            "" => "remove it".to_owned(),
-            able => format!("remove it, or add {able} to the services"),
-        };
-        Finding::warning(ErrorCode::KeyWithoutEffect, span, cause).with_help(help)
-    });
-    given_port.collect()
 }

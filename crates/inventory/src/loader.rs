@@ -1,4 +1,12 @@
 //! From a file to a checked cluster.
+//!
+//! 1. The text is parsed as YAML, and its variables are replaced.
+//! 2. Apps become services, so that the later steps need no special case for them.
+//! 3. Each part is read by itself: hosts, services, topics, jobs, security.
+//! 4. The rules between the parts are checked.
+//!
+//! Only a text that is not YAML, or not a map, ends this early. After any other error the reading
+//! goes on, so that the user sees all findings at once.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,7 +16,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ClusterName;
 use sdtd_model::security::SecurityPhase;
 
-use super::finding::{Finding, FindingSeverity, Findings};
+use super::finding::{Finding, Findings};
 use super::missing_space::explain_missing_space;
 use super::model::Cluster;
 use super::reader::{InventoryReader, ReadContext, describe_value};
@@ -46,7 +54,6 @@ pub enum InventoryError {
     Findings(Findings),
 }
 
-/// Returns a `help:` line to append to a read error if the file is missing or a folder; else an empty text.
 fn help_for_read_error(path: &Path, error: &std::io::Error) -> &'static str {
     match error.kind() {
         std::io::ErrorKind::NotFound => {
@@ -57,30 +64,32 @@ fn help_for_read_error(path: &Path, error: &std::io::Error) -> &'static str {
     }
 }
 
-/// Reads and checks an inventory file. If `text` is given, it is checked instead of the file's content.
+/// Reads and checks an inventory file. If `text` is given, it stands for the file's content.
 ///
 /// # Errors
-/// When the file cannot be read, or anything in it is an error; then all findings are there, warnings too.
+/// [`InventoryError::Read`] if the file can't be read; [`InventoryError::Findings`], with the
+/// warnings too, if anything in it is an error.
 pub fn load_inventory(
     path: &Path,
     text: Option<&str>,
     catalog: &Catalog,
     variables: &InventoryVariables,
 ) -> Result<LoadedInventory, InventoryError> {
-    let read = |source| InventoryError::Read {
+    let read_error = |source| InventoryError::Read {
         path: path.to_owned(),
         source,
     };
     let bytes = match text {
         Some(text) => text.as_bytes().to_vec(),
-        None => std::fs::read(path).map_err(read)?,
+        None => std::fs::read(path).map_err(read_error)?,
     };
-    let absolute_path = std::path::absolute(path).map_err(read)?;
+    let absolute_path = std::path::absolute(path).map_err(read_error)?;
     let folder = absolute_path.parent().unwrap_or(&absolute_path);
     let text = match String::from_utf8(bytes) {
         Ok(text) => text,
         Err(error) => return Err(InventoryError::Findings(invalid_utf8(path, &error))),
     };
+
     let context = ReadContext {
         catalog,
         variables,
@@ -102,15 +111,14 @@ pub fn load_inventory(
     }
 }
 
-/// Joins findings with the inventory's text, from which the secrets of apps are starred out if there are any findings.
+/// Joins findings with the text whose lines they will show. The secrets of apps are starred out.
 fn findings_to_show(path: &Path, text: &str, findings: Vec<Finding>) -> Findings {
-    match findings.is_empty() {
-        true => Findings::new(path, text, findings),
-        false => Findings::new(path, &apps::star_out_app_secrets(text), findings),
+    if findings.is_empty() {
+        return Findings::new(path, text, findings);
     }
+    Findings::new(path, &apps::star_out_app_secrets(text), findings)
 }
 
-/// Creates the error for a file that is not UTF-8, at the first invalid byte.
 fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
     let valid_length = error.utf8_error().valid_up_to();
     let text = String::from_utf8_lossy(error.as_bytes()).into_owned();
@@ -129,6 +137,7 @@ fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
         start: valid_length,
         end: valid_length + 1,
     };
+
     let finding = Finding::error(
         ErrorCode::InventoryUnreadable,
         span,
@@ -138,9 +147,10 @@ fn invalid_utf8(path: &Path, error: &std::string::FromUtf8Error) -> Findings {
     findings_to_show(path, &text, vec![finding])
 }
 
-/// Parses an inventory's text, replaces variables and checks it; returns the cluster and warnings, or all findings.
-/// It also reads the local files that the inventory names.
-/// Before the cluster is planned, its apps must be added to the catalog with `Catalog::add_apps`.
+/// Checks an inventory's text, and returns the cluster with its warnings.
+///
+/// It reads the local files that the inventory names. Before the cluster is planned, its apps must
+/// be added to the catalog with `Catalog::add_apps`.
 ///
 /// # Errors
 /// When anything is an error: all findings, errors and warnings.
@@ -161,31 +171,19 @@ fn read_inventory(
     context: &ReadContext<'_>,
 ) -> Result<(Cluster, Vec<Finding>), Vec<Finding>> {
     let (mut root, mut findings) = yaml_tree::parse_yaml(text).map_err(|finding| vec![*finding])?;
-    let parsed = findings.len();
-    if let YamlValue::Map(entries) = &mut root.value {
-        for entry in entries.iter_mut().filter(|entry| entry.key != "x") {
-            let references = match entry.key.as_str() {
-                "jobs" | "apps" => ReferencePolicy::Keep,
-                _ => ReferencePolicy::Refuse,
-            };
-            variables::substitute_variables(
-                &mut entry.node,
-                references,
-                context.variables,
-                &mut findings,
-            );
-        }
-    }
-    // A value with a missing variable is reported once: later findings at its position are dropped.
-    let missing: Vec<SourceSpan> = findings[parsed..]
+    let yaml_findings = findings.len();
+
+    substitute_in_sections(&mut root, context.variables, &mut findings);
+    let bad_variables: Vec<SourceSpan> = findings[yaml_findings..]
         .iter()
         .map(|finding| finding.span)
         .collect();
-    let known = findings.len();
-    let mut reader = InventoryReader::new(*context, findings);
+
     // From here on, apps are services like any other: in the tree, and in the catalog.
+    let mut reader = InventoryReader::new(*context, Vec::new());
     let apps = apps::read_apps(&mut reader, &root);
     let catalog = apps.add_as_services(&mut reader, &mut root);
+
     let mut reader = InventoryReader {
         context: ReadContext {
             catalog: &catalog,
@@ -195,33 +193,62 @@ fn read_inventory(
         findings: reader.findings,
     };
     let mut cluster = read_cluster(&mut reader, &root);
-    let mut findings = reader.findings;
+    let mut later_findings = reader.findings;
+
     if let Some(cluster) = &mut cluster {
         apps.store_in_cluster(cluster);
-        // Ports are checked in a phase that has them all. A new cluster starts closed.
-        let (widest, first) = match cluster.security.switch {
-            SecuritySwitch::On => (SecurityPhase::Moved, SecurityPhase::Closed),
-            SecuritySwitch::Off | SecuritySwitch::Unset => {
-                (SecurityPhase::Plain, SecurityPhase::Plain)
-            }
-        };
-        cluster.security.state.phase = widest;
-        findings.extend(rules::check_rules(cluster, &root, &catalog));
-        cluster.security.state.phase = first;
+        later_findings.extend(check_rules_with_all_ports(cluster, &root, &catalog));
     }
-    let mut place = 0..;
-    findings.retain(|finding| {
-        place.next().is_some_and(|at| at < known) || !missing.contains(&finding.span)
-    });
-    let is_error = |finding: &Finding| finding.severity == FindingSeverity::Error;
-    let sorted = |findings| Findings::new(Path::new(""), "", findings).findings;
+
+    // A value with a missing variable is reported once, not again as an invalid value.
+    later_findings.retain(|finding| !bad_variables.contains(&finding.span));
+    findings.extend(later_findings);
+
+    let sorted = Findings::new(Path::new(""), "", findings);
     match cluster {
-        Some(cluster) if !findings.iter().any(is_error) => Ok((cluster, sorted(findings))),
-        _ => Err(sorted(findings)),
+        Some(cluster) if !sorted.has_errors() => Ok((cluster, sorted.findings)),
+        _ => Err(sorted.findings),
     }
 }
 
-/// Reads the whole inventory, and reports errors as findings. Returns `None` only if it is empty or not a map.
+fn substitute_in_sections(
+    root: &mut YamlNode,
+    variables: &InventoryVariables,
+    findings: &mut Vec<Finding>,
+) {
+    let YamlValue::Map(sections) = &mut root.value else {
+        return;
+    };
+    for section in sections {
+        let references = match section.key.as_str() {
+            // It only holds anchors. Their values are checked where an alias uses them.
+            "x" => continue,
+            "jobs" | "apps" => ReferencePolicy::Keep,
+            _ => ReferencePolicy::Refuse,
+        };
+        variables::substitute_variables(&mut section.node, references, variables, findings);
+    }
+}
+
+/// Checks the rules in the security phase that has the most ports open, then leaves the
+/// cluster in the phase in which a new one starts.
+fn check_rules_with_all_ports(
+    cluster: &mut Cluster,
+    root: &YamlNode,
+    catalog: &Catalog,
+) -> Vec<Finding> {
+    let (widest, first) = match cluster.security.switch {
+        SecuritySwitch::On => (SecurityPhase::Moved, SecurityPhase::Closed),
+        SecuritySwitch::Off | SecuritySwitch::Unset => (SecurityPhase::Plain, SecurityPhase::Plain),
+    };
+
+    cluster.security.state.phase = widest;
+    let findings = rules::check_rules(cluster, root, catalog);
+    cluster.security.state.phase = first;
+    findings
+}
+
+/// Returns `None` only if the inventory is empty or not a map.
 fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Cluster> {
     if root.value == YamlValue::Null {
         let finding = Finding::error(ErrorCode::MissingKey, root.span, "the inventory is empty")
@@ -233,6 +260,7 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
     if !matches!(root.value, YamlValue::Map(_)) {
         return None;
     }
+
     let name = read_cluster_name(reader, root);
     let prefix = read_prefix(reader, root);
     let hosts = hosts::read_hosts(reader, root);
@@ -242,10 +270,12 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
             folder_setting::add_prefix_to_hashes(service, prefix);
         }
     }
+
     let topics = topics::read_topics(reader, root, &services);
     let jobs = jobs::read_jobs(reader, root, &services);
     let security = security::read_security(reader, root, &services);
     let drills = read_drills_allowed(reader, root);
+
     Some(Cluster {
         name,
         prefix,
@@ -261,11 +291,11 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
     })
 }
 
-/// Reads the optional `prefix:` for names on the hosts; reports one that is invalid or longer than 12 characters.
-/// It precedes the names of units, folders and users.
-/// It is short, since names of system users have 32 characters at most.
+/// A prefix is short, since it precedes the names of system users, which have 32 characters at
+/// most.
 fn read_prefix(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<ClusterName> {
     const LONGEST: usize = 12;
+
     let entry = root.entry("prefix")?;
     let text = reader.read_text(&entry.node, "`prefix`")?;
     let prefix = text.parse::<ClusterName>().ok();
@@ -280,7 +310,6 @@ fn read_prefix(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clus
     prefix
 }
 
-/// Reads `drills:`, and returns true only for `allowed`. Reports any value but `allowed` and `refused`.
 fn read_drills_allowed(reader: &mut InventoryReader<'_>, root: &YamlNode) -> bool {
     let Some(entry) = root.entry("drills") else {
         return false;
@@ -288,6 +317,7 @@ fn read_drills_allowed(reader: &mut InventoryReader<'_>, root: &YamlNode) -> boo
     let Some(text) = reader.read_text(&entry.node, "`drills`") else {
         return false;
     };
+
     if !inventory_keys::DRILLS.contains(&text) {
         let help =
             "write `allowed` if drills may break this cluster on purpose, otherwise `refused`";
@@ -299,13 +329,10 @@ fn read_drills_allowed(reader: &mut InventoryReader<'_>, root: &YamlNode) -> boo
     text == "allowed"
 }
 
-/// Reads the cluster's name. For a missing or invalid one, it reports the error and returns the name `cluster`.
+/// Returns a placeholder for a missing or invalid name, so that the rest is still checked.
 fn read_cluster_name(reader: &mut InventoryReader<'_>, root: &YamlNode) -> ClusterName {
-    let any = || {
-        "cluster"
-            .parse::<ClusterName>()
-            .expect("`cluster` is a name")
-    };
+    let placeholder: ClusterName = "cluster".parse().expect("`cluster` is a name");
+
     let Some(entry) = root.entry("cluster") else {
         let help = "add a first line such as `cluster: my-cluster`";
         reader.add_finding(
@@ -316,10 +343,11 @@ fn read_cluster_name(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Clust
             )
             .with_help(help),
         );
-        return any();
+        return placeholder;
     };
+
     let Some(text) = reader.read_text(&entry.node, "`cluster`") else {
-        return any();
+        return placeholder;
     };
     text.parse().unwrap_or_else(|_| {
         let finding = Finding::error(
@@ -334,6 +362,6 @@ fn read_cluster_name(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Clust
             "use 1 to 63 lower-case letters, digits and inner dashes, beginning with a letter",
         );
         reader.add_finding(finding);
-        any()
+        placeholder
     })
 }

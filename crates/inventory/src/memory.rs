@@ -10,7 +10,7 @@ use super::model::{Cluster, Host, RolePlacement, Service};
 use super::placed_role::{possible_hosts, roles_with_placement};
 use super::yaml_tree::{SourceSpan, YamlNode};
 
-/// The heap and overhead in MiB that a service's instance takes on a host, and where the inventory sets the heap.
+/// The memory that an instance takes on a host, in MiB.
 struct MemoryShare<'a> {
     service: &'a Service,
     /// The inventory key for `heap`: `heap` or `cache`.
@@ -21,7 +21,7 @@ struct MemoryShare<'a> {
     given: Option<SourceSpan>,
 }
 
-/// A role whose descriptor states its memory needs, with its service, placement and maximum instances per host.
+/// A role whose descriptor states how much memory it needs.
 struct RoleWithMemory<'a> {
     service: &'a Service,
     placement: &'a RolePlacement,
@@ -29,37 +29,41 @@ struct RoleWithMemory<'a> {
     max_per_host: u16,
 }
 
-/// Reports heaps that alone or together exceed a host's `memory:`, and services for which too few hosts have room.
-/// Hosts without `memory:` are not checked.
+/// Reports heaps that alone or together exceed a host's `memory:`, and services for which too few
+/// hosts have room. Hosts without `memory:` are not checked.
 pub(super) fn check_memory(
     cluster: &Cluster,
     root: &YamlNode,
     catalog: &Catalog,
     findings: &mut Vec<Finding>,
 ) {
-    let mut parts = Vec::new();
+    let mut reported = Vec::new();
     for host in cluster.hosts.values() {
         let Some(memory) = host.memory_mb else {
             continue;
         };
         let shares = memory_shares(cluster, host, root, catalog);
         let memory_span = root.span_to_show(&["hosts", host.name.as_str(), "memory"]);
-        let mut alone = false;
+
+        // A service's `heap:` is reported once, however many hosts it is too large for.
+        let mut one_is_too_large = false;
         for share in &shares {
             let Some(span) = share.given.filter(|_| share.heap + share.overhead > memory) else {
                 continue;
             };
-            alone = true;
-            if !parts.contains(&span) {
-                parts.push(span);
+            one_is_too_large = true;
+            if !reported.contains(&span) {
+                reported.push(span);
                 findings.push(heap_too_large(share, host, span, memory_span));
             }
         }
+
         let sum: u64 = shares.iter().map(|share| share.heap + share.overhead).sum();
-        if sum > memory && !alone {
+        if sum > memory && !one_is_too_large {
             findings.push(heaps_too_large(&shares, host, sum, memory_span));
         }
     }
+
     check_chosen_hosts(cluster, root, catalog, findings);
 }
 
@@ -85,7 +89,6 @@ fn memory_shares<'a>(
     shares
 }
 
-/// Lists the cluster's roles that have a placement and whose descriptor has `memory`.
 fn roles_with_memory<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<RoleWithMemory<'a>> {
     let mut all = Vec::new();
     for service in cluster.services.values() {
@@ -101,24 +104,28 @@ fn roles_with_memory<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<Role
     all
 }
 
-/// Returns an instance's overhead and heap on a host: the inventory's heap if the role accepts one, else the minimum.
+/// Returns an instance's overhead and heap on a host: the inventory's heap if the role accepts one,
+/// else the minimum.
 fn memory_share<'a>(
     role: &RoleWithMemory<'a>,
     host: &HostName,
     root: &YamlNode,
     catalog: &Catalog,
 ) -> MemoryShare<'a> {
-    let (service, needs) = (role.service, role.needs);
+    let service = role.service;
+    let needs = role.needs;
     let key = catalog.memory_key(&service.name);
     let name = service.name.as_str();
     let host_heap = service.hosts.get(host).and_then(|own| own.heap_mb);
-    let place = |heap: u64, path: &[&str]| (heap, Some(root.span_to_show(path)));
-    let given = host_heap.map(|heap| place(heap, &["services", name, "hosts", host.as_str(), key]));
-    let given = given.or_else(|| {
+    let given = if let Some(heap) = host_heap {
+        let path = ["services", name, "hosts", host.as_str(), key];
+        Some((heap, Some(root.span_to_show(&path))))
+    } else {
         service
             .heap_mb
-            .map(|heap| place(heap, &["services", name, key]))
-    });
+            .map(|heap| (heap, Some(root.span_to_show(&["services", name, key]))))
+    };
+
     let (heap, given) = match (needs.size_rule(), given) {
         (Some(rule), Some(given)) if !rule.fixed_rule => given,
         // A heap that the inventory does not set can shrink to its minimum.
@@ -134,7 +141,6 @@ fn memory_share<'a>(
     }
 }
 
-/// Creates the error for a single heap that does not fit into the host's memory.
 fn heap_too_large(
     share: &MemoryShare<'_>,
     host: &Host,
@@ -158,7 +164,8 @@ fn heap_too_large(
         .with_help(help)
 }
 
-/// Creates the error for heaps that together exceed a host's memory, at the largest one that is set, else at `memory:`.
+/// Creates the error for heaps that together exceed a host's memory, at the largest one that is
+/// set, else at `memory:`.
 fn heaps_too_large(
     shares: &[MemoryShare<'_>],
     host: &Host,
@@ -177,6 +184,7 @@ fn heaps_too_large(
         host.name,
         parts.join(", ")
     );
+
     let largest = shares
         .iter()
         .filter(|share| share.given.is_some())
@@ -193,7 +201,8 @@ fn heaps_too_large(
     }
 }
 
-/// Reports a service's `heap:` if too few hosts have memory for it, for roles whose hosts sdtd chooses itself.
+/// Reports a service's `heap:` if too few hosts have memory for it, for roles whose hosts sdtd
+/// chooses itself.
 fn check_chosen_hosts(
     cluster: &Cluster,
     root: &YamlNode,
@@ -208,6 +217,7 @@ fn check_chosen_hosts(
         if usize::from(*n) >= cluster.hosts.len() || service.heap_mb.is_none() {
             continue;
         }
+
         let fits = |host: &&Host| {
             let Some(memory) = host.memory_mb else {
                 return true;

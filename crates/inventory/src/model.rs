@@ -10,16 +10,18 @@ use sdtd_catalog::app_definition::{APP_ROLE, APP_VERSION, AppDefinition};
 use sdtd_model::id::{ClusterName, HostName, JobName, RoleName, ServiceName};
 use sdtd_model::{DesiredJob, DesiredTopic, OutsideAddress};
 
-use super::process_options::ProcessOptions;
+use super::process_model::ProcessOptions;
 use super::security_model::ClusterSecurity;
 
-/// The cluster of a checked inventory: hosts, services, topics, jobs and security, plus replaced and renamed hosts.
-/// Hosts that have left the inventory are added to it later.
+/// What should be: the cluster that a checked inventory describes.
+///
+/// Once the hosts' records are read, the hosts that left, were replaced or were renamed are added.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Cluster {
     /// Its name.
     pub name: ClusterName,
-    /// Precedes the names of its units, folders, links and users on the hosts, so that several clusters can share them.
+    /// Precedes the names of its units, folders, links and users on the hosts, so that several
+    /// clusters can share them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<ClusterName>,
     /// Its hosts, in the inventory's order.
@@ -31,7 +33,8 @@ pub struct Cluster {
     /// Its jobs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: BTreeMap<JobName, DesiredJob>,
-    /// Its apps. Each is also one of `services`, whose folder `Catalog::add_apps` makes from this definition.
+    /// Its apps. Each is also one of `services`, whose folder `Catalog::add_apps` makes from this
+    /// definition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub apps: BTreeMap<ServiceName, AppDefinition>,
     /// Its security and its users.
@@ -49,7 +52,7 @@ pub struct Cluster {
     pub renamed: BTreeMap<HostName, HostName>,
 }
 
-/// The host that takes over a dead host's instances and IDs, and whether the old host is known to be cleaned up.
+/// The host that takes over the instances and IDs of a dead one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostReplacement {
     /// The new host.
@@ -62,7 +65,7 @@ pub struct HostReplacement {
 /// The hosts by name, in the order written.
 pub(super) type HostMap = IndexMap<HostName, Host>;
 
-/// A host of the cluster: its name, addresses, connection, rack and memory, and whether it has left the inventory.
+/// A host of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
     /// Its name in the inventory.
@@ -94,7 +97,8 @@ impl Cluster {
         self.hosts.iter().filter(|(_, host)| host.leaving)
     }
 
-    /// Whether the inventory lists the host; false for an unknown host, and for one that is leaving the cluster.
+    /// Whether the inventory lists the host; false for an unknown host, and for one that is leaving
+    /// the cluster.
     #[must_use]
     pub fn is_listed(&self, host: &HostName) -> bool {
         self.hosts.get(host).is_some_and(|host| !host.leaving)
@@ -102,11 +106,12 @@ impl Cluster {
 }
 
 impl Host {
-    /// Whether its address is a name that other hosts must resolve: not an IP address, nor that of a local host.
+    /// Whether its address is a name that other hosts must resolve: not an IP address, nor that of
+    /// a local host.
     #[must_use]
     pub fn has_dns_name(&self) -> bool {
-        let number = self.address.parse::<std::net::IpAddr>().is_ok();
-        matches!(self.connection, HostConnection::Ssh { .. }) && !number
+        let is_ip = self.address.parse::<std::net::IpAddr>().is_ok();
+        matches!(self.connection, HostConnection::Ssh { .. }) && !is_ip
     }
 }
 
@@ -133,13 +138,15 @@ pub enum HostConnection {
     },
     /// A folder of this machine that stands for a host, with a loopback address of its own.
     Local {
-        /// The directory that stands for the host's root; none: a directory of sdtd's own, by cluster and host.
+        /// The directory that stands for the host's root; none: a directory of sdtd's own, by
+        /// cluster and host.
         root: Option<PathBuf>,
     },
 }
 
 impl HostConnection {
-    /// Returns an SSH connection without settings, for which the user's own SSH configuration applies.
+    /// Returns an SSH connection without settings, for which the user's own SSH configuration
+    /// applies.
     #[must_use]
     pub fn default_ssh() -> Self {
         Self::Ssh {
@@ -153,8 +160,7 @@ impl HostConnection {
     }
 }
 
-/// A service of the inventory: its version, dependencies, placement, heap, ports, settings and overrides for hosts.
-/// It has defaults for what the inventory leaves out.
+/// A service of the inventory, with defaults for what the inventory leaves out.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Service {
     /// Its name in the catalog.
@@ -168,7 +174,8 @@ pub struct Service {
     pub package: Option<PathBuf>,
     /// The services that it needs directly. Those that run processes are started first.
     pub needs: Vec<ServiceName>,
-    /// For each needed package that is too new for it, the service that is used instead. Both are in `needs`.
+    /// For each needed package that is too new for it, the service that is used instead. Both are
+    /// in `needs`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub stand_ins: BTreeMap<ServiceName, ServiceName>,
     /// The number of instances of each role, or their hosts.
@@ -208,19 +215,24 @@ pub enum VersionChoice {
 }
 
 impl Service {
-    /// Whether this service was made from an entry under `apps:`, a user's own program or static site.
+    /// Whether this service was made from an entry under `apps:`, a user's own program or static
+    /// site.
     #[must_use]
     pub fn is_app(&self) -> bool {
         self.version == APP_VERSION && self.roles.contains_key(APP_ROLE)
     }
 
-    /// Returns the process options that the inventory sets for a role on a host, merged from service, role and host.
+    /// Returns the process options of a role on a host. The host's values override the role's,
+    /// which override the service's.
     #[must_use]
     pub fn process_options(&self, host: &HostName, role: &RoleName) -> ProcessOptions {
         let mut options = self.process.clone();
-        let of_host = self.hosts.get(host).map(|host| &host.process);
-        let more = self.process_by_role.get(role).into_iter().chain(of_host);
-        more.for_each(|more| options.merge(more));
+        if let Some(of_role) = self.process_by_role.get(role) {
+            options.merge(of_role);
+        }
+        if let Some(of_host) = self.hosts.get(host) {
+            options.merge(&of_host.process);
+        }
         options
     }
 }
@@ -246,7 +258,7 @@ pub enum RolePlacement {
     Hosts(Vec<HostName>),
 }
 
-/// The heap, upstream keys, data folders and process options of a service on one host, which override the common ones.
+/// The values of a service that differ on one host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostOverride {
     /// The heap or cache in MiB.

@@ -1,6 +1,7 @@
 //! Helpers for messages: suggestions for misspelt names, and quoting of lists and user input.
 
-/// Returns the text `did you mean …?` with the most similar known word; `None` if none is similar enough.
+/// Returns the text `did you mean …?` with the most similar known word; `None` if none is similar
+/// enough.
 #[must_use]
 pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
     find_nearest(word, known).map(|near| format!("did you mean `{near}`?"))
@@ -73,7 +74,8 @@ fn edit_distance(a: &[char], b: &[char]) -> usize {
     last[b.len()]
 }
 
-/// Formats a list for messages, as in `a`, `b` and `c`, or as `none` if it is empty. It is cut after 24 items.
+/// Formats a list for messages, as in `a`, `b` and `c`, or as `none` if it is empty. It is cut
+/// after 24 items.
 #[must_use]
 pub fn quote_list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     let quoted: Vec<String> = items.into_iter().map(|word| format!("`{word}`")).collect();
@@ -85,7 +87,8 @@ pub fn quote_list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     }
 }
 
-/// Puts a user's text in backquotes for messages: at most 60 characters on one line, with control characters escaped.
+/// Puts a user's text in backquotes for messages: at most 60 characters on one line, with control
+/// characters escaped.
 #[must_use]
 pub fn quote_for_message(text: &str) -> String {
     let mut out: String = text

@@ -1,43 +1,15 @@
-//! The address by which clients outside the cluster's network reach a host (`outside:`), and its rules.
+//! Rules about `outside:`, the address by which clients outside the cluster's network reach a host.
 
-use sdtd_model::OutsideAddress;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 
-use super::address::{self, InvalidAddress};
 use super::finding::Finding;
 use super::model::Cluster;
 use super::placed_role::PlacedRole;
 use super::yaml_tree::YamlNode;
 
-/// Parses `address` or `address:port`, the address for clients outside the cluster's network.
-pub(super) fn parse_outside_address(text: &str) -> Result<OutsideAddress, InvalidAddress> {
-    const EXAMPLE: &str =
-        "write a name or an IPv4 address, with or without a port: `home.example.org:19092`";
-    let bad = |cause| InvalidAddress {
-        cause,
-        help: EXAMPLE,
-    };
-    if text.contains('/') {
-        return Err(bad("it contains a slash"));
-    }
-    let (address, port) = match text.rsplit_once(':') {
-        Some((address, port)) if !address.contains(':') => (address, Some(port)),
-        _ => (text, None),
-    };
-    address::check_address(address)?;
-    let port = match port.map(str::parse::<u16>) {
-        None => None,
-        Some(Ok(port)) if port > 0 => Some(port),
-        Some(_) => return Err(bad("ports are numbers from 1 to 65535")),
-    };
-    Ok(OutsideAddress {
-        address: address.to_owned(),
-        port,
-    })
-}
-
-/// Returns errors for `outside:` addresses that clash, and warnings for unused such addresses and outside ports.
+/// Returns errors for `outside:` addresses that clash, and warnings for unused such addresses and
+/// outside ports.
 pub(super) fn check_outside_addresses(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],
@@ -51,6 +23,7 @@ pub(super) fn check_outside_addresses(
 
 /// Returns errors for instances that outside clients could reach at the same address and port.
 fn shared_endpoints(cluster: &Cluster, placed: &[PlacedRole<'_>], root: &YamlNode) -> Vec<Finding> {
+    // Each endpoint so far, with its host and the instance's name in messages.
     let mut seen: Vec<(String, &HostName, String)> = Vec::new();
     let mut findings = Vec::new();
     for at in placed {
@@ -61,14 +34,14 @@ fn shared_endpoints(cluster: &Cluster, placed: &[PlacedRole<'_>], root: &YamlNod
             let Some(outside) = &cluster.hosts[host].outside else {
                 continue;
             };
-            let instances = 1..=at.role.max_per_host(at.service.per_host);
-            let mut endpoints = instances
-                .map(|nth| outside.endpoint_of_instance(first_port.saturating_add(nth - 1), nth));
+            let endpoints: Vec<String> = (1..=at.role.max_per_host(at.service.per_host))
+                .map(|nth| outside.endpoint_of_instance(first_port.saturating_add(nth - 1), nth))
+                .collect();
             let who = format!("{} on `{host}`", at.service.name);
-            let clash = endpoints.find_map(|endpoint| {
-                let other = seen.iter().find(|(known, ..)| known == &endpoint)?;
-                Some((endpoint, other.1, other.2.clone()))
-            });
+
+            let clash = endpoints
+                .iter()
+                .find_map(|endpoint| seen.iter().find(|(known, ..)| known == endpoint));
             if let Some((endpoint, other_host, other)) = clash {
                 let place =
                     |host: &HostName| root.span_to_show(&["hosts", host.as_str(), "outside"]);
@@ -83,18 +56,19 @@ fn shared_endpoints(cluster: &Cluster, placed: &[PlacedRole<'_>], root: &YamlNod
                 );
                 continue;
             }
-            let instances = 1..=at.role.max_per_host(at.service.per_host);
-            seen.extend(instances.map(|nth| {
-                let endpoint =
-                    outside.endpoint_of_instance(first_port.saturating_add(nth - 1), nth);
-                (endpoint, host, who.clone())
-            }));
+
+            seen.extend(
+                endpoints
+                    .into_iter()
+                    .map(|endpoint| (endpoint, host, who.clone())),
+            );
         }
     }
     findings
 }
 
-/// Returns a warning at the first `outside:` address if no service of the cluster supports such addresses.
+/// Returns a warning at the first `outside:` address if no service of the cluster supports such
+/// addresses.
 fn unused_addresses(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],
@@ -109,7 +83,8 @@ fn unused_addresses(
     Some(Finding::warning(ErrorCode::KeyWithoutEffect, span, cause).with_help("remove `outside`"))
 }
 
-/// Returns a warning for each outside port that the inventory sets although no host has an `outside:` address.
+/// Returns a warning for each outside port that the inventory sets although no host has an
+/// `outside:` address.
 fn unused_outside_ports(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],
@@ -118,6 +93,7 @@ fn unused_outside_ports(
     if cluster.hosts.values().any(|host| host.outside.is_some()) {
         return Vec::new();
     }
+
     let mut findings = Vec::new();
     for at in placed {
         let Some(access) = &at.role.outside else {
@@ -136,49 +112,4 @@ fn unused_outside_ports(
         }
     }
     findings
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn reads_an_address_with_and_without_a_port() {
-        for good in [
-            "home.example.org",
-            "home.example.org:19092",
-            "203.0.113.7:1",
-            "localhost:19092",
-        ] {
-            let parsed = parse_outside_address(good).map(|outside| outside.to_string());
-            assert_eq!(parsed.ok().as_deref(), Some(good));
-        }
-        for bad in [
-            "",
-            ":19092",
-            "home:",
-            "home:0",
-            "home:70000",
-            "home:x",
-            "http://home",
-            "http://home:80",
-            "fe80::1",
-            "pi@home:1",
-            "0.0.0.0:9",
-        ] {
-            assert!(parse_outside_address(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn each_instance_of_a_host_has_a_port_of_its_own() {
-        let endpoint = |text: &str, own_port, nth| {
-            let outside = parse_outside_address(text).ok().expect("an address");
-            outside.endpoint_of_instance(own_port, nth)
-        };
-        assert_eq!(endpoint("home", 19092, 1), "home:19092");
-        assert_eq!(endpoint("home", 19093, 2), "home:19093");
-        assert_eq!(endpoint("home:5000", 19092, 1), "home:5000");
-        assert_eq!(endpoint("home:5000", 19093, 2), "home:5001");
-    }
 }

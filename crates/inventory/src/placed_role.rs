@@ -1,4 +1,7 @@
 //! The roles that a cluster has, and the hosts that may run them.
+//!
+//! Where the inventory gives a number, the planner chooses the hosts later. So the rules know only
+//! which hosts certainly run an instance, and which may.
 
 use sdtd_catalog::descriptor::CountRule;
 use sdtd_catalog::{Catalog, RoleSpec};
@@ -7,7 +10,7 @@ use sdtd_model::security::SecurityPhase;
 
 use super::model::{Cluster, HostMap, RolePlacement, Service};
 
-/// A role of a service in the cluster, with the hosts that certainly run it and those that may, for checking rules.
+/// A role of a service, with its hosts as far as the inventory decides them.
 pub(super) struct PlacedRole<'a> {
     pub(super) service: &'a Service,
     pub(super) name: &'a RoleName,
@@ -22,14 +25,16 @@ pub(super) struct PlacedRole<'a> {
 }
 
 impl PlacedRole<'_> {
-    /// Returns the port for outside clients of a host's first instance; `None` if the role has no such port.
+    /// Returns the port for outside clients of a host's first instance; `None` if the role has no
+    /// such port.
     pub(super) fn outside_port(&self) -> Option<u16> {
         let name = &self.role.outside.as_ref()?.port;
         let given = self.service.ports.get(name);
         given.or_else(|| self.role.ports.get(name)).copied()
     }
 
-    /// Whether a port of the role is opened in the security phase; its outside port only if a host has `outside:`.
+    /// Whether a port of the role is opened in the security phase; its outside port only if a host
+    /// has `outside:`.
     pub(super) fn opens_port(&self, port: &str) -> bool {
         let outside = self.role.outside.as_ref();
         self.role.has_port_in(port, self.phase)
@@ -60,8 +65,8 @@ pub(super) fn placed_roles<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Ve
     all
 }
 
-/// Lists (name, spec, count or hosts) of a service's active roles; one that runs beside another has that one's hosts.
-/// Roles without a placement are left out.
+/// Lists (name, spec, count or hosts) of a service's active roles; one that runs beside another has
+/// that one's hosts. Roles without a placement are left out.
 pub(super) fn roles_with_placement<'a>(
     service: &'a Service,
     catalog: &'a Catalog,
@@ -81,7 +86,8 @@ pub(super) fn roles_with_placement<'a>(
     all
 }
 
-/// Returns (hosts that certainly run an instance, hosts that may run one); the second list includes the first.
+/// Returns (hosts that certainly run an instance, hosts that may run one); the second list includes
+/// the first.
 pub(super) fn possible_hosts<'a>(
     amount: &'a RolePlacement,
     hosts: &'a HostMap,

@@ -1,12 +1,12 @@
-//! The JVM options (`jvm`), environment variables (`env`) and files (`files`) that an inventory adds to a service.
+//! The JVM options (`jvm`), environment variables (`env`) and files (`files`) that an inventory
+//! adds to a service.
 //!
-//! All three are allowed under a service and under its `hosts:`; the first two also under its `roles:`.
-//! A host's values override a role's, which override the service's.
+//! All three are allowed under a service and under its `hosts:`; the first two also under its
+//! `roles:`. A host's values override a role's, which override the service's.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use sdtd_catalog::ServiceDescriptor;
@@ -16,71 +16,19 @@ use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_model::secret;
 
 use super::finding::Finding;
+use super::inventory_keys::{ProcessKey, TableKey};
 use super::nearest::{did_you_mean, quote_for_message};
+use super::process_model::{ExtraFile, FileSource, ProcessOptions};
 use super::reader::{InventoryReader, describe_value};
 use super::service_options::{accepts_heap, role_keys, takes_jvm_options};
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
-
-/// The JVM options, environment variables and files that the inventory adds to a service's processes.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProcessOptions {
-    /// Options of the Java virtual machine.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub jvm: Vec<String>,
-    /// Environment variables.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub env: BTreeMap<String, String>,
-    /// Files by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub files: BTreeMap<String, ExtraFile>,
-}
-
-impl ProcessOptions {
-    /// Whether there are no options.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
-    /// Appends JVM options, and adds variables and files, which replace those of the same name.
-    pub fn merge(&mut self, more: &Self) {
-        self.jvm.extend(more.jvm.iter().cloned());
-        self.env.extend(more.env.clone());
-        self.files.extend(more.files.clone());
-    }
-}
-
-/// A file to copy to a service's hosts: a short text that plans show, or an opaque file with its source and SHA-256.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ExtraFile {
-    /// A short text without secrets. Plans show it.
-    Text(String),
-    /// Any other file: binary, large, or with a secret. Plans show only its name.
-    Opaque {
-        /// Where its bytes come from.
-        from: FileSource,
-        /// The SHA-256 of its bytes.
-        sha256: String,
-    },
-}
-
-/// Where the content of an extra file comes from: a text in the inventory, or a path on the operator's machine.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum FileSource {
-    /// The text in the inventory.
-    Inventory(String),
-    /// A file on the operator's machine.
-    Path(PathBuf),
-}
 
 /// The maximum size in bytes of a file whose text plans show. Larger files are sent like packages.
 const LONGEST_TEXT: usize = 64 << 10;
 /// The maximum size in bytes of a file under `files:`.
 const LONGEST_FILE: u64 = 1 << 30;
 
-/// A reader for a service's `jvm`, `env` and `files` keys, with the descriptor and file names to check them against.
+/// Reads `jvm`, `env` and `files` of one service.
 #[derive(Clone, Copy)]
 pub(super) struct ProcessOptionReader<'a> {
     pub(super) service: &'a ServiceName,
@@ -99,6 +47,7 @@ impl ProcessOptionReader<'_> {
         let roles = &self.descriptor.roles;
         let names: Vec<&str> = roles.keys().map(RoleName::as_str).collect();
         let what = format!("`roles` of `{}`", self.service);
+
         let mut all = BTreeMap::new();
         for entry in reader.map_entries(node, &what) {
             let Some((role, _)) = roles.get_key_value(entry.key.as_str()) else {
@@ -115,26 +64,29 @@ impl ProcessOptionReader<'_> {
         all
     }
 
-    /// Reads `jvm`, `env` or `files` (also from the disk), replaces that part of `into`, and reports invalid values.
+    /// Reads `jvm`, `env` or `files` (also from the disk), replaces that part of `into`, and
+    /// reports invalid values.
     pub(super) fn read_option(
         &self,
         reader: &mut InventoryReader<'_>,
         entry: &MapEntry,
         into: &mut ProcessOptions,
     ) {
-        match entry.key.as_str() {
-            "jvm" => into.jvm = self.read_jvm_options(reader, &entry.node),
-            "env" => into.env = self.read_variables(reader, &entry.node),
-            _ => into.files = read_files(reader, &entry.node),
+        match ProcessKey::from_name(&entry.key) {
+            Some(ProcessKey::Jvm) => into.jvm = self.read_jvm_options(reader, &entry.node),
+            Some(ProcessKey::Env) => into.env = self.read_variables(reader, &entry.node),
+            Some(ProcessKey::Files) => into.files = read_files(reader, &entry.node),
+            None => {}
         }
     }
 
-    /// Reads `jvm:`, one option or a list. Reports and leaves out forbidden ones, and reports unknown `{FILE}` names.
+    /// Reads `jvm:`, one option or a list.
     fn read_jvm_options(&self, reader: &mut InventoryReader<'_>, node: &YamlNode) -> Vec<String> {
         let items = match &node.value {
             YamlValue::Seq(items) => items.as_slice(),
             _ => std::slice::from_ref(node),
         };
+
         let mut options = Vec::new();
         for item in items {
             let Some(text) = reader.read_nonempty_text(item, "an option under `jvm`") else {
@@ -151,8 +103,7 @@ impl ProcessOptionReader<'_> {
         options
     }
 
-    /// Returns cause and help if a JVM option is malformed, sets heap, class path or jar, or has a relative agent path.
-    /// Returns `None` if it is allowed.
+    /// Returns the cause and the help if an option is not allowed.
     fn jvm_option_problem(&self, text: &str) -> Option<(String, String)> {
         let name = quote_for_message(text.split(['=', ' ']).next().unwrap_or_default());
         let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| text.starts_with(prefix));
@@ -161,6 +112,7 @@ impl ProcessOptionReader<'_> {
             let help = "options begin with `-`, such as `-Dname=value` or `-XX:+UseZGC`";
             return Some((cause, help.to_owned()));
         }
+
         if begins(&[
             "-Xmx",
             "-Xms",
@@ -180,11 +132,13 @@ impl ProcessOptionReader<'_> {
             };
             return Some((format!("{name} can't set the heap: use `heap:`"), help));
         }
+
         if begins(&["-cp", "-classpath", "--class-path", "-jar"]) {
             let cause = format!("{name} can't be set here: sdtd sets it for the service's package");
             let help = "remove it; add a Java agent with `-javaagent:PATH`";
             return Some((cause, help.to_owned()));
         }
+
         if let Some(second) = find_second_option(text) {
             let cause = format!(
                 "{name} and {} are written as one option",
@@ -193,6 +147,7 @@ impl ProcessOptionReader<'_> {
             let help = "write each option separately: `jvm: [-Da=b, -Dc=d]`";
             return Some((cause, help.to_owned()));
         }
+
         let path = text
             .strip_prefix("-javaagent:")
             .or(text.strip_prefix("-agentpath:"))?;
@@ -218,7 +173,6 @@ impl ProcessOptionReader<'_> {
         }
     }
 
-    /// Reads `env:`. Reports and leaves out invalid or ineffective variables, and reports unknown `{FILE}` names.
     fn read_variables(
         &self,
         reader: &mut InventoryReader<'_>,
@@ -240,6 +194,7 @@ impl ProcessOptionReader<'_> {
                 );
                 continue;
             }
+
             if let Some(value) = reader.read_long_text(&entry.node, &quote_for_message(name)) {
                 variables.insert(name.clone(), value.to_owned());
                 self.check_file_names(reader, &entry.node, value);
@@ -248,26 +203,30 @@ impl ProcessOptionReader<'_> {
         variables
     }
 
-    /// Returns a remedy for an environment variable that the service ignores, such as `JAVA_OPTS`; `None` for others.
+    /// Returns a remedy for an environment variable that the service ignores, such as `JAVA_OPTS`;
+    /// `None` for others.
     fn variable_problem(&self, name: &str) -> Option<String> {
-        let mut ignored = self.descriptor.ignored_env.iter();
-        let matches = |pattern: &str| match pattern.strip_suffix('*') {
-            Some(prefix) => name.starts_with(prefix),
-            None => name == pattern,
+        for (pattern, help) in &self.descriptor.ignored_env {
+            let is_ignored = match pattern.strip_suffix('*') {
+                Some(prefix) => name.starts_with(prefix),
+                None => name == pattern,
+            };
+            if is_ignored {
+                return Some(help.clone());
+            }
+        }
+
+        let help = match name {
+            "JAVA_OPTS" | "JVM_OPTS" => "write its options under `jvm:`",
+            "CLASSPATH" => "add a Java agent with `jvm: [\"-javaagent:PATH\"]`",
+            _ => return None,
         };
-        let own = ignored.find(|(pattern, _)| matches(pattern));
-        let of_java = match name {
-            "JAVA_OPTS" | "JVM_OPTS" => Some("write its options under `jvm:`"),
-            "CLASSPATH" => Some("add a Java agent with `jvm: [\"-javaagent:PATH\"]`"),
-            _ => None,
-        };
-        let of_java = of_java.filter(|_| takes_jvm_options(self.descriptor));
-        own.map(|(_, help)| help.clone())
-            .or(of_java.map(str::to_owned))
+        takes_jvm_options(self.descriptor).then(|| help.to_owned())
     }
 }
 
-/// Returns whether an entry's key is a valid name of an environment variable, and reports it if it is not.
+/// Returns whether an entry's key is a valid name of an environment variable, and reports it if it
+/// is not.
 pub(super) fn check_variable_name(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> bool {
     let name = &entry.key;
     let is_valid = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
@@ -282,8 +241,9 @@ pub(super) fn check_variable_name(reader: &mut InventoryReader<'_>, entry: &MapE
     is_valid
 }
 
-/// Returns the second JVM option's name in a text that wrongly has two, such as `-Dc` in `-Da=b -Dc=d`; else `None`.
-/// A value may contain options itself, as in `-Dworker.options=-Xmx1g -Xms1g`.
+/// Returns the second JVM option's name in a text that wrongly has two, such as `-Dc` in
+/// `-Da=b -Dc=d`; else `None`. A value may contain options itself, as in
+/// `-Dworker.options=-Xmx1g -Xms1g`.
 fn find_second_option(text: &str) -> Option<&str> {
     let (first, rest) = text.split_once(" -")?;
     let value = first.split_once('=').map(|(_, value)| value);
@@ -296,8 +256,9 @@ fn find_second_option(text: &str) -> Option<&str> {
     (is_option && !holds_options).then(|| &text[at..=at + second.len()])
 }
 
-/// Returns all valid file names in braces in a text, such as `agent.jar` in `-javaagent:{agent.jar}`.
-pub fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
+/// Returns all valid file names in braces in a text, such as `agent.jar` in
+/// `-javaagent:{agent.jar}`.
+fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
     let parts = text.match_indices('{').map(|(at, _)| &text[at + 1..]);
     parts
         .filter_map(|rest| rest.split_once('}'))
@@ -305,13 +266,15 @@ pub fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
         .filter(|name| is_file_name(name))
 }
 
-/// Whether a text is a valid extra file name: ASCII letters and digits, and after the first also `.`, `-` and `_`.
+/// Whether a text is a valid extra file name: ASCII letters and digits, and after the first also
+/// `.`, `-` and `_`.
 fn is_file_name(name: &str) -> bool {
     let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(inner)
 }
 
-/// Returns the names under `files:` of a service and of its hosts, whether or not their values are valid.
+/// Returns the names under `files:` of a service and of its hosts, whether or not their values are
+/// valid.
 pub(super) fn extra_file_names(service: &YamlNode) -> BTreeSet<&str> {
     let hosts = service.entry("hosts").map(|hosts| hosts.node.entries());
     let hosts = hosts.unwrap_or_default().iter().map(|host| &host.node);
@@ -323,7 +286,6 @@ pub(super) fn extra_file_names(service: &YamlNode) -> BTreeSet<&str> {
         .collect()
 }
 
-/// Reads `files:`, each a text or a local file to load. Reports and leaves out invalid names and unreadable files.
 fn read_files(reader: &mut InventoryReader<'_>, node: &YamlNode) -> BTreeMap<String, ExtraFile> {
     let mut files = BTreeMap::new();
     for entry in reader.map_entries(node, "`files`") {
@@ -341,10 +303,11 @@ fn read_files(reader: &mut InventoryReader<'_>, node: &YamlNode) -> BTreeMap<Str
     files
 }
 
-/// Reads an entry of `files:`: its text (multi-line or `{ text: … }`), else the local file.
-/// Reports an empty map and an unreadable file.
+/// Reads an entry of `files:`. A text of one line is a path; a longer one, or `{ text: … }`, is the
+/// file's content.
 fn read_file(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> Option<ExtraFile> {
-    let (node, what) = (&entry.node, quote_for_message(&entry.key));
+    let node = &entry.node;
+    let what = quote_for_message(&entry.key);
     let given = match &node.value {
         YamlValue::Map(entries) if entries.is_empty() => {
             let cause = format!("file {what} has no `text`");
@@ -363,6 +326,7 @@ fn read_file(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> Option<Extra
         YamlValue::Scalar(scalar) => Some(scalar.text.clone()).filter(|text| text.contains('\n')),
         _ => None,
     };
+
     if let Some(text) = given {
         let bytes = text.as_bytes().to_vec();
         return Some(create_extra_file(
@@ -371,6 +335,7 @@ fn read_file(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> Option<Extra
             FileSource::Inventory(text),
         ));
     }
+
     let path = reader.read_path(node, &what)?;
     match read_bytes(&path) {
         Ok(bytes) => Some(create_extra_file(&entry.key, bytes, FileSource::Path(path))),
@@ -398,7 +363,8 @@ pub(super) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
     Err(std::io::Error::other(wrong))
 }
 
-/// Creates an extra file: as text if it is plain text of up to 64 KiB without secrets, else as its source and SHA-256.
+/// Creates an extra file: as text if it is plain text of up to 64 KiB without secrets, else as its
+/// source and SHA-256.
 fn create_extra_file(name: &str, bytes: Vec<u8>, from: FileSource) -> ExtraFile {
     let sha256 = to_hex(&Sha256::digest(&bytes));
     let is_plain = |text: &String| {

@@ -1,4 +1,8 @@
-//! Reads values out of the tree: each answer is a value or a finding.
+//! Reads typed values out of the tree.
+//!
+//! A `read_…` function, here and in the other readers, never fails: it adds a finding for an
+//! invalid value and returns `None`, and its caller goes on with the next key. So one run shows all
+//! mistakes, and a `None` needs no second message. `what` names the value in messages.
 
 use std::path::{Path, PathBuf};
 
@@ -6,7 +10,7 @@ use sdtd_catalog::Catalog;
 use sdtd_model::error_code::ErrorCode;
 
 use super::finding::Finding;
-use super::inventory_keys::InventoryKey;
+use super::inventory_keys::{InventoryKey, TableKey};
 use super::nearest::{quote_for_message, quote_list, suggest_key};
 use super::variables::InventoryVariables;
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
@@ -22,16 +26,16 @@ pub struct ReadContext<'a> {
     pub folder: &'a Path,
 }
 
-/// Reads typed values from an inventory's YAML nodes, and collects an error for each invalid one, which gives `None`.
+/// Reads values from an inventory's nodes, and collects the findings about them.
 pub(super) struct InventoryReader<'a> {
     pub(super) context: ReadContext<'a>,
-    /// The canonical path of the cluster's secrets file, if known. Folder settings leave this file out.
+    /// The canonical path of the cluster's secrets file, if known. Folder settings leave this file
+    /// out.
     pub(super) secrets_file: Option<PathBuf>,
     pub(super) findings: Vec<Finding>,
 }
 
 impl<'a> InventoryReader<'a> {
-    /// Creates a reader that adds to `findings` and knows no secrets file.
     pub(super) fn new(context: ReadContext<'a>, findings: Vec<Finding>) -> Self {
         Self {
             context,
@@ -40,12 +44,11 @@ impl<'a> InventoryReader<'a> {
         }
     }
 
-    /// Adds an error or warning to those collected about the inventory.
     pub(super) fn add_finding(&mut self, finding: Finding) {
         self.findings.push(finding);
     }
 
-    /// Returns the entries of a map whose keys are `known`, and reports all others. `what` names the map in messages.
+    /// Returns the entries of a map whose keys are `known`, and reports all others.
     pub(super) fn known_entries<'n>(
         &mut self,
         node: &'n YamlNode,
@@ -64,11 +67,24 @@ impl<'a> InventoryReader<'a> {
         valid_items
     }
 
+    /// Like [`Self::known_entries`], with each key as a variant of its table's enum. `known` is
+    /// that table, or a part of it.
+    pub(super) fn known_fields<'n, K: TableKey>(
+        &mut self,
+        node: &'n YamlNode,
+        what: &str,
+        known: &[InventoryKey],
+    ) -> Vec<(K, &'n MapEntry)> {
+        self.known_entries(node, what, known)
+            .into_iter()
+            .filter_map(|entry| Some((K::from_name(&entry.key)?, entry)))
+            .collect()
+    }
+
     /// Reports an unknown key, and suggests the most similar known one.
     pub(super) fn report_unknown_key(&mut self, entry: &MapEntry, what: &str, known: &[&str]) {
-        let known_keys = || quote_list(known.iter().copied());
         let help = suggest_key(&entry.key, known)
-            .unwrap_or_else(|| format!("the keys here are {}", known_keys()));
+            .unwrap_or_else(|| format!("the keys here are {}", quote_list(known.iter().copied())));
         let cause = format!("{what} has no key {}", quote_for_message(&entry.key));
         self.add_finding(
             Finding::error(ErrorCode::UnknownKey, entry.key_span, cause).with_help(help),
@@ -88,7 +104,7 @@ impl<'a> InventoryReader<'a> {
         node.entries()
     }
 
-    /// Reads a single value as text. Reports missing values, lists, maps, line breaks and other control characters.
+    /// Reads a single value of one line, without control characters.
     pub(super) fn read_text<'n>(&mut self, node: &'n YamlNode, what: &str) -> Option<&'n str> {
         let YamlValue::Scalar(scalar) = &node.value else {
             self.report_wrong_type(
@@ -99,6 +115,7 @@ impl<'a> InventoryReader<'a> {
             );
             return None;
         };
+
         if scalar.text.chars().any(|c| c.is_control() && c != '\t') {
             let cause = format!("{what} contains a line break or another control character");
             self.add_finding(
@@ -110,7 +127,7 @@ impl<'a> InventoryReader<'a> {
         Some(&scalar.text)
     }
 
-    /// Reads a single value as text, which may have several lines. Reports anything else.
+    /// Reads a single value, which may have several lines.
     pub(super) fn read_long_text<'n>(&mut self, node: &'n YamlNode, what: &str) -> Option<&'n str> {
         let is_printable = |c: char| !c.is_control() || matches!(c, '\t' | '\n');
         match &node.value {
@@ -121,7 +138,7 @@ impl<'a> InventoryReader<'a> {
         }
     }
 
-    /// Reads a single one-line value as text; reports a blank one or any other node, and returns `None` then.
+    /// Like [`Self::read_text`], but refuses a blank value.
     pub(super) fn read_nonempty_text<'n>(
         &mut self,
         node: &'n YamlNode,
@@ -143,7 +160,6 @@ impl<'a> InventoryReader<'a> {
         Some(text)
     }
 
-    /// Reads a whole number from `from` to `to`, and reports any other value.
     pub(super) fn read_number(
         &mut self,
         node: &YamlNode,
@@ -157,6 +173,7 @@ impl<'a> InventoryReader<'a> {
         if number.is_some_and(|number| (from..=to).contains(&number)) {
             return number;
         }
+
         let (cause, help) = match number {
             Some(_) => (
                 format!("{what} cannot be {}", describe_value(node)),
@@ -174,7 +191,6 @@ impl<'a> InventoryReader<'a> {
         None
     }
 
-    /// Reads a port number, and reports an invalid one.
     pub(super) fn read_port(&mut self, node: &YamlNode, key: &str) -> Option<u16> {
         let what = quote_for_message(key);
         let text = self.read_text(node, &what)?;
@@ -192,19 +208,19 @@ impl<'a> InventoryReader<'a> {
         port
     }
 
-    /// Reads a UUID, 16 bytes as 22 characters of base64url, and reports an invalid one.
+    /// Reads a UUID: 16 bytes as 22 characters of base64url.
     pub(super) fn read_uuid<'n>(&mut self, node: &'n YamlNode, what: &str) -> Option<&'n str> {
         let text = self.read_text(node, what)?;
         if sdtd_model::digest::is_uuid(text) {
             return Some(text);
         }
+
         let cause = format!("{what} must be an identifier, not {}", describe_value(node));
         let help = "write 22 letters, digits, `-` or `_`, not beginning with `-`; or leave it out, and sdtd generates one";
         self.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
         None
     }
 
-    /// Reads `true` or `false`, and reports any other value.
     pub(super) fn read_boolean(&mut self, node: &YamlNode, what: &str) -> Option<bool> {
         match self.read_text(node, what)? {
             "true" => Some(true),
@@ -268,38 +284,37 @@ impl<'a> InventoryReader<'a> {
         None
     }
 
-    /// Reads a local path, resolved from `HOME` (`~`) or the inventory's folder; reports `~user` and a missing `HOME`.
+    /// Reads a path on the operator's machine. It begins at `HOME` with `~`, else at the
+    /// inventory's folder.
     pub(super) fn read_path(&mut self, node: &YamlNode, what: &str) -> Option<PathBuf> {
         let text = self.read_nonempty_text(node, what)?;
-        if let Some(rest) = text.strip_prefix('~') {
-            if !rest.is_empty() && !rest.starts_with('/') {
-                let cause = format!(
-                    "{what} begins with another user's home, {}",
-                    describe_value(node)
-                );
-                self.add_finding(
-                    Finding::error(ErrorCode::InvalidValue, node.span, cause)
-                        .with_help("write the full path"),
-                );
-                return None;
-            }
-            let Some(home) = self
-                .context
-                .variables
-                .get("HOME")
-                .filter(|home| !home.is_empty())
-            else {
-                let cause =
-                    format!("{what} begins with `~`, but the environment has no variable `HOME`");
-                self.add_finding(
-                    Finding::error(ErrorCode::InvalidVariable, node.span, cause)
-                        .with_help("write the full path, or set `HOME`"),
-                );
-                return None;
-            };
-            return Some(Path::new(home).join(rest.trim_start_matches('/')));
+        let Some(rest) = text.strip_prefix('~') else {
+            return Some(self.context.folder.join(text));
+        };
+
+        if !rest.is_empty() && !rest.starts_with('/') {
+            let cause = format!(
+                "{what} begins with another user's home, {}",
+                describe_value(node)
+            );
+            self.add_finding(
+                Finding::error(ErrorCode::InvalidValue, node.span, cause)
+                    .with_help("write the full path"),
+            );
+            return None;
         }
-        Some(self.context.folder.join(text))
+
+        let home = self.context.variables.get("HOME");
+        let Some(home) = home.filter(|home| !home.is_empty()) else {
+            let cause =
+                format!("{what} begins with `~`, but the environment has no variable `HOME`");
+            self.add_finding(
+                Finding::error(ErrorCode::InvalidVariable, node.span, cause)
+                    .with_help("write the full path, or set `HOME`"),
+            );
+            return None;
+        };
+        Some(Path::new(home).join(rest.trim_start_matches('/')))
     }
 
     /// Reports a value of the wrong type, such as a list instead of a map.
@@ -323,7 +338,8 @@ impl<'a> InventoryReader<'a> {
     }
 }
 
-/// Describes a value for messages: a text in backquotes as the user wrote it, a list or map by its type.
+/// Describes a value for messages: a text in backquotes as the user wrote it, a list or map by its
+/// type.
 ///
 /// Variables are not replaced, since they may hold secrets.
 pub(super) fn describe_value(node: &YamlNode) -> String {

@@ -1,7 +1,7 @@
 //! The reference of inventory keys as Markdown, generated from the tables that the reader uses.
 
-use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
+use sdtd_catalog::{Catalog, ServiceDescriptor};
 
 use super::inventory_keys::{
     APP, HOST, HOST_SSH, InventoryKey, InventoryKeyType, JOB, OVERRIDE, ROUTE, SECRETS, SSH, TOP,
@@ -33,7 +33,8 @@ once, without contacting a host.
   A file with a secret is never shown.
 ";
 
-/// Formats the reference of all inventory keys as Markdown, with the keys of each service of a catalog.
+/// Formats the reference of all inventory keys as Markdown, with the keys of each service of a
+/// catalog.
 #[must_use]
 pub fn inventory_reference(catalog: &Catalog) -> String {
     let mut out = HEAD.to_owned();
@@ -47,75 +48,82 @@ pub fn inventory_reference(catalog: &Catalog) -> String {
     write_key_table(&mut out, "`route` of an app", ROUTE);
     write_key_table(&mut out, "A user, under `users`", USER);
     write_key_table(&mut out, "`secrets`", SECRETS);
+
     out.push_str("\n## Services\n\nA service that runs no processes itself is added automatically if others need it.\n");
     for (name, folder) in catalog.iter() {
-        let descriptor = &folder.descriptor;
-        out.push_str(&format!("\n### `{name}`: {}\n\n", descriptor.title));
-        let versions: Vec<_> = descriptor
-            .versions
-            .keys()
-            .map(|version| format!("`{version}`"))
-            .collect();
-        out.push_str(&format!("Versions: {}.", versions.join(", ")));
-        if !descriptor.needs.is_empty() {
-            let needs: Vec<_> = descriptor
-                .needs
-                .iter()
-                .map(|need| match need.condition() {
-                    None => format!("`{}`", need.service()),
-                    Some(when) => format!(
-                        "`{}` (with {})",
-                        need.service(),
-                        descriptor.describe_condition(when)
-                    ),
-                })
-                .collect();
-            out.push_str(&format!(" Needs {}.", needs.join(" and ")));
-        }
-        out.push_str("\n\n| key | value | meaning |\n|---|---|---|\n");
-        for option in service_options(descriptor) {
-            out.push_str(&table_row(
-                option.name,
-                describe_option_type(&option),
-                &option.help,
-            ));
-        }
-        for (setting, spec) in &descriptor.settings {
-            for (field, spec) in &spec.fields {
-                let name = format!("{setting}.NAME.{field}");
-                out.push_str(&table_row(
-                    &name,
-                    describe_setting_type(spec),
-                    &setting_help(descriptor, spec),
-                ));
-            }
-        }
-        if !descriptor.references.is_empty() {
-            let references = descriptor.references.keys();
-            let references: Vec<_> = references
-                .map(|key| format!("`${{{name}.{key}}}`"))
-                .collect();
-            out.push_str(&format!(
-                "\nReferences for apps: {}.\n",
-                references.join(", ")
-            ));
-        }
-        let reserved = descriptor.config.iter().flat_map(|config| &config.reserved);
-        let reserved: Vec<_> = reserved
-            .map(|(key, reserved)| format!("- `{key}`: {}\n", reserved.reason()))
-            .collect();
-        if !reserved.is_empty() {
-            out.push_str(&format!(
-                "\nKeys that `config` does not accept:\n\n{}",
-                reserved.concat()
-            ));
-        }
+        write_service(&mut out, name.as_str(), &folder.descriptor);
     }
     write_key_table(&mut out, "`hosts` of a service, by host", OVERRIDE);
     out
 }
 
-/// Appends a heading and a Markdown table of inventory keys, with the type and help text of each.
+fn write_service(out: &mut String, name: &str, descriptor: &ServiceDescriptor) {
+    out.push_str(&format!("\n### `{name}`: {}\n\n", descriptor.title));
+    let versions: Vec<_> = descriptor
+        .versions
+        .keys()
+        .map(|version| format!("`{version}`"))
+        .collect();
+    out.push_str(&format!("Versions: {}.", versions.join(", ")));
+
+    if !descriptor.needs.is_empty() {
+        let needs: Vec<_> = descriptor
+            .needs
+            .iter()
+            .map(|need| match need.condition() {
+                None => format!("`{}`", need.service()),
+                Some(when) => format!(
+                    "`{}` (with {})",
+                    need.service(),
+                    descriptor.describe_condition(when)
+                ),
+            })
+            .collect();
+        out.push_str(&format!(" Needs {}.", needs.join(" and ")));
+    }
+
+    out.push_str("\n\n| key | value | meaning |\n|---|---|---|\n");
+    for option in service_options(descriptor) {
+        out.push_str(&table_row(
+            option.name,
+            describe_option_type(&option),
+            &option.help,
+        ));
+    }
+    for (setting, spec) in &descriptor.settings {
+        for (field, spec) in &spec.fields {
+            let name = format!("{setting}.NAME.{field}");
+            out.push_str(&table_row(
+                &name,
+                describe_setting_type(spec),
+                &setting_help(descriptor, spec),
+            ));
+        }
+    }
+
+    if !descriptor.references.is_empty() {
+        let references = descriptor.references.keys();
+        let references: Vec<_> = references
+            .map(|key| format!("`${{{name}.{key}}}`"))
+            .collect();
+        out.push_str(&format!(
+            "\nReferences for apps: {}.\n",
+            references.join(", ")
+        ));
+    }
+
+    let reserved = descriptor.config.iter().flat_map(|config| &config.reserved);
+    let reserved: Vec<_> = reserved
+        .map(|(key, reserved)| format!("- `{key}`: {}\n", reserved.reason()))
+        .collect();
+    if !reserved.is_empty() {
+        out.push_str(&format!(
+            "\nKeys that `config` does not accept:\n\n{}",
+            reserved.concat()
+        ));
+    }
+}
+
 fn write_key_table(out: &mut String, title: &str, keys: &[InventoryKey]) {
     out.push_str(&format!(
         "\n## {title}\n\n| key | value | meaning |\n|---|---|---|\n"
@@ -125,7 +133,6 @@ fn write_key_table(out: &mut String, title: &str, keys: &[InventoryKey]) {
     }
 }
 
-/// Formats an inventory key as a row of a Markdown table: its name, the values that it accepts, and its help.
 fn table_row(name: &str, takes: String, help: &str) -> String {
     format!(
         "| `{name}` | {} | {} |\n",
@@ -134,12 +141,10 @@ fn table_row(name: &str, takes: String, help: &str) -> String {
     )
 }
 
-/// Escapes a text for a cell of a Markdown table.
 fn escape_cell(text: &str) -> String {
     text.replace('|', "\\|").replace('\n', " ")
 }
 
-/// Describes in a few words what an inventory key accepts.
 fn describe_key_type(takes: InventoryKeyType) -> String {
     match takes {
         InventoryKeyType::Name => "a name".to_owned(),
@@ -179,7 +184,6 @@ fn describe_key_type(takes: InventoryKeyType) -> String {
     }
 }
 
-/// Describes in a few words what a key of a service accepts.
 fn describe_option_type(option: &ServiceOption<'_>) -> String {
     let text = match option.takes {
         ServiceOptionType::Version => "a version",
@@ -200,7 +204,6 @@ fn describe_option_type(option: &ServiceOption<'_>) -> String {
     text.to_owned()
 }
 
-/// Describes in a few words what a setting of a service accepts.
 fn describe_setting_type(setting: &SettingSpec) -> String {
     let text = match setting.kind {
         SettingKind::Text if !setting.one_of.is_empty() => {

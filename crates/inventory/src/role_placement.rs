@@ -10,7 +10,7 @@ use super::nearest::{did_you_mean, quote_for_message, quote_list};
 use super::reader::{InventoryReader, describe_value};
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// The limits for placing a role: its rule for the number of instances, the cluster's hosts, and the maximum per host.
+/// What limits the number of a role's instances.
 #[derive(Clone, Copy)]
 pub(super) struct PlacementLimits<'a> {
     pub(super) count: &'a CountRule,
@@ -28,6 +28,7 @@ pub(super) fn find_host(
     if let Some((found, _)) = hosts.get_key_value(name) {
         return Some(found.clone());
     }
+
     let known = || hosts.keys().map(HostName::as_str);
     let by_address = hosts.values().find(|host| host.address == name);
     let help = by_address
@@ -45,7 +46,7 @@ pub(super) fn find_host(
     None
 }
 
-/// Reads `on:`, which is `all` or a list of hosts. Reports errors, and returns `None` then.
+/// Reads `on:`, which is `all` or a list of hosts.
 pub(super) fn read_host_selection(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -62,7 +63,6 @@ pub(super) fn read_host_selection(
     }
 }
 
-/// Reads a list of host names. Reports an empty list, and unknown and repeated names, and returns `None` then.
 fn read_host_names(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -80,6 +80,7 @@ fn read_host_names(
         );
         return None;
     }
+
     let mut found: Vec<(HostName, SourceSpan)> = Vec::new();
     let mut is_valid = true;
     for item in items {
@@ -105,7 +106,7 @@ fn read_host_names(
     is_valid.then(|| found.into_iter().map(|(name, _)| name).collect())
 }
 
-/// Reads a role's count or list of hosts, and checks it against the limits; reports an error and returns `None` if bad.
+/// Reads a role's count or list of hosts, and checks it against the limits.
 pub(super) fn read_role_placement(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -150,6 +151,7 @@ pub(super) fn read_role_placement(
             return None;
         }
     };
+
     match placement_problem(&amount, count, hosts.len(), per_host) {
         None => Some(amount),
         // Without hosts every count is too high, and the missing hosts are a finding already.
@@ -164,8 +166,8 @@ pub(super) fn read_role_placement(
     }
 }
 
-/// Returns cause and help if a count is out of bounds, too high for the hosts, or not odd as required; else `None`.
-/// `hosts` is the number of hosts, with at most `per_host` instances on each.
+/// Returns the cause and the help if a count is out of bounds, too high for the hosts, or not odd
+/// as required. `hosts` is the number of hosts, with at most `per_host` instances on each.
 #[must_use]
 pub fn placement_problem(
     amount: &RolePlacement,
@@ -184,9 +186,10 @@ pub fn placement_problem(
     else {
         return None;
     };
+
     let n = amount.instance_count(per_host);
     let places = hosts * usize::from(per_host);
-    let these = |n: usize| format!("{n} host{}", if n == 1 { "" } else { "s" });
+
     if n < usize::from(*min) {
         return Some((
             format!("`{name}` must be at least {min}"),
@@ -199,17 +202,18 @@ pub fn placement_problem(
             format!("write `{name}: {max}` or less"),
         ));
     }
+
     if n > places {
         let each = if per_host > 1 {
             format!(" with {per_host} each")
         } else {
             String::new()
         };
-        let cause = format!(
-            "`{name}` is {n}, but there {} only {}{each}",
-            if hosts == 1 { "is" } else { "are" },
-            these(hosts)
-        );
+        let cause = if hosts == 1 {
+            format!("`{name}` is {n}, but there is only 1 host{each}")
+        } else {
+            format!("`{name}` is {n}, but there are only {hosts} hosts{each}")
+        };
         let fits = if *odd && places.is_multiple_of(2) {
             places.saturating_sub(1)
         } else {
@@ -228,6 +232,7 @@ pub fn placement_problem(
             format!("write `{name}: {fits}`, or add hosts{several}"),
         ));
     }
+
     if *odd && n.is_multiple_of(2) {
         let less = n.saturating_sub(1).max(1);
         let cause =
@@ -246,7 +251,7 @@ pub fn placement_problem(
     None
 }
 
-/// Returns a role's default count, reduced to fit the hosts; reports a missing or unusable one and returns `None`.
+/// Returns a role's default count, reduced to fit the hosts.
 pub(super) fn default_placement(
     reader: &mut InventoryReader<'_>,
     span: SourceSpan,
@@ -268,6 +273,7 @@ pub(super) fn default_placement(
         );
         return None;
     };
+
     let amount = RolePlacement::Count(fits);
     if hosts.is_empty() {
         return None;
@@ -284,13 +290,14 @@ pub(super) fn default_placement(
     }
 }
 
-/// Returns a role's default count, at most `hosts` and rounded down to odd if required; `None` if it has no default.
+/// Returns a role's default count, at most `hosts` and rounded down to odd if required; `None` if
+/// it has no default.
 #[must_use]
 pub fn suggested_count(count: &CountRule, hosts: usize) -> Option<u16> {
     let CountRule::Key { default, odd, .. } = count else {
         return None;
     };
     let fits = (*default)?.min(u16::try_from(hosts).unwrap_or(u16::MAX));
-    let is_even = *odd && fits.is_multiple_of(2);
-    Some(fits.saturating_sub(u16::from(is_even)))
+    let must_round_down = *odd && fits.is_multiple_of(2);
+    Some(fits.saturating_sub(u16::from(must_round_down)))
 }

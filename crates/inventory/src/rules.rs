@@ -5,18 +5,20 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::{HostName, name_suffix_for};
 
 use super::address;
+use super::endpoint_ports;
 use super::finding::Finding;
-use super::load_balancing::{self, PlacedEndpoint};
+use super::load_balancing::PlacedEndpoint;
 use super::model::{Cluster, Host, HostConnection, Service};
 use super::outside_addresses;
 use super::placed_role::{PlacedRole, placed_roles};
 use super::unit_names;
 use super::yaml_tree::{SourceSpan, YamlNode};
 
-/// Returns the errors and warnings from rules that span several parts of an inventory, such as ports, memory and racks.
+/// Returns the findings of all rules that span several parts of an inventory.
 pub(super) fn check_rules(cluster: &Cluster, root: &YamlNode, catalog: &Catalog) -> Vec<Finding> {
     let placed = placed_roles(cluster, catalog);
     let mut findings = Vec::new();
+
     check_racks(cluster, root, &mut findings);
     check_loopback_addresses(cluster, root, &mut findings);
     check_ports(
@@ -25,7 +27,7 @@ pub(super) fn check_rules(cluster: &Cluster, root: &YamlNode, catalog: &Catalog)
         root,
         &mut findings,
     );
-    findings.extend(load_balancing::unused_endpoint_ports(
+    findings.extend(endpoint_ports::unused_endpoint_ports(
         cluster, root, catalog,
     ));
     findings.extend(outside_addresses::check_outside_addresses(
@@ -36,19 +38,21 @@ pub(super) fn check_rules(cluster: &Cluster, root: &YamlNode, catalog: &Catalog)
     check_host_overrides(cluster, &placed, root, &mut findings);
     super::memory::check_memory(cluster, root, catalog, &mut findings);
     super::key_rules::check_key_rules(cluster, root, catalog, &mut findings);
+
     findings
 }
 
 /// Warns of the first host without a rack if another host has one.
 fn check_racks(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) {
-    let says = |host: &Host| {
+    let has_rack = |host: &Host| {
         root.find_path(&["hosts", host.name.as_str(), "rack"])
             .is_some()
     };
-    let (with, without): (Vec<_>, Vec<_>) = cluster.hosts.values().partition(|host| says(host));
+    let (with, without): (Vec<_>, Vec<_>) = cluster.hosts.values().partition(|host| has_rack(host));
     let (Some(with), Some(without)) = (with.first(), without.first()) else {
         return;
     };
+
     let first = root.span_to_show(&["hosts", with.name.as_str(), "rack"]);
     let span = root
         .entry("hosts")
@@ -66,7 +70,8 @@ fn check_racks(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) 
     findings.push(finding);
 }
 
-/// Reports a mix of local and SSH hosts as an error, and warns of a loopback address on one of several SSH hosts.
+/// Reports a mix of local and SSH hosts as an error, and warns of a loopback address on one of
+/// several SSH hosts.
 fn check_loopback_addresses(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) {
     let is_local = |host: &&Host| matches!(host.connection, HostConnection::Local { .. });
     let local = cluster.hosts.values().find(is_local);
@@ -82,6 +87,7 @@ fn check_loopback_addresses(cluster: &Cluster, root: &YamlNode, findings: &mut V
             findings.push(finding);
             return;
         }
+
         if address::is_loopback(&host.address) && cluster.hosts.len() > 1 {
             let span = root.span_to_show(&["hosts", host.name.as_str(), "address"]);
             let cause = format!(
@@ -95,7 +101,7 @@ fn check_loopback_addresses(cluster: &Cluster, root: &YamlNode, findings: &mut V
     }
 }
 
-/// A port that an instance opens on its host, with its role, the service that sets it, and its title and position.
+/// A port that an instance opens on its host.
 struct OpenPort<'a> {
     /// The role that opens it.
     at: &'a PlacedRole<'a>,
@@ -110,7 +116,8 @@ struct OpenPort<'a> {
 }
 
 impl OpenPort<'_> {
-    /// Whether the inventory sets this port instead of the descriptor's default; always true for an app's port.
+    /// Whether the inventory sets this port instead of the descriptor's default; always true for an
+    /// app's port.
     fn is_set_by_user(&self) -> bool {
         self.of.ports.contains_key(self.name) || self.of.is_app()
     }
@@ -136,7 +143,8 @@ impl OpenPort<'_> {
     }
 }
 
-/// Lists the ports that all instances of a role open on a host; for a load balancer, also those of all endpoints.
+/// Lists the ports that all instances of a role open on a host; for a load balancer, also those of
+/// all endpoints.
 fn opened_ports<'a>(
     at: &'a PlacedRole<'a>,
     endpoints: &[PlacedEndpoint<'a>],
@@ -145,21 +153,27 @@ fn opened_ports<'a>(
     let span = |of: &Service, name: &str| {
         root.span_to_show(&["services", of.name.as_str(), "ports", name])
     };
-    let most = at.role.max_per_host(at.service.per_host);
-    let ports = || at.role.ports.iter().filter(|(name, _)| at.opens_port(name));
-    let each = |copy| ports().map(move |port| (copy, port));
-    let own_ports = (0..most).flat_map(each).map(|(copy, (name, default))| {
-        let first = at.service.ports.get(name).copied().unwrap_or(*default);
-        OpenPort {
-            at,
-            of: at.service,
-            name,
-            port: first.saturating_add(copy),
-            path: None,
-            title: format!("`{name}` of {} {}", at.service.name, at.name),
-            span: span(at.service, name),
+
+    let mut open = Vec::new();
+    for copy in 0..at.role.max_per_host(at.service.per_host) {
+        for (name, default) in &at.role.ports {
+            if !at.opens_port(name) {
+                continue;
+            }
+            let first = at.service.ports.get(name).copied().unwrap_or(*default);
+            open.push(OpenPort {
+                at,
+                of: at.service,
+                name,
+                // Further instances on a host take the ports that follow.
+                port: first.saturating_add(copy),
+                path: None,
+                title: format!("`{name}` of {} {}", at.service.name, at.name),
+                span: span(at.service, name),
+            });
         }
-    });
+    }
+
     let endpoints = endpoints.iter().filter(|_| at.role.load_balancer);
     let balancer_ports = endpoints.map(|endpoint| OpenPort {
         at,
@@ -173,10 +187,11 @@ fn opened_ports<'a>(
         ),
         span: span(endpoint.service, endpoint.name),
     });
-    own_ports.chain(balancer_ports).collect()
+    open.extend(balancer_ports);
+    open
 }
 
-/// Adds an error to `findings` for each port that two instances or load-balanced endpoints may open on the same host.
+/// Reports each port that two instances or endpoints may open on the same host.
 fn check_ports(
     placed: &[PlacedRole<'_>],
     endpoints: &[PlacedEndpoint<'_>],
@@ -184,8 +199,10 @@ fn check_ports(
     findings: &mut Vec<Finding>,
 ) {
     let mut open: Vec<OpenPort<'_>> = Vec::new();
-    let ports = placed.iter();
-    for current in ports.flat_map(|at| opened_ports(at, endpoints, root)) {
+    for current in placed
+        .iter()
+        .flat_map(|at| opened_ports(at, endpoints, root))
+    {
         let clash = open.iter().find(|other| {
             current.conflicts_with(other) && shared_host(current.at, other.at).is_some()
         });
@@ -193,11 +210,13 @@ fn check_ports(
             open.push(current);
             continue;
         };
+
         let host = shared_host(current.at, other.at).unwrap_or_default();
         let cause = format!(
             "port {} is used twice on {host}: by {} and by {}",
             current.port, other.title, current.title
         );
+
         // Point at the one that the user set, if only one is.
         let (here, there) = if current.is_set_by_user() || !other.is_set_by_user() {
             (&current, other)
@@ -214,7 +233,8 @@ fn check_ports(
     }
 }
 
-/// Returns a phrase for messages about a host that both roles may run on; `None` if they can't share a host.
+/// Returns a phrase for messages about a host that both roles may run on; `None` if they can't
+/// share a host.
 fn shared_host(a: &PlacedRole<'_>, b: &PlacedRole<'_>) -> Option<String> {
     let are_separated = a.role.never_with.contains(b.name) || b.role.never_with.contains(a.name);
     if are_separated && a.service.name == b.service.name {
@@ -224,6 +244,7 @@ fn shared_host(a: &PlacedRole<'_>, b: &PlacedRole<'_>) -> Option<String> {
         .possible_hosts
         .iter()
         .find(|host| b.possible_hosts.contains(host))?;
+
     let sure = a.certain_hosts.contains(host) && b.certain_hosts.contains(host);
     Some(if sure {
         format!("host `{host}`")
@@ -238,12 +259,12 @@ fn check_data_folders(placed: &[PlacedRole<'_>], root: &YamlNode, findings: &mut
     for at in placed.iter().filter(|at| at.role.data.is_some()) {
         let service = at.service.name.as_str();
         for host in &at.possible_hosts {
-            let opened = at
+            let own_folders = at
                 .service
                 .hosts
                 .get(*host)
                 .filter(|own| !own.data.is_empty());
-            let (folders, span) = match opened {
+            let (folders, span) = match own_folders {
                 Some(own) => (
                     &own.data,
                     root.span_to_show(&["services", service, "hosts", host.as_str(), "data"]),
@@ -253,6 +274,7 @@ fn check_data_folders(placed: &[PlacedRole<'_>], root: &YamlNode, findings: &mut
                     root.span_to_show(&["services", service, "data"]),
                 ),
             };
+
             let spec = at.role.data.as_ref();
             let most = at.role.max_per_host(at.service.per_host);
             let of = |copy| spec.map(|data| data.instance_folders(folders, &name_suffix_for(copy)));
@@ -290,7 +312,8 @@ fn is_nested(a: &str, b: &str) -> bool {
     std::path::Path::new(a).starts_with(b) || std::path::Path::new(b).starts_with(a)
 }
 
-/// Reports a service's overrides for a host: an error if it never runs there, a warning if that is uncertain.
+/// Reports a service's overrides for a host: an error if it never runs there, a warning if that is
+/// uncertain.
 fn check_host_overrides(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],
@@ -315,6 +338,7 @@ fn check_host_overrides(
             if roles.is_empty() || roles.iter().any(|at| at.certain_hosts.contains(&host)) {
                 continue;
             }
+
             let finding = if roles.iter().any(|at| at.possible_hosts.contains(&host)) {
                 Finding::warning(
                     ErrorCode::KeyWithoutEffect,

@@ -22,6 +22,7 @@ pub fn inventory_schema(catalog: &Catalog) -> Json {
     top["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     top["title"] = json!("An inventory of sdtd");
     top["description"] = json!("The hosts of a cluster, and the services to run on them.");
+
     top["$defs"] = json!({
         "variable": { "type": "string", "pattern": r"\$\{[A-Za-z_]" },
         "name": { "type": "string", "pattern": "^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$|\\$\\{" },
@@ -37,12 +38,12 @@ pub fn inventory_schema(catalog: &Catalog) -> Json {
     top
 }
 
-/// Returns a `$ref` to a definition of the schema.
 fn definition_reference(name: &str) -> Json {
     json!({ "$ref": format!("#/$defs/{name}") })
 }
 
-/// Returns the JSON Schema of a map that accepts only these keys, each with its type and help, and needs `required`.
+/// Returns the JSON Schema of a map that accepts only these keys, each with its type and help, and
+/// needs `required`.
 fn object_schema(keys: &[InventoryKey], required: &[&str], catalog: &Catalog) -> Json {
     let properties = keys.iter().map(|key| {
         (
@@ -58,7 +59,6 @@ fn object_schema(keys: &[InventoryKey], required: &[&str], catalog: &Catalog) ->
     schema
 }
 
-/// Adds a description to a schema.
 fn with_description(mut schema: Json, help: &str) -> Json {
     schema["description"] = json!(help);
     schema
@@ -74,7 +74,6 @@ fn number_schema(from: i64, to: i64) -> Json {
     or_variable(json!({ "type": "integer", "minimum": from, "maximum": to }))
 }
 
-/// Returns the schema of the values that an inventory key accepts.
 fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
     match takes {
         InventoryKeyType::Name => definition_reference("name"),
@@ -154,7 +153,8 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
     }
 }
 
-/// Returns the JSON Schema of `data:`: an absolute path, or a list of them that is as long as `limit` allows.
+/// Returns the JSON Schema of `data:`: an absolute path, or a list of them that is as long as
+/// `limit` allows.
 fn folders_schema(limit: DataFolderLimit) -> Json {
     let folder = json!({ "type": "string", "pattern": r"^/|\$\{" });
     let mut list = json!({ "type": "array", "items": folder, "minItems": 1 });
@@ -164,36 +164,37 @@ fn folders_schema(limit: DataFolderLimit) -> Json {
     json!({ "anyOf": [folder, list] })
 }
 
-/// Returns the schema of `services:`, with the keys of each service of the catalog.
 fn services_schema(catalog: &Catalog) -> Json {
-    let of = |descriptor: &ServiceDescriptor| {
-        let options = service_options(descriptor);
-        let schema_of =
-            |option: &ServiceOption<'_>| service_option_schema(option, descriptor, catalog);
-        let properties: Map<String, Json> = options
-            .iter()
-            .map(|option| {
-                (
-                    option.name.to_owned(),
-                    with_description(schema_of(option), &option.help),
-                )
-            })
-            .collect();
-        json!({
-            "type": ["object", "null"],
-            "description": descriptor.title,
-            "additionalProperties": false,
-            "properties": properties,
-        })
-    };
     let all: Map<String, Json> = catalog
         .iter()
-        .map(|(name, folder)| (name.as_str().to_owned(), of(&folder.descriptor)))
+        .map(|(name, folder)| {
+            (
+                name.as_str().to_owned(),
+                service_schema(&folder.descriptor, catalog),
+            )
+        })
         .collect();
     json!({ "type": "object", "minProperties": 1, "additionalProperties": false, "properties": all })
 }
 
-/// Returns the schema of the values that a key of a service accepts.
+fn service_schema(descriptor: &ServiceDescriptor, catalog: &Catalog) -> Json {
+    let mut properties = Map::new();
+    for option in service_options(descriptor) {
+        let schema = service_option_schema(&option, descriptor, catalog);
+        properties.insert(
+            option.name.to_owned(),
+            with_description(schema, &option.help),
+        );
+    }
+
+    json!({
+        "type": ["object", "null"],
+        "description": descriptor.title,
+        "additionalProperties": false,
+        "properties": properties,
+    })
+}
+
 fn service_option_schema(
     option: &ServiceOption<'_>,
     descriptor: &ServiceDescriptor,
@@ -204,6 +205,7 @@ fn service_option_schema(
             let mut known: Vec<&str> = descriptor.versions.keys().map(String::as_str).collect();
             let lines: BTreeSet<&str> = known.iter().copied().filter_map(release_line).collect();
             known.extend(&lines);
+
             let mut values: Vec<Json> = known.iter().map(|version| json!(version)).collect();
             // A version such as 17 or 3.9 is a number to YAML.
             values.extend(
@@ -218,6 +220,7 @@ fn service_option_schema(
                     .filter(|version| version.matches('.').count() == 1)
                     .filter_map(|version| version.parse::<f64>().ok().map(Json::from)),
             );
+
             if lines.is_empty() {
                 return or_variable(json!({ "enum": values }));
             }
@@ -270,10 +273,11 @@ fn service_option_schema(
     }
 }
 
-/// Returns the JSON Schema of a role's count key: a number within the role's limits, a list of hosts or a variable.
-/// Several roles may share a key: the values of all of them are accepted.
+/// Returns the JSON Schema of a role's count key: a number within the role's limits, a list of
+/// hosts or a variable. Several roles may share a key: the values of all of them are accepted.
 fn count_schema(descriptor: &ServiceDescriptor, key: &str) -> Json {
-    let (mut any, mut default_of) = (Vec::new(), None);
+    let mut any = Vec::new();
+    let mut default_of = None;
     for role in descriptor.roles.values() {
         if let CountRule::Key {
             name,
@@ -298,6 +302,7 @@ fn count_schema(descriptor: &ServiceDescriptor, key: &str) -> Json {
             default_of = default_of.or(*default);
         }
     }
+
     any.extend([
         definition_reference("hosts"),
         definition_reference("variable"),
@@ -309,7 +314,8 @@ fn count_schema(descriptor: &ServiceDescriptor, key: &str) -> Json {
     schema
 }
 
-/// Returns the schema of a service's `config:`, which rejects reserved keys except those given as `prefix*` patterns.
+/// Returns the schema of a service's `config:`, which rejects reserved keys except those given as
+/// `prefix*` patterns.
 fn config_schema(descriptor: &ServiceDescriptor) -> Json {
     let reserved = descriptor
         .config
@@ -325,7 +331,8 @@ fn config_schema(descriptor: &ServiceDescriptor) -> Json {
     schema
 }
 
-/// Returns the JSON Schema of a service's setting: its type or choices, or a `${NAME}` variable, and its default.
+/// Returns the JSON Schema of a service's setting: its type or choices, or a `${NAME}` variable,
+/// and its default.
 fn setting_schema(setting: &SettingSpec) -> Json {
     let mut schema = match setting.kind {
         SettingKind::Integer => or_variable(json!({ "type": "integer" })),

@@ -1,4 +1,7 @@
-//! Finds the secrets in an inventory: by the names of keys and variables, and all variables below `config`.
+//! Finds the secrets in an inventory, to mask them.
+//!
+//! A value is a secret if its key or its variable has a name such as `password`, or if it looks
+//! like one. Below `config`, `env`, `jvm` and `args`, the value of every variable counts as one.
 
 use sdtd_model::secret::{DOTS, is_secret_key, mask_all, secret_parts};
 
@@ -14,12 +17,15 @@ pub struct RedactedInventory {
     pub text: String,
 }
 
-/// Masks the secrets in an inventory's text, and returns them in a list too. For invalid YAML, the list is empty.
+/// Masks the secrets in an inventory's text, and returns them in a list too. For invalid YAML, the
+/// list is empty.
 #[must_use]
 pub fn redact_inventory(text: &str, variables: &InventoryVariables) -> RedactedInventory {
     let Ok((mut root, _)) = yaml_tree::parse_yaml(text) else {
-        let (secrets, text) = (Vec::new(), mask_all(text));
-        return RedactedInventory { secrets, text };
+        return RedactedInventory {
+            secrets: Vec::new(),
+            text: mask_all(text),
+        };
     };
     variables::substitute_variables(
         &mut root,
@@ -27,6 +33,7 @@ pub fn redact_inventory(text: &str, variables: &InventoryVariables) -> RedactedI
         variables,
         &mut Vec::new(),
     );
+
     let mut search = SecretSearch {
         variables,
         secrets: Vec::new(),
@@ -35,12 +42,13 @@ pub fn redact_inventory(text: &str, variables: &InventoryVariables) -> RedactedI
     for entry in root.entries() {
         search.search_top_level(entry);
     }
+
     let text = search.mask_found(text);
     let secrets = search.secrets;
     RedactedInventory { secrets, text }
 }
 
-/// Collects the values of an inventory that look like secrets, and their byte ranges in its text, to mask them.
+/// The secrets found so far.
 struct SecretSearch<'a> {
     variables: &'a InventoryVariables,
     secrets: Vec<String>,
@@ -48,7 +56,8 @@ struct SecretSearch<'a> {
     places: Vec<(usize, usize)>,
 }
 
-/// Returns the lines of a text that look as if they contained a secret, and the secrets inside them.
+/// Returns the lines of a text that look as if they contained a secret, and the secrets inside
+/// them.
 fn secrets_in_lines(text: &str) -> Vec<String> {
     let hidden = mask_all(text);
     let lines = text.split('\n').zip(hidden.split('\n'));
@@ -56,7 +65,7 @@ fn secrets_in_lines(text: &str) -> Vec<String> {
     secret.flat_map(|(line, _)| secret_parts(line)).collect()
 }
 
-/// Which values in a part of the inventory count as secrets: only suspicious ones, also all variables, or all values.
+/// Which values count as secrets in a part of the inventory.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ValueSensitivity {
     /// Names, numbers and paths, which are no secrets.
@@ -68,7 +77,8 @@ enum ValueSensitivity {
 }
 
 impl SecretSearch<'_> {
-    /// Collects the secrets of a top-level entry. Names of hosts, services, topics, jobs, apps and users are not secret.
+    /// Collects the secrets of a top-level entry. Names of hosts, services, topics, jobs, apps and
+    /// users are not secret.
     fn search_top_level(&mut self, entry: &MapEntry) {
         let named = matches!(
             entry.key.as_str(),
@@ -86,7 +96,8 @@ impl SecretSearch<'_> {
         }
     }
 
-    /// Collects the secrets of an entry; a key such as `password` or `config` raises the sensitivity of its value.
+    /// Collects the secrets of an entry; a key such as `password` or `config` raises the
+    /// sensitivity of its value.
     fn search_entry(&mut self, entry: &MapEntry, place: ValueSensitivity) {
         let place = match place {
             _ if is_secret_key(&entry.key) => ValueSensitivity::Secret,
@@ -100,7 +111,6 @@ impl SecretSearch<'_> {
         self.search_node(&entry.node, place);
     }
 
-    /// Collects the secrets in a value and everything below it, with their positions.
     fn search_node(&mut self, node: &YamlNode, place: ValueSensitivity) {
         match &node.value {
             YamlValue::Null => {}
@@ -122,7 +132,8 @@ impl SecretSearch<'_> {
         }
     }
 
-    /// Collects values and defaults of the variables in a text; in a `Plain` place only those with secret names.
+    /// Collects values and defaults of the variables in a text; in a `Plain` place only those with
+    /// secret names.
     fn search_variables(&mut self, written: &str, place: ValueSensitivity) {
         for part in written.split("${").skip(1) {
             let inner = part.split('}').next().unwrap_or_default();
@@ -135,16 +146,20 @@ impl SecretSearch<'_> {
         }
     }
 
-    /// Returns the text with dots in place of the secrets found, and of all that looks like a secret in comments.
+    /// Returns the text with dots in place of the secrets found, and of all that looks like a
+    /// secret in comments.
     fn mask_found(&mut self, text: &str) -> String {
         self.places.sort_unstable();
         self.places.dedup();
         let mut out = text.to_owned();
+
+        // From the end, so that the earlier ranges stay valid.
         for (start, end) in self.places.iter().rev() {
             if out.get(*start..*end).is_some() {
                 out.replace_range(*start..*end, DOTS);
             }
         }
+
         let line = |line: &str| match line.find('#') {
             Some(at) => format!("{}{}", &line[..at], mask_all(&line[at..])),
             None => line.to_owned(),

@@ -1,4 +1,5 @@
-//! Reads `security:`, `certificate_life:` and `secrets:`, and checks that the services allow security.
+//! Reads `security:`, `certificate_life:` and `secrets:`, and checks that the services allow
+//! security.
 
 use std::path::PathBuf;
 
@@ -20,7 +21,7 @@ use super::yaml_tree::{self, YamlNode};
 /// The default of `certificate_life` in seconds: five years, since only deploys renew certificates.
 const CERTIFICATE_LIFE: u64 = 1825 * DAY;
 
-/// Reads `security:`, `certificate_life:` and `users:`; reports errors, also of `secrets:` and of unsupported services.
+/// Reads `security:`, `certificate_life:` and `users:`, and checks `secrets:`.
 pub(super) fn read_security(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -28,6 +29,7 @@ pub(super) fn read_security(
 ) -> ClusterSecurity {
     // Only for its errors: the secrets are read before the inventory.
     read_secrets_source(reader, root);
+
     let switch = read_switch(reader, root);
     let mut has_user_service = false;
     for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
@@ -36,6 +38,7 @@ pub(super) fn read_security(
             report_conflicts(reader, root, &services[name], &folder.descriptor.security);
         }
     }
+
     if let Some(users) = root.entry("users") {
         if root.entry("security").is_none() {
             reader.add_finding(
@@ -57,6 +60,7 @@ pub(super) fn read_security(
             );
         }
     }
+
     let life = root
         .entry("certificate_life")
         .and_then(|entry| reader.read_seconds(&entry.node, &entry.key, 60, 3650 * DAY));
@@ -68,7 +72,6 @@ pub(super) fn read_security(
     }
 }
 
-/// Reads `security:`, and returns `Unset` if it is missing, or is neither `on` nor `off`, which it reports.
 fn read_switch(reader: &mut InventoryReader<'_>, root: &YamlNode) -> SecuritySwitch {
     let Some(entry) = root.entry("security") else {
         return SecuritySwitch::Unset;
@@ -88,7 +91,8 @@ fn read_switch(reader: &mut InventoryReader<'_>, root: &YamlNode) -> SecuritySwi
     }
 }
 
-/// Reports a service's version if it is too old for `security: on`, and `config:` keys that security sets itself.
+/// Reports a service's version if it is too old for `security: on`, and `config:` keys that
+/// security sets itself.
 fn report_conflicts(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -107,6 +111,7 @@ fn report_conflicts(
             "run `sdtd upgrade {name} VERSION` first, or name a newer version for a new cluster"
         )));
     }
+
     let host_keys = service.hosts.values().flat_map(|host| host.config.keys());
     for key in service.config.keys().chain(host_keys) {
         if spec
@@ -127,8 +132,11 @@ fn report_conflicts(
     }
 }
 
-/// Returns the file or commands of an inventory's `secrets:`, or the default file; `None` if they can't be determined.
-/// It does not check the rest of the inventory, and reports nothing.
+/// Returns where an inventory's secrets are kept: the file or commands of `secrets:`, or the
+/// default file; `None` if that can't be determined.
+///
+/// The secrets give values to variables, so this runs before the inventory is checked, and reports
+/// nothing.
 #[must_use]
 pub fn find_secrets_source(text: &str, context: &ReadContext<'_>) -> Option<SecretsSource> {
     let (mut root, mut findings) = yaml_tree::parse_yaml(text).ok()?;
@@ -138,6 +146,7 @@ pub fn find_secrets_source(text: &str, context: &ReadContext<'_>) -> Option<Secr
         context.variables,
         &mut findings,
     );
+
     // A command must not run with a part missing.
     let keys = root
         .entry("secrets")
@@ -152,7 +161,8 @@ pub fn find_secrets_source(text: &str, context: &ReadContext<'_>) -> Option<Secr
     read_secrets_source(&mut InventoryReader::new(*context, findings), &root)
 }
 
-/// Returns the canonical path of the cluster's secrets file; `None` if there is no such file. Reports nothing.
+/// Returns the canonical path of the cluster's secrets file; `None` if there is no such file.
+/// Reports nothing.
 pub(super) fn find_secrets_file(context: &ReadContext<'_>, root: &YamlNode) -> Option<PathBuf> {
     let mut reader = InventoryReader::new(*context, Vec::new());
     match read_secrets_source(&mut reader, root)? {
@@ -161,7 +171,8 @@ pub(super) fn find_secrets_file(context: &ReadContext<'_>, root: &YamlNode) -> O
     }
 }
 
-/// Reads `secrets:`, whose default is `CLUSTER.secrets.yaml` beside the inventory. Reports errors and returns `None`.
+/// Reads `secrets:`, whose default is `CLUSTER.secrets.yaml` beside the inventory. Reports errors
+/// and returns `None`.
 fn read_secrets_source(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<SecretsSource> {
     let folder = reader.context.folder;
     let Some(entry) = root.entry("secrets") else {
@@ -172,6 +183,7 @@ fn read_secrets_source(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Opt
             folder.join(format!("{}.secrets.yaml", cluster.text)),
         ));
     };
+
     reader.known_entries(&entry.node, "`secrets`", inventory_keys::SECRETS);
     match ["file", "command", "save"].map(|key| entry.node.entry(key)) {
         [Some(file), None, None] => reader

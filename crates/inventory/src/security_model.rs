@@ -12,7 +12,8 @@ use sdtd_model::security::{AuthorityCertificate, LoginPermissions, SecurityState
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SecuritySwitch {
-    /// The key is missing. A cluster with security refuses that, so that an old inventory can't open it.
+    /// The key is missing. A cluster with security refuses that, so that an old inventory can't
+    /// open it.
     #[default]
     Unset,
     /// `security: on`.
@@ -21,7 +22,7 @@ pub enum SecuritySwitch {
     Off,
 }
 
-/// A cluster's security: the inventory's switch, certificate life and logins, and the run's states, secrets and time.
+/// A cluster's security: what the inventory says, and the states, secrets and time of the run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSecurity {
     /// The value of `security:`.
@@ -30,7 +31,8 @@ pub struct ClusterSecurity {
     pub certificate_life: u64,
     /// The logins of all users, each with the permissions of its user.
     pub logins: BTreeMap<LoginName, LoginPermissions>,
-    /// The state for which files are rendered and ports are chosen: the recorded one, or that of a plan's phase.
+    /// The state for which files are rendered and ports are chosen: the recorded one, or that of a
+    /// plan's phase.
     pub state: SecurityState,
     /// The state that some instances may still have, in a phase of a plan that changes it.
     pub previous: Option<SecurityState>,
@@ -39,7 +41,8 @@ pub struct ClusterSecurity {
     /// The values of the variables in the secrets. Files that contain one are private.
     #[serde(skip)]
     pub secret_values: Vec<String>,
-    /// The time of the operator's machine at the start of the run, in seconds since 1970; 0 without a session.
+    /// The time of the operator's machine at the start of the run, in seconds since 1970; 0 without
+    /// a session.
     #[serde(skip)]
     pub now: u64,
 }
@@ -51,7 +54,8 @@ impl ClusterSecurity {
         self.switch == SecuritySwitch::Unset
     }
 
-    /// Whether a text contains the value of any variable from the secrets file, as it is or escaped.
+    /// Whether a text contains the value of any variable from the secrets file, as it is or
+    /// escaped.
     #[must_use]
     pub fn has_secret_in(&self, text: &str) -> bool {
         self.secret_values

@@ -1,4 +1,7 @@
 //! Reads one service of the inventory, with the keys that its descriptor defines.
+//!
+//! The order matters, whatever the order in the file: the version decides the defaults of the
+//! settings, the settings decide which roles exist, and the roles decide what the other keys mean.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,15 +11,17 @@ use serde_json::Value as Json;
 use sdtd_catalog::descriptor::{CountRule, SettingCondition, SettingConflict, SettingKind};
 use sdtd_catalog::{ServiceDescriptor, ServiceFolder};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::id::ServiceName;
+use sdtd_model::id::{HostName, ServiceName};
 
 use super::config::{self, UpstreamKeys};
 use super::finding::Finding;
 use super::folder_setting::read_folder_setting;
 use super::folders::read_folders;
+use super::inventory_keys::OverrideKey;
 use super::model::{HostMap, HostOverride, RolePlacement, Service, VersionChoice};
 use super::nearest::{quote_for_message, quote_list};
-use super::process_options::{ProcessOptionReader, ProcessOptions, extra_file_names};
+use super::process_model::ProcessOptions;
+use super::process_options::{ProcessOptionReader, extra_file_names};
 use super::reader::{InventoryReader, describe_value};
 use super::role_placement::{self, PlacementLimits};
 use super::service_options::{
@@ -27,7 +32,8 @@ use super::setting_values::read_setting;
 use super::version_hint::suggest_version;
 use super::yaml_tree::{MapEntry, SourceSpan, YamlNode, YamlValue};
 
-/// Creates a service with the default version, its settings and dependencies, and without instances.
+/// Creates a service with the default version, its settings and dependencies, and without
+/// instances.
 pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Service {
     let version = folder.descriptor.default_version().unwrap_or_default();
     let settings = folder.descriptor.settings_of_version(version);
@@ -52,7 +58,7 @@ pub(super) fn default_service(name: &ServiceName, folder: &ServiceFolder) -> Ser
     }
 }
 
-/// The context for reading one service's inventory keys: its name, catalog folder, extra files and the cluster's hosts.
+/// What the reading of one service's keys needs to know.
 pub(super) struct ServiceReadContext<'a> {
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
@@ -62,7 +68,6 @@ pub(super) struct ServiceReadContext<'a> {
 }
 
 impl ServiceReadContext<'_> {
-    /// Returns the reader for the keys `jvm`, `env` and `files`.
     fn process_option_reader(&self) -> ProcessOptionReader<'_> {
         ProcessOptionReader {
             service: self.name,
@@ -71,7 +76,6 @@ impl ServiceReadContext<'_> {
         }
     }
 
-    /// Returns the service's descriptor.
     fn descriptor(&self) -> &ServiceDescriptor {
         &self.folder.descriptor
     }
@@ -91,7 +95,6 @@ impl ServiceReadContext<'_> {
         }
     }
 
-    /// Reads one key into `service` and reports errors; skips `version`, `per_host`, `on` and descriptor settings.
     fn read_service_option(
         &self,
         reader: &mut InventoryReader<'_>,
@@ -130,7 +133,6 @@ impl ServiceReadContext<'_> {
     }
 }
 
-/// Returns the context for reading the service `name`, with the names of the files under `files:` in its `node`.
 pub(super) fn create_read_context<'a>(
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
@@ -145,15 +147,16 @@ pub(super) fn create_read_context<'a>(
     }
 }
 
-/// Reads a service's settings, options and placement of roles, with defaults for all that is left out. Reports errors.
+/// Reads a service, with defaults for all that is left out.
 pub(super) fn read_service(
     reader: &mut InventoryReader<'_>,
     service_entry: &MapEntry,
     context: ServiceReadContext<'_>,
 ) -> Service {
-    let (node, span) = (&service_entry.node, service_entry.key_span);
-    let (name, folder, hosts) = (context.name, context.folder, context.hosts);
-    let mut service = default_service(name, folder);
+    let node = &service_entry.node;
+    let span = service_entry.key_span;
+    let folder = context.folder;
+    let mut service = default_service(context.name, folder);
     let options = service_options(&folder.descriptor);
     let entries = match node.value {
         YamlValue::Null => &[],
@@ -163,6 +166,7 @@ pub(super) fn read_service(
         }
         _ => node.entries(),
     };
+
     // Settings come first: the meaning of the other keys depends on them.
     read_settings(reader, &context, entries, &mut service);
     derive_several_settings(&context, entries, &mut service);
@@ -171,6 +175,7 @@ pub(super) fn read_service(
         service.per_host = read_per_host(reader, &context, entry, &service.settings);
     }
     service.needs = folder.descriptor.dependencies_with(&service.settings);
+
     let mut on = None;
     for entry in entries {
         let Some(option) = options.iter().find(|option| option.name == entry.key) else {
@@ -179,11 +184,12 @@ pub(super) fn read_service(
         };
         match option.takes {
             ServiceOptionType::On => {
-                on = role_placement::read_host_selection(reader, &entry.node, hosts)
+                on = role_placement::read_host_selection(reader, &entry.node, context.hosts)
             }
             takes => context.read_service_option(reader, entry, takes, &mut service),
         }
     }
+
     // After `files:`, to which they add theirs.
     for entry in entries {
         let setting = folder.descriptor.settings.get(&entry.key);
@@ -191,15 +197,36 @@ pub(super) fn read_service(
             read_folder_setting(reader, entry, &mut service);
         }
     }
-    let given = |key: &str| entries.iter().any(|entry| entry.key == key);
-    let with = service.settings.clone();
-    for (role, spec) in folder.descriptor.roles_with(&with) {
+
+    place_remaining_roles(reader, &context, service_entry, on.as_deref(), &mut service);
+    // Roles are in the descriptor's order, whatever the order of the inventory's keys.
+    service
+        .roles
+        .sort_by_cached_key(|role, _| folder.descriptor.roles.get_index_of(role));
+    service
+}
+
+/// Places the roles that have no count of their own in the inventory. `on` is the valid value
+/// of `on:`, if there is one.
+fn place_remaining_roles(
+    reader: &mut InventoryReader<'_>,
+    context: &ServiceReadContext<'_>,
+    service_entry: &MapEntry,
+    on: Option<&[HostName]>,
+    service: &mut Service,
+) {
+    let hosts = context.hosts;
+    let span = service_entry.key_span;
+    let given = |key: &str| service_entry.node.entry(key).is_some();
+
+    let settings = service.settings.clone();
+    for (role, spec) in context.descriptor().roles_with(&settings) {
         match &spec.count {
             CountRule::Everywhere if given("on") => {
-                if let Some(list) = &on {
+                if let Some(list) = on {
                     service
                         .roles
-                        .insert(role.clone(), RolePlacement::Hosts(list.clone()));
+                        .insert(role.clone(), RolePlacement::Hosts(list.to_vec()));
                 }
             }
             CountRule::Everywhere => {
@@ -223,14 +250,10 @@ pub(super) fn read_service(
             }
         }
     }
-    // Roles are in the descriptor's order, whatever the order of the inventory's keys.
-    service
-        .roles
-        .sort_by_cached_key(|role, _| folder.descriptor.roles.get_index_of(role));
-    service
 }
 
-/// Reports a service that is given as a single value or list instead of a map, and suggests the key most likely meant.
+/// Reports a service that is given as a single value or a list, and suggests the key that was most
+/// likely meant.
 fn report_short_form(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -249,7 +272,7 @@ fn report_short_form(
     reader.report_wrong_type(node, &format!("service `{}`", context.name), "a map", &help);
 }
 
-/// Reads the version and the descriptor's settings into `service`. Reports invalid, conflicting and ineffective values.
+/// Reads the version, then the descriptor's settings.
 fn read_settings(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -260,6 +283,7 @@ fn read_settings(
         read_version(reader, context, &entry.node, service);
         service.settings = context.descriptor().settings_of_version(&service.version);
     }
+
     let specs = &context.descriptor().settings;
     let given = |entry: &&MapEntry| {
         let spec = specs.get(entry.key.as_str());
@@ -293,6 +317,8 @@ fn read_settings(
             }
         }
     }
+
+    // Only now are all settings known on which another one's effect may depend.
     for entry in entries.iter().filter(given) {
         check_first_number(reader, context, entry, service);
         let when = &specs[entry.key.as_str()].when;
@@ -306,7 +332,8 @@ fn read_settings(
     }
 }
 
-/// Sets each `true_if_several` setting to whether its role's count, given or default, is more than one.
+/// Sets each `true_if_several` setting to whether its role's count, given or default, is more than
+/// one.
 fn derive_several_settings(
     context: &ServiceReadContext<'_>,
     entries: &[MapEntry],
@@ -333,8 +360,9 @@ fn derive_several_settings(
     }
 }
 
-/// Reports combinations of settings that the descriptor refuses, as errors, and those that it warns about, as warnings.
-/// Rules about the placement of instances or about upstream keys are checked elsewhere.
+/// Reports combinations of settings that the descriptor refuses, as errors, and those that it warns
+/// about, as warnings. Rules about the placement of instances or about upstream keys are checked
+/// elsewhere.
 fn check_setting_combinations(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -361,7 +389,8 @@ fn check_setting_combinations(
     }
 }
 
-/// Reports the entry if it sets the first numeric ID of a role's instances, and is not from 0 to the role's last ID.
+/// Reports the entry if it sets the first numeric ID of a role's instances, and is not from 0 to
+/// the role's last ID.
 fn check_first_number(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -378,6 +407,7 @@ fn check_first_number(
     let (Some(rule), Some(value)) = (rules.next(), value) else {
         return;
     };
+
     if !(0..=i64::from(rule.last)).contains(&value) {
         let cause = format!("`{}` must be 0 to {}, not {value}", entry.key, rule.last);
         let help = format!("write `{}: {}`, or another number", entry.key, rule.first);
@@ -387,7 +417,8 @@ fn check_first_number(
     }
 }
 
-/// Reads `per_host:`, how many instances of a role a host may have; reports an invalid or useless one and returns 1.
+/// Reads `per_host:`, how many instances of a role a host may have; reports an invalid or useless
+/// one and returns 1.
 fn read_per_host(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -401,6 +432,7 @@ fn read_per_host(
     let node = &entry.node;
     let number = reader.read_number(node, PER_HOST, 1, i64::from(MOST_PER_HOST));
     let number = number.and_then(|n| u16::try_from(n).ok()).unwrap_or(1);
+
     let mut roles = context.descriptor().roles_with(settings);
     if number > 1 && !roles.any(|(_, role)| role.max_per_host(number) > 1) {
         let all = context.descriptor().roles.values();
@@ -411,8 +443,8 @@ fn read_per_host(
     number
 }
 
-/// Reads the count or hosts of the active role with this key into the service; reports errors, or that none is active.
-/// Roles that exclude each other may share a key.
+/// Reads the count or hosts of the active role with this key into the service; reports errors, or
+/// that none is active. Roles that exclude each other may share a key.
 fn read_count(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -436,6 +468,7 @@ fn read_count(
         );
         return;
     };
+
     let limits = PlacementLimits {
         count: &spec.count,
         hosts: context.hosts,
@@ -446,7 +479,8 @@ fn read_count(
     }
 }
 
-/// Reports an error for a key that has no effect, and names the conditions (`when`) under which it would have one.
+/// Reports an error for a key that has no effect, and names the conditions (`when`) under which it
+/// would have one.
 fn report_meaningless_key<'a>(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -501,7 +535,8 @@ fn read_version(
     reader.add_finding(Finding::error(ErrorCode::InvalidVersion, node.span, cause).with_help(help));
 }
 
-/// Reports a key that the service does not have. For an upstream key, suggests to write it under `config:`.
+/// Reports a key that the service does not have. For an upstream key, suggests to write it under
+/// `config:`.
 fn report_unknown_option(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -525,11 +560,11 @@ fn report_unknown_option(
         reader.add_finding(finding);
         return;
     }
+
     let names: Vec<_> = options.iter().map(|option| option.name).collect();
     reader.report_unknown_key(entry, &format!("service `{name}`"), &names);
 }
 
-/// Reads `ports:`, the port numbers by name. Reports and leaves out unknown names and invalid ports.
 fn read_ports(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -542,6 +577,7 @@ fn read_ports(
         .flat_map(|(_, role)| role.ports.keys().chain(role.endpoints.keys()))
         .map(String::as_str)
         .collect();
+
     let mut ports = BTreeMap::new();
     for entry in reader.map_entries(node, "`ports`") {
         if !known.contains(&entry.key.as_str()) {
@@ -553,12 +589,12 @@ fn read_ports(
     ports
 }
 
-/// Reads `hosts:` of a service: heap, `config`, `data` and process options by host. Reports and skips unknown hosts.
+/// Reads `hosts:` of a service.
 fn read_host_overrides(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
     node: &YamlNode,
-) -> BTreeMap<sdtd_model::id::HostName, HostOverride> {
+) -> BTreeMap<HostName, HostOverride> {
     let known = override_keys(context.descriptor());
     let folder_limit = data_folder_limit(context.descriptor());
     let mut overrides = BTreeMap::new();
@@ -568,26 +604,27 @@ fn read_host_overrides(
         else {
             continue;
         };
+
         let mut host_override = HostOverride::default();
-        for field in reader.known_entries(
+        for (key, field) in reader.known_fields(
             &entry.node,
             &format!("`{}` on host `{host}`", context.name),
             &known,
         ) {
-            match field.key.as_str() {
-                "heap" | "cache" => {
+            match key {
+                OverrideKey::Heap | OverrideKey::Cache => {
                     host_override.heap_mb = reader.read_size_mb(&field.node, &field.key)
                 }
-                "config" => {
+                OverrideKey::Config => {
                     let keys = context.upstream_keys(known.iter().map(|key| key.name));
                     host_override.config = config::read_config(reader, &field.node, &keys);
                 }
-                "data" => host_override.data = read_folders(reader, &field.node, folder_limit),
-                _ => context.process_option_reader().read_option(
-                    reader,
-                    field,
-                    &mut host_override.process,
-                ),
+                OverrideKey::Data => {
+                    host_override.data = read_folders(reader, &field.node, folder_limit)
+                }
+                OverrideKey::Jvm | OverrideKey::Env | OverrideKey::Files => context
+                    .process_option_reader()
+                    .read_option(reader, field, &mut host_override.process),
             }
         }
         overrides.insert(host, host_override);

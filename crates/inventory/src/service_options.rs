@@ -8,9 +8,11 @@ use sdtd_catalog::descriptor::{CountRule, SettingCondition, SettingSpec};
 use sdtd_catalog::{RoleSpec, ServiceDescriptor};
 use sdtd_model::id::RoleName;
 
-use super::inventory_keys::{ENV, FILES, InventoryKey, InventoryKeyType, JVM, OVERRIDE, ROLE};
+use super::inventory_keys::{
+    ENV, FILES, InventoryKey, InventoryKeyType, JVM, OVERRIDE, PROCESS, ROLE,
+};
 
-/// The kind of a service's inventory key, such as version, count, heap, ports, data, overrides or a descriptor setting.
+/// What a key of a service means, and so how it is read.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum ServiceOptionType<'a> {
     /// A known version.
@@ -76,9 +78,7 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
             help: help.to_owned(),
         })
     };
-    let mut roles = descriptor.roles.values();
-    let heap = accepts_heap(descriptor);
-    let data = has_data(descriptor);
+
     if allows_several_per_host(descriptor) {
         add(
             PER_HOST,
@@ -86,7 +86,7 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
             "How many instances a host may have, each with its own ports and folders; 1 if not given.",
         );
     }
-    if heap {
+    if accepts_heap(descriptor) {
         let key = descriptor.memory_key();
         add(
             key,
@@ -103,14 +103,18 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
             "Upstream keys and their values, which override sdtd's own.",
         );
     }
-    if roles.any(|role| !role.ports.is_empty() || !role.endpoints.is_empty()) {
+    if descriptor
+        .roles
+        .values()
+        .any(|role| !role.ports.is_empty() || !role.endpoints.is_empty())
+    {
         add(
             "ports",
             ServiceOptionType::Ports,
             &format!("Ports by name: {}.", ports_help(descriptor)),
         );
     }
-    if data {
+    if has_data(descriptor) {
         let limit = data_folder_limit(descriptor);
         let more = match limit {
             DataFolderLimit::One => "",
@@ -122,7 +126,8 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
             &format!("The data folder on the hosts{more}."),
         );
     }
-    for key in process_keys(descriptor, &[JVM, ENV, FILES]) {
+
+    for key in process_keys(descriptor, PROCESS) {
         add(key.name, ServiceOptionType::Process(key.takes), key.help);
     }
     if descriptor.roles.len() > 1 {
@@ -139,6 +144,7 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
             "Settings that differ on some hosts, by host.",
         );
     }
+
     let settings = descriptor.settings.iter();
     for (name, setting) in settings.filter(|(_, setting)| setting.true_if_several.is_none()) {
         add(
@@ -150,7 +156,6 @@ pub(super) fn service_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOpti
     options
 }
 
-/// Returns the help text of a service's `roles:` key, which lists the keys that a role accepts and the roles' names.
 fn roles_key_help(descriptor: &ServiceDescriptor) -> String {
     let names = descriptor.roles.keys().map(|role| format!("`{role}`"));
     let names: Vec<String> = names.collect();
@@ -163,7 +168,8 @@ fn roles_key_help(descriptor: &ServiceDescriptor) -> String {
     )
 }
 
-/// Returns the keys that set a service's version, its package, and the number of instances or their hosts.
+/// Returns the keys that set a service's version, its package, and the number of instances or their
+/// hosts.
 fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceOption<'_>> {
     let mut options = Vec::new();
     let mut add = |name, takes, help: &str| {
@@ -173,6 +179,7 @@ fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceO
             help: help.to_owned(),
         })
     };
+
     let version = descriptor.default_version().unwrap_or_default();
     add(
         "version",
@@ -188,6 +195,7 @@ fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceO
             "A package file of your own, instead of upstream's.",
         );
     }
+
     for (role, spec) in &descriptor.roles {
         if let CountRule::Key { name, .. } = &spec.count {
             let help = count_help(descriptor, role, spec);
@@ -205,6 +213,7 @@ fn version_and_placement_options(descriptor: &ServiceDescriptor) -> Vec<ServiceO
             "`all`, or a list of hosts; all if not given.",
         );
     }
+
     // Roles that exclude each other may share a key: its help is that of the first.
     let mut seen = BTreeSet::new();
     options.retain(|option| seen.insert(option.name));
@@ -225,12 +234,14 @@ pub(super) fn override_keys(descriptor: &ServiceDescriptor) -> Vec<InventoryKey>
 
 /// Returns those of the process option `keys` (`jvm`, `env`, `files`) that the service accepts.
 fn process_keys(descriptor: &ServiceDescriptor, keys: &[InventoryKey]) -> Vec<InventoryKey> {
-    let keys = keys.iter().copied();
-    keys.filter(|key| has_process_key(descriptor, key))
+    keys.iter()
+        .copied()
+        .filter(|key| has_process_key(descriptor, key))
         .collect()
 }
 
-/// Whether a service accepts a process option key: `jvm` if a role runs Java, any other if it has a role.
+/// Whether a service accepts a process option key: `jvm` if a role runs Java, any other if it has a
+/// role.
 fn has_process_key(descriptor: &ServiceDescriptor, key: &InventoryKey) -> bool {
     match key.takes {
         InventoryKeyType::Options => takes_jvm_options(descriptor),
@@ -265,12 +276,12 @@ pub(super) fn allows_several_per_host(descriptor: &ServiceDescriptor) -> bool {
         .any(|role| role.max_per_host(2) > 1)
 }
 
-/// Whether any role stores data.
 fn has_data(descriptor: &ServiceDescriptor) -> bool {
     descriptor.roles.values().any(|role| role.data.is_some())
 }
 
-/// Returns how many folders `data:` may list: several if each role with data accepts that or only suffixes the first.
+/// Returns how many folders `data:` may list: several if each role with data accepts that or only
+/// suffixes the first.
 pub(super) fn data_folder_limit(descriptor: &ServiceDescriptor) -> DataFolderLimit {
     let allows_several = descriptor
         .roles
@@ -284,7 +295,6 @@ pub(super) fn data_folder_limit(descriptor: &ServiceDescriptor) -> DataFolderLim
     }
 }
 
-/// Returns the help text of a role's count key, with its limits, default and condition; empty if it has no such key.
 fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) -> String {
     let CountRule::Key {
         default,
@@ -296,6 +306,7 @@ fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) 
     else {
         return String::new();
     };
+
     let odd = if *odd { ", an odd number" } else { "" };
     let least = if *min > 1 {
         format!(", at least {min}")
@@ -313,7 +324,8 @@ fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) 
     )
 }
 
-/// Returns the sentence that says with which settings a key has an effect; empty if it always has one.
+/// Returns the sentence that says with which settings a key has an effect; empty if it always has
+/// one.
 fn describe_condition(descriptor: &ServiceDescriptor, when: &SettingCondition) -> String {
     if when.is_always() {
         return String::new();
@@ -321,7 +333,8 @@ fn describe_condition(descriptor: &ServiceDescriptor, when: &SettingCondition) -
     format!(" Only with {}.", descriptor.describe_condition(when))
 }
 
-/// Lists a service's port names with their defaults, including the load balancer's, as one text for the help.
+/// Lists a service's port names with their defaults, including the load balancer's, as one text for
+/// the help.
 fn ports_help(descriptor: &ServiceDescriptor) -> String {
     let ports = descriptor.roles.values().flat_map(|role| &role.ports);
     let ports: IndexSet<String> = ports
@@ -342,6 +355,7 @@ pub(super) fn setting_help(descriptor: &ServiceDescriptor, setting: &SettingSpec
     if let Some(first) = help.get(..1) {
         help = format!("{}{}", first.to_uppercase(), &help[1..]);
     }
+
     let default = match &setting.default {
         Some(serde_json::Value::String(text)) => format!(" `{text}` if not given."),
         Some(value) => format!(" `{value}` if not given."),

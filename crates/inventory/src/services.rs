@@ -16,11 +16,12 @@ use super::service;
 use super::stand_ins::assign_stand_ins;
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 
-/// The services of a cluster by name, in the order written or, once sorted, in the order of their dependencies.
+/// The services of a cluster by name, in the order written or, once sorted, in the order of their
+/// dependencies.
 pub type ServiceMap = IndexMap<ServiceName, Service>;
 
-/// Reads `services:`, adds needed services without processes, aligns and checks versions, and sorts by dependency.
-/// Reports errors. A service with errors is included as far as it is readable.
+/// Reads `services:`, and returns them in the order of their dependencies. A service with errors is
+/// included as far as it is readable.
 pub(super) fn read_services(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -43,6 +44,7 @@ pub(super) fn read_services(
         );
         return ServiceMap::new();
     };
+
     let entries = match &all.node.value {
         YamlValue::Null => &[],
         _ => reader.map_entries(&all.node, "`services`"),
@@ -57,12 +59,12 @@ pub(super) fn read_services(
                 .with_help(help),
         );
     }
+
     let mut services = ServiceMap::new();
     for entry in entries {
-        let found = entry.key.parse::<ServiceName>().ok();
-        let Some((name, folder)) = found
-            .and_then(|name| Some((catalog.service_folder(&name)?, name)).map(|(f, n)| (n, f)))
-        else {
+        let name = entry.key.parse::<ServiceName>().ok();
+        let folder = name.as_ref().and_then(|name| catalog.service_folder(name));
+        let (Some(name), Some(folder)) = (name, folder) else {
             let cause = format!("there is no service {}", quote_for_message(&entry.key));
             let help = did_you_mean(&entry.key, known.iter().copied()).unwrap_or_else(|| {
                 format!(
@@ -79,17 +81,20 @@ pub(super) fn read_services(
         let service = service::read_service(reader, entry, context);
         services.insert(name, service);
     }
+
     add_dependencies(reader, entries, &mut services);
     align_dependency_versions(reader, root, &mut services);
     check_dependency_versions(reader, root, &services);
     check_untested_patches(reader, root, &services);
     add_stand_ins(reader, root, &mut services);
+
     let mut services = sort_by_dependency(services);
     place_roles_beside_other_services(catalog, &mut services);
     services
 }
 
-/// Gives each role that runs on the hosts of another service the count or the hosts of that service's first role.
+/// Gives each role that runs on the hosts of another service the count or the hosts of that
+/// service's first role.
 fn place_roles_beside_other_services(catalog: &Catalog, services: &mut ServiceMap) {
     for (name, folder) in catalog.folders_of(services.keys()) {
         for (role, spec) in &folder.descriptor.roles {
@@ -105,7 +110,8 @@ fn place_roles_beside_other_services(catalog: &Catalog, services: &mut ServiceMa
     }
 }
 
-/// Adds needed services that run no processes, such as Java. Reports other needed services that are missing.
+/// Adds needed services that run no processes, such as Java. Reports other needed services that are
+/// missing.
 fn add_dependencies(
     reader: &mut InventoryReader<'_>,
     entries: &[MapEntry],
@@ -117,7 +123,9 @@ fn add_dependencies(
         service.needs.iter().map(pair).collect::<Vec<_>>()
     };
     let mut queue: Vec<(ServiceName, ServiceName)> = services.values().flat_map(needs).collect();
+
     while let Some((of, need)) = queue.pop() {
+        // A misspelt service is reported already: don't report it as a missing one too.
         if services.contains_key(&need)
             || entries
                 .iter()
@@ -125,6 +133,7 @@ fn add_dependencies(
         {
             continue;
         }
+
         let span = entries
             .iter()
             .find(|entry| entry.key == of.as_str())
@@ -183,7 +192,8 @@ fn smallest_entry(folder: &ServiceFolder, name: &ServiceName) -> String {
     }
 }
 
-/// Returns the end of a help text that suggests a setting with which `of` does not depend on `need`; `None` if none.
+/// Returns the end of a help text that suggests a setting with which `of` does not depend on
+/// `need`; `None` if none.
 fn setting_without_dependency(
     folder: &ServiceFolder,
     of: &Service,
@@ -207,13 +217,15 @@ fn setting_without_dependency(
     Some(format!(", or `{setting}: {other}` to `{}`", of.name))
 }
 
-/// Whether an entry's key is `name`, or is no known service of the inventory and looks like a misspelling of `name`.
+/// Whether an entry's key is `name`, or is no known service of the inventory and looks like a
+/// misspelling of `name`.
 fn is_probably_named(entry: &MapEntry, name: &ServiceName, services: &ServiceMap) -> bool {
     let unread = || !services.contains_key(entry.key.as_str());
     entry.key == name.as_str() || (unread() && find_nearest(&entry.key, [name.as_str()]).is_some())
 }
 
-/// Gives each `same_version` dependency the version of its service; reports it if the inventory sets a different one.
+/// Gives each `same_version` dependency the version of its service; reports it if the inventory
+/// sets a different one.
 fn align_dependency_versions(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -263,6 +275,7 @@ fn check_dependency_versions(
             else {
                 continue;
             };
+
             let span = root.span_to_show(&["services", need.as_str(), "version"]);
             let cause = format!(
                 "`{name}` {} needs `{need}` {least} or later, not {}",
@@ -276,7 +289,8 @@ fn check_dependency_versions(
     }
 }
 
-/// Reports patches that the catalog does not list, if no source has them and the inventory names no package.
+/// Reports patches that the catalog does not list, if no source has them and the inventory names no
+/// package.
 fn check_untested_patches(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -306,7 +320,8 @@ fn check_untested_patches(
     }
 }
 
-/// Adds older versions of packages for services that need them. Reports those that the catalog lacks.
+/// Adds older versions of packages for services that need them. Reports those that the catalog
+/// lacks.
 fn add_stand_ins(reader: &mut InventoryReader<'_>, root: &YamlNode, services: &mut ServiceMap) {
     for (name, need, newest) in assign_stand_ins(services, reader.context.catalog) {
         let span = root.span_to_show(&["services", name.as_str()]);
@@ -319,7 +334,8 @@ fn add_stand_ins(reader: &mut InventoryReader<'_>, root: &YamlNode, services: &m
     }
 }
 
-/// Sorts services so that each follows those that it needs, else in the same order; a cycle is broken, not reported.
+/// Sorts services so that each follows those that it needs, else in the same order; a cycle is
+/// broken, not reported.
 #[must_use]
 pub fn sort_by_dependency(mut services: ServiceMap) -> ServiceMap {
     let mut sorted = ServiceMap::new();

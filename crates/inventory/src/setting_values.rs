@@ -10,11 +10,12 @@ use super::nearest::{did_you_mean, quote_for_message, quote_list};
 use super::reader::{InventoryReader, describe_value};
 use super::yaml_tree::{MapEntry, YamlNode, YamlValue};
 
-/// The fewest characters of a secret. A shorter one may be an ordinary word, which would be masked in all output.
+/// The fewest characters of a secret. A shorter one may be an ordinary word, which would be masked
+/// in all output.
 const SHORTEST_SECRET: usize = 12;
 
-/// Reads a setting as JSON; reports a wrong type, a value not among its choices, or a secret under 12 characters.
-/// Returns `None` for a folder, which `read_folder_setting` reads.
+/// Reads a setting as JSON. Returns `None` for an invalid one, and for a folder, which
+/// `read_folder_setting` reads.
 pub(super) fn read_setting(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -64,7 +65,7 @@ pub(super) fn read_setting(
     }
 }
 
-/// Reads a list of non-empty texts; reports any other value or the first invalid item, and returns `None` then.
+/// Reads a list of non-empty texts. Only the first invalid item is reported.
 pub(super) fn read_texts(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
@@ -81,7 +82,8 @@ pub(super) fn read_texts(
     texts.collect()
 }
 
-/// Reads the entries of a `map` setting, with defaults for their fields; reports unknown, invalid and missing fields.
+/// Reads the entries of a `map` setting, with defaults for their fields; reports unknown, invalid
+/// and missing fields.
 fn read_map(reader: &mut InventoryReader<'_>, map: &MapEntry, setting: &SettingSpec) -> Json {
     let names: Vec<&str> = setting.fields.keys().map(String::as_str).collect();
     let mut entries = Map::new();
@@ -91,6 +93,7 @@ fn read_map(reader: &mut InventoryReader<'_>, map: &MapEntry, setting: &SettingS
             YamlValue::Null => &[],
             _ => reader.map_entries(&entry.node, &what),
         };
+
         let mut fields = Map::new();
         for (name, spec) in &setting.fields {
             if spec.default.is_none() && entry.node.entry(name).is_none() {
@@ -100,13 +103,15 @@ fn read_map(reader: &mut InventoryReader<'_>, map: &MapEntry, setting: &SettingS
             }
             fields.insert(name.clone(), spec.default.clone().unwrap_or_default());
         }
+
         for field in given {
             let Some(spec) = setting.fields.get(&field.key) else {
                 reader.report_unknown_key(field, &what, &names);
                 continue;
             };
-            fields
-                .extend(read_setting(reader, field, spec).map(|value| (field.key.clone(), value)));
+            if let Some(value) = read_setting(reader, field, spec) {
+                fields.insert(field.key.clone(), value);
+            }
         }
         entries.insert(entry.key.clone(), fields.into());
     }

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use sdtd_model::error_code::ErrorCode;
 
 use super::finding::Finding;
-use super::inventory_keys;
+use super::inventory_keys::{InventoryKey, SshKey};
 use super::reader::{InventoryReader, describe_value};
 use super::yaml_tree::YamlNode;
 
-/// The values of `ssh:`, for all hosts or for one: user, port, key, configuration file, key exchange and persist time.
+/// The values of `ssh:`, for all hosts or for one.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SshSettings {
     pub(super) user: Option<String>,
@@ -25,18 +25,18 @@ pub(super) fn read_ssh_settings(
     reader: &mut InventoryReader<'_>,
     node: &YamlNode,
     what: &str,
-    known: &[inventory_keys::InventoryKey],
+    known: &[InventoryKey],
 ) -> SshSettings {
     let mut ssh = SshSettings::default();
-    for entry in reader.known_entries(node, what, known) {
+    for (key, entry) in reader.known_fields(node, what, known) {
         let node = &entry.node;
-        match entry.key.as_str() {
-            "user" => ssh.user = read_user(reader, node),
-            "port" => ssh.port = reader.read_port(node, "port"),
-            "key" => ssh.key = reader.read_path(node, "`key`"),
-            "config" => ssh.config = reader.read_path(node, "`config`"),
-            "kex" => ssh.kex = read_key_exchange(reader, node),
-            _ => ssh.persist = reader.read_seconds(node, "persist", SHORTEST, DAY),
+        match key {
+            SshKey::User => ssh.user = read_user(reader, node),
+            SshKey::Port => ssh.port = reader.read_port(node, "port"),
+            SshKey::Key => ssh.key = reader.read_path(node, "`key`"),
+            SshKey::Config => ssh.config = reader.read_path(node, "`config`"),
+            SshKey::Kex => ssh.kex = read_key_exchange(reader, node),
+            SshKey::Persist => ssh.persist = reader.read_seconds(node, "persist", SHORTEST, DAY),
         }
     }
     ssh
@@ -46,10 +46,11 @@ pub(super) fn read_ssh_settings(
 const SHORTEST: u64 = 2;
 const DAY: u64 = 24 * 60 * 60;
 
-/// Reads `kex:`, the key exchange algorithms, and reports an invalid list.
 fn read_key_exchange(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String> {
     let text = reader.read_nonempty_text(node, "`kex`")?;
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "@._-,*".contains(c);
+
+    // As in ssh_config(5), one `+`, `-` or `^` may precede the list.
     let names = text.trim_start_matches(['+', '-', '^']);
     if names.is_empty() || text.len() > names.len() + 1 || !names.chars().all(is_allowed) {
         let cause = format!(
@@ -64,7 +65,6 @@ fn read_key_exchange(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Optio
     Some(text.to_owned())
 }
 
-/// Reads the SSH login name; reports an invalid one and returns `None`.
 fn read_user(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String> {
     let text = reader.read_nonempty_text(node, "`user`")?;
     if !is_login_name(text) {
@@ -78,7 +78,8 @@ fn read_user(reader: &mut InventoryReader<'_>, node: &YamlNode) -> Option<String
     Some(text.to_owned())
 }
 
-/// Whether a text is a valid SSH login name: not empty, no leading `-`, only letters, digits and `._-@+\$`.
+/// Whether a text is a valid SSH login name: not empty, no leading `-`, only letters, digits and
+/// `._-@+\$`.
 #[must_use]
 pub fn is_login_name(text: &str) -> bool {
     let is_allowed = |c: char| c.is_alphanumeric() || "._-@+\\$".contains(c);

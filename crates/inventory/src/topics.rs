@@ -9,7 +9,7 @@ use sdtd_model::id::ServiceName;
 
 use super::config::{self, UpstreamKeys};
 use super::finding::Finding;
-use super::inventory_keys;
+use super::inventory_keys::{self, PARTITIONS, REPLICAS, TopicKey};
 use super::nearest::quote_for_message;
 use super::reader::InventoryReader;
 use super::services::ServiceMap;
@@ -22,7 +22,7 @@ const COPIES: u16 = 3;
 /// The topic setting for the number of replicas that must be in sync to accept a write.
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
-/// The service that stores topics: its name, its catalog folder, and its number of servers with the key that sets it.
+/// The service that stores topics.
 struct TopicService<'a> {
     name: &'a ServiceName,
     folder: &'a ServiceFolder,
@@ -30,7 +30,7 @@ struct TopicService<'a> {
     servers: Option<(String, u16)>,
 }
 
-/// Reads `topics:` and skips invalid names. Reports errors, such as clashing names or no service that stores topics.
+/// Reads `topics:`. A topic with an invalid name is left out.
 pub(super) fn read_topics(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -44,11 +44,13 @@ pub(super) fn read_topics(
         YamlValue::Null => &[],
         _ => reader.map_entries(&all.node, "`topics`"),
     };
+
     let catalog = reader.context.catalog;
     let topic_service = find_topic_service(catalog, services);
     if topic_service.is_none() {
         report_missing_topic_service(reader, catalog, root, all);
     }
+
     let mut seen: BTreeMap<String, &MapEntry> = BTreeMap::new();
     for entry in entries {
         if !check_topic_name(reader, entry) {
@@ -66,24 +68,24 @@ pub(super) fn read_topics(
             reader.add_finding(finding);
         }
         seen.insert(alike, entry);
+
         let topic = read_topic(reader, entry, topic_service.as_ref(), root);
         topics.insert(entry.key.clone(), topic);
     }
     topics
 }
 
-/// Finds the first service of the cluster that stores topics, with the instance count of its last role as its servers.
+/// Finds the first service of the cluster that stores topics, with the instance count of its last
+/// role as its servers.
 fn find_topic_service<'a>(
     catalog: &'a Catalog,
     services: &'a ServiceMap,
 ) -> Option<TopicService<'a>> {
-    let keeps = |name: &'a ServiceName| {
-        catalog
-            .service_folder(name)
-            .filter(|folder| folder.descriptor.topics.is_some())
-            .map(|folder| (name, folder))
-    };
-    let (name, folder) = services.keys().find_map(keeps)?;
+    let (name, folder) = services.keys().find_map(|name| {
+        let folder = catalog.service_folder(name)?;
+        folder.descriptor.topics.is_some().then_some((name, folder))
+    })?;
+
     // Roles are in starting order: those that serve clients come last.
     let service = services.get(name)?;
     let (role, spec) = folder.descriptor.roles_with(&service.settings).last()?;
@@ -111,10 +113,13 @@ fn report_missing_topic_service(
         .iter()
         .filter(|(_, folder)| folder.descriptor.topics.is_some());
     let able: Vec<_> = able.map(|(name, _)| name).collect();
+
+    // A service that is written, but could not be read, has a finding of its own.
     let written = |name: &ServiceName| root.find_path(&["services", name.as_str()]).is_some();
     if able.iter().any(|name| written(name)) {
         return;
     }
+
     let help = able.first().map_or_else(
         || "remove `topics`".to_owned(),
         |name| format!("add `{name}: {{}}` under `services`, or remove `topics`"),
@@ -156,8 +161,7 @@ fn check_topic_name(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> bool 
     false
 }
 
-/// Reads a topic, by default with 1 partition and up to 3 replicas; reports invalid values and unworkable replication.
-/// The default also replaces an invalid number.
+/// Reads a topic. An invalid number is replaced by its default.
 fn read_topic(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -175,23 +179,24 @@ fn read_topic(
     if entry.node.value == YamlValue::Null {
         return topic;
     }
+
     let mut is_valid = true;
-    for field in reader.known_entries(&entry.node, &what, inventory_keys::TOPIC) {
+    for (key, field) in reader.known_fields(&entry.node, &what, inventory_keys::TOPIC) {
         let node = &field.node;
-        match (field.key.as_str(), number_bounds(&field.key)) {
-            ("partitions", Some((from, to))) => {
-                match reader.read_number(node, "partitions", from, to) {
+        match key {
+            TopicKey::Partitions => {
+                match reader.read_number(node, "partitions", PARTITIONS.0, PARTITIONS.1) {
                     Some(n) => topic.partitions = i32::try_from(n).unwrap_or(i32::MAX),
                     None => is_valid = false,
                 }
             }
-            ("replication", Some((from, to))) => {
-                match reader.read_number(node, "replication", from, to) {
+            TopicKey::Replication => {
+                match reader.read_number(node, "replication", REPLICAS.0, REPLICAS.1) {
                     Some(n) => topic.replication = i16::try_from(n).unwrap_or(i16::MAX),
                     None => is_valid = false,
                 }
             }
-            _ => {
+            TopicKey::Config => {
                 let owner = format!(
                     "a topic of `{}`",
                     topic_service.map_or("…", |topic_service| topic_service.name.as_str())
@@ -211,6 +216,7 @@ fn read_topic(
             }
         }
     }
+
     if is_valid {
         let findings = check_replication(entry, &topic, topic_service, root);
         reader.findings.extend(findings);
@@ -218,18 +224,8 @@ fn read_topic(
     topic
 }
 
-/// Returns the smallest and largest value of a topic's numeric key; `None` for other keys.
-fn number_bounds(key: &str) -> Option<(i64, i64)> {
-    inventory_keys::TOPIC
-        .iter()
-        .find(|known| known.name == key)
-        .and_then(|known| match known.takes {
-            inventory_keys::InventoryKeyType::Number(from, to) => Some((from, to)),
-            _ => None,
-        })
-}
-
-/// Returns errors for more replicas than servers or fewer than `min.insync.replicas`; a warning if none is to spare.
+/// Returns errors for more replicas than servers or fewer than `min.insync.replicas`; a warning if
+/// none is to spare.
 fn check_replication(
     entry: &MapEntry,
     topic: &DesiredTopic,
@@ -238,9 +234,8 @@ fn check_replication(
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
     let replicas = topic.replication.unsigned_abs();
-    if let Some((count_key, n)) =
-        topic_service.and_then(|topic_service| topic_service.servers.as_ref())
-        && let Some(topic_service) = topic_service
+    if let Some(topic_service) = topic_service
+        && let Some((count_key, n)) = &topic_service.servers
         && replicas > *n
     {
         let span = entry
@@ -257,6 +252,7 @@ fn check_replication(
             .with_help(format!("write `replication: {n}`, or raise `{count_key}`"));
         findings.push(finding);
     }
+
     let given = entry
         .node
         .entry("config")
@@ -268,6 +264,7 @@ fn check_replication(
     let (Some(given), Some(wanted)) = (given, wanted) else {
         return findings;
     };
+
     if wanted > replicas {
         let cause = format!(
             "writes need {wanted} replicas in sync, but topic `{}` has only {replicas}: all writes would fail",

@@ -1,5 +1,8 @@
-//! Builds the tree of [`super::yaml_node`] from the parser's events.
-//! It expands aliases up to a limit, resolves merge keys, and reports duplicate keys.
+//! Builds the tree from the parser's events: expands aliases, merges `<<` keys, and reports
+//! duplicate keys.
+//!
+//! An alias copies a whole value, so a small file can expand to a huge tree. The builder counts
+//! nodes, and long texts as several, and gives up beyond [`MAX_NODES`].
 
 use std::collections::{HashMap, hash_map};
 
@@ -15,9 +18,10 @@ const MAX_NODES: usize = 100_000;
 /// The number of bytes of text that count as one more node.
 const BYTES_A_NODE: usize = 32;
 
-/// A list or map whose end has not been read yet, with its anchor, pending key, keys so far, maps to merge and size.
+/// A list or map whose end has not been read yet.
 struct OpenNode {
     node: YamlNode,
+    /// The parser's number for its anchor; 0 if it has none.
     anchor: usize,
     /// The key whose value comes next, for maps.
     key: Option<(String, SourceSpan)>,
@@ -25,13 +29,14 @@ struct OpenNode {
     merged: Vec<YamlNode>,
     /// The keys so far, with their positions.
     keys: HashMap<String, SourceSpan>,
+    /// The number of nodes that it counts as, with all below it.
     size: usize,
 }
 
-/// Builds a [`YamlNode`] tree from parser events: expands aliases and merge keys, limits the size, collects findings.
 #[derive(Default)]
 pub(super) struct TreeBuilder {
     stack: Vec<OpenNode>,
+    /// The value and the size of each anchor.
     anchors: HashMap<usize, (YamlNode, usize)>,
     root: Option<YamlNode>,
     size: usize,
@@ -47,7 +52,7 @@ impl TreeBuilder {
         self.root.is_some()
     }
 
-    /// Adds a single value, as a key if the innermost map expects one. Reports a tag; fails if the tree is too large.
+    /// Adds a single value, or a key if the innermost map expects one.
     pub(super) fn add_scalar(
         &mut self,
         value: YamlValue,
@@ -56,6 +61,7 @@ impl TreeBuilder {
         tagged: bool,
     ) -> BuildResult {
         self.reject_tag(span, tagged);
+
         if let Some(frame) = self.map_awaiting_key() {
             let key = match value {
                 YamlValue::Scalar(scalar) => scalar.text,
@@ -67,23 +73,20 @@ impl TreeBuilder {
             self.size += size;
             return Ok(());
         }
-        let size = 1 + if let YamlValue::Scalar(scalar) = &value {
-            scalar.text.len() / BYTES_A_NODE
-        } else {
-            0
+
+        let size = match &value {
+            YamlValue::Scalar(scalar) => 1 + scalar.text.len() / BYTES_A_NODE,
+            _ => 1,
         };
-        self.add_node(
-            YamlNode {
-                value,
-                span,
-                borrowed: false,
-            },
-            anchor,
-            size,
-        )
+        let node = YamlNode {
+            value,
+            span,
+            borrowed: false,
+        };
+        self.add_node(node, anchor, size)
     }
 
-    /// Begins a list or a map, to which the next nodes are added. Reports a tag; fails if it would be a key.
+    /// Begins a list or a map, to which the next nodes are added.
     pub(super) fn open_collection(
         &mut self,
         value: YamlValue,
@@ -101,6 +104,7 @@ impl TreeBuilder {
             .with_help("write a text as the key; quote it if it begins with `[`, `{` or `*`")
             .into());
         }
+
         let node = YamlNode {
             value,
             span,
@@ -117,12 +121,14 @@ impl TreeBuilder {
         Ok(())
     }
 
-    /// Ends the innermost list or map and adds it to its parent; `<<` keys contribute the entries that a map lacks.
+    /// Ends the innermost list or map, and adds it to its parent.
     pub(super) fn close_collection(&mut self, span: SourceSpan) -> BuildResult {
         let Some(mut frame) = self.stack.pop() else {
             return Ok(());
         };
         frame.node.span.end = frame.node.span.end.max(span.end);
+
+        // A map's own keys win over merged ones, wherever the `<<` stands.
         let merged = std::mem::take(&mut frame.merged);
         if let YamlValue::Map(entries) = &mut frame.node.value {
             for entry in merged.into_iter().flat_map(into_entries) {
@@ -138,7 +144,7 @@ impl TreeBuilder {
         self.add_node(frame.node, frame.anchor, frame.size)
     }
 
-    /// Adds a copy of the node that an alias refers to. Fails if the alias is misplaced, or the tree becomes too large.
+    /// Adds a copy of the node that an alias refers to.
     pub(super) fn add_alias(&mut self, anchor: usize, span: SourceSpan) -> BuildResult {
         if self.map_awaiting_key().is_some() {
             return Err(
@@ -147,6 +153,7 @@ impl TreeBuilder {
                     .into(),
             );
         }
+
         let Some((node, size)) = self.anchors.get(&anchor) else {
             return Err(Finding::error(
                 ErrorCode::InvalidYaml,
@@ -156,15 +163,17 @@ impl TreeBuilder {
             .with_help("move the alias behind that value")
             .into());
         };
+
+        // Checked before the copy is made.
         if self.size.saturating_add(*size) > MAX_NODES {
             return Err(too_large_error(span));
         }
+
         let (mut node, size) = (node.clone(), *size);
         mark_borrowed(&mut node);
         self.add_node(node, 0, size)
     }
 
-    /// Returns the tree, or a null node for an empty document, and the findings that were collected.
     pub(super) fn finish(self, text: &str) -> (YamlNode, Vec<Finding>) {
         let end = SourceSpan {
             line: 1,
@@ -172,31 +181,32 @@ impl TreeBuilder {
             start: 0,
             end: text.len().min(1),
         };
-        let empty = || YamlNode {
+        let root = self.root.unwrap_or(YamlNode {
             value: YamlValue::Null,
             span: end,
             borrowed: false,
-        };
-        (self.root.unwrap_or_else(empty), self.findings)
+        });
+        (root, self.findings)
     }
 
-    /// Returns the innermost open collection if it is a map that expects a key next; else `None`.
     fn map_awaiting_key(&mut self) -> Option<&mut OpenNode> {
         let frame = self.stack.last_mut()?;
         (matches!(frame.node.value, YamlValue::Map(_)) && frame.key.is_none()).then_some(frame)
     }
 
-    /// Adds a finished node to its parent, or as the root, and saves it under its anchor; fails on too many nodes.
+    /// Adds a finished node to its parent, or as the root.
     fn add_node(&mut self, node: YamlNode, anchor: usize, size: usize) -> BuildResult {
-        self.size +=
-            if matches!(node.value, YamlValue::Seq(_) | YamlValue::Map(_)) && !node.borrowed {
-                1
-            } else {
-                size
-            };
+        // The items of a list or map were counted as they came, unless it is an alias's copy.
+        let is_collection = matches!(node.value, YamlValue::Seq(_) | YamlValue::Map(_));
+        self.size += if is_collection && !node.borrowed {
+            1
+        } else {
+            size
+        };
         if self.size > MAX_NODES {
             return Err(too_large_error(node.span));
         }
+
         if anchor != 0 {
             self.anchors.insert(anchor, (node.clone(), size));
         }
@@ -204,6 +214,7 @@ impl TreeBuilder {
             self.root = Some(node);
             return Ok(());
         };
+
         frame.size += size;
         let key = frame.key.take();
         match (&mut frame.node.value, key) {
@@ -219,12 +230,12 @@ impl TreeBuilder {
         Ok(())
     }
 
-    /// Adds an entry to the innermost map, or reports an error if the map has its key already.
     fn add_entry(&mut self, mut entry: MapEntry) {
         // A value that is not written at all has no place of its own.
         if entry.node.value == YamlValue::Null && entry.node.span.start == entry.node.span.end {
             entry.node.span = entry.key_span;
         }
+
         let Some(frame) = self.stack.last_mut() else {
             return;
         };
@@ -246,7 +257,7 @@ impl TreeBuilder {
         }
     }
 
-    /// Keeps the maps of a `<<` key, to merge them when the innermost map ends. Reports anything but maps.
+    /// Keeps the maps of a `<<` key until the innermost map ends.
     fn merge_map(&mut self, node: YamlNode, span: SourceSpan) {
         let parts = match node.value {
             YamlValue::Seq(items) => items,
@@ -270,7 +281,6 @@ impl TreeBuilder {
         }
     }
 
-    /// Reports an error if a value has a YAML tag such as `!text`, which inventories can't have.
     fn reject_tag(&mut self, span: SourceSpan, tagged: bool) {
         if tagged {
             let finding = Finding::error(
@@ -284,7 +294,6 @@ impl TreeBuilder {
     }
 }
 
-/// Returns the entries of a map; none for anything else.
 fn into_entries(node: YamlNode) -> Vec<MapEntry> {
     if let YamlValue::Map(entries) = node.value {
         entries
@@ -293,7 +302,6 @@ fn into_entries(node: YamlNode) -> Vec<MapEntry> {
     }
 }
 
-/// Marks a node and everything below it as coming from an alias or a merge key.
 fn mark_borrowed(node: &mut YamlNode) {
     node.borrowed = true;
     match &mut node.value {
@@ -305,7 +313,6 @@ fn mark_borrowed(node: &mut YamlNode) {
     }
 }
 
-/// Creates the error for a file whose aliases expand to too many values.
 fn too_large_error(span: SourceSpan) -> Box<Finding> {
     Finding::error(
         ErrorCode::InvalidYaml,

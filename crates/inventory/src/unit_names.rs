@@ -1,4 +1,5 @@
-//! Units are named `<service>-<role>`, and both may hold dashes: two roles must not come to the same name on a host.
+//! Two roles must not come to the same unit name on a host. That can happen, since units are named
+//! `<service>-<role>`, and both may hold dashes.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use super::model::{Cluster, Service};
 use super::placed_role::{possible_hosts, roles_with_placement};
 use super::yaml_tree::YamlNode;
 
-/// The name of a systemd unit that may exist, with its service, role and host, to find clashing names.
+/// A systemd unit that may exist on a host.
 struct UnitName<'a> {
     name: String,
     service: &'a Service,
@@ -19,7 +20,8 @@ struct UnitName<'a> {
     host: &'a HostName,
 }
 
-/// Returns an error for each pair of roles whose instances may get the same systemd unit name on a host.
+/// Returns an error for each pair of roles whose instances may get the same systemd unit name on a
+/// host.
 pub(super) fn find_unit_name_clashes(
     cluster: &Cluster,
     root: &YamlNode,
@@ -33,6 +35,7 @@ pub(super) fn find_unit_name_clashes(
             units.insert(place, unit);
             continue;
         };
+
         let cause = format!(
             "role `{}` of {} and role `{}` of {} would have the same unit `{}`",
             other.role, other.service.name, unit.role, unit.service.name, unit.name
@@ -51,26 +54,28 @@ pub(super) fn find_unit_name_clashes(
     findings
 }
 
-/// Lists the systemd unit name of each instance that any role may have on each of its possible hosts.
+/// Lists the systemd unit name of each instance that any role may have on each of its possible
+/// hosts.
 fn list_units<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<UnitName<'a>> {
     let mut units = Vec::new();
     for service in cluster.services.values() {
         for (role, spec, amount) in roles_with_placement(service, catalog) {
             let (_, hosts) = possible_hosts(amount, &cluster.hosts);
             for host in hosts {
-                let name = |copy| InstanceId {
-                    service: service.name.clone(),
-                    role: role.clone(),
-                    host: host.clone(),
-                    copy,
-                };
-                let copies = 1..=spec.max_per_host(service.per_host);
-                units.extend(copies.map(|copy| UnitName {
-                    name: name(copy).unit_name(),
-                    service,
-                    role,
-                    host,
-                }));
+                for copy in 1..=spec.max_per_host(service.per_host) {
+                    let instance = InstanceId {
+                        service: service.name.clone(),
+                        role: role.clone(),
+                        host: host.clone(),
+                        copy,
+                    };
+                    units.push(UnitName {
+                        name: instance.unit_name(),
+                        service,
+                        role,
+                        host,
+                    });
+                }
             }
         }
     }

@@ -12,7 +12,8 @@ use super::nearest::quote_for_message;
 use super::reader::InventoryReader;
 use super::yaml_tree::{SourceSpan, YamlNode, YamlValue};
 
-/// Reads each user's `logins`, by default the user's name, with that user's permissions. Reports errors and duplicates.
+/// Returns the logins of all users, each with its user's permissions. A user without `logins` has
+/// one with its own name.
 pub(super) fn read_logins(
     reader: &mut InventoryReader<'_>,
     root: &YamlNode,
@@ -24,20 +25,20 @@ pub(super) fn read_logins(
     else {
         return logins;
     };
+
     for user in reader.map_entries(&users.node, "`users`") {
         reader.known_entries(
             &user.node,
             &format!("user {}", quote_for_message(&user.key)),
             inventory_keys::USER,
         );
-        let [read, write, groups, transactions] = ["read", "write", "groups", "transactions"]
-            .map(|key| read_patterns(reader, &user.node, key));
         let permissions = LoginPermissions {
-            read,
-            write,
-            groups,
-            transactions,
+            read: read_patterns(reader, &user.node, "read"),
+            write: read_patterns(reader, &user.node, "write"),
+            groups: read_patterns(reader, &user.node, "groups"),
+            transactions: read_patterns(reader, &user.node, "transactions"),
         };
+
         let names = read_text_list(reader, &user.node, "logins")
             .unwrap_or_else(|| vec![(&user.key, user.key_span)]);
         for (name, span) in names {
@@ -58,7 +59,8 @@ pub(super) fn read_logins(
     logins
 }
 
-/// Reads a user's list of names that may end with `*`; one with `*` elsewhere is reported, but kept.
+/// Reads a user's list of names that may end with `*`; one with `*` elsewhere is reported, but
+/// kept.
 fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -> BTreeSet<String> {
     let mut patterns = BTreeSet::new();
     for (pattern, span) in read_text_list(reader, user, key).unwrap_or_default() {
@@ -77,13 +79,15 @@ fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -
     patterns
 }
 
-/// Reads a user's list of texts with their positions; `None` if the key is missing, or is no list, which it reports.
+/// Reads a user's list of texts with their positions; `None` if the key is missing, or is no list,
+/// which it reports.
 fn read_text_list<'n>(
     reader: &mut InventoryReader<'_>,
     user: &'n YamlNode,
     key: &str,
 ) -> Option<Vec<(&'n str, SourceSpan)>> {
-    let (node, what) = (&user.entry(key)?.node, format!("`{key}`"));
+    let node = &user.entry(key)?.node;
+    let what = format!("`{key}`");
     let YamlValue::Seq(items) = &node.value else {
         reader.report_wrong_type(
             node,

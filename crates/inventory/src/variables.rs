@@ -11,7 +11,8 @@ use super::yaml_tree::{SourceSpan, YamlNode, YamlValue};
 /// The environment variables that an inventory may use, and `HOME` for `~`.
 pub type InventoryVariables = BTreeMap<String, String>;
 
-/// Whether a reference with a dot in its name, such as `${job.name}`, is refused or kept to be replaced on the hosts.
+/// Whether a reference with a dot in its name, such as `${job.name}`, is refused or kept to be
+/// replaced on the hosts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReferencePolicy {
     /// It is an invalid variable.
@@ -20,8 +21,8 @@ pub(super) enum ReferencePolicy {
     Keep,
 }
 
-/// Replaces `${NAME}` variables in all values below a node, in place; adds errors for unknown and malformed ones.
-/// Keys stay as they are, and `$$` becomes a dollar sign.
+/// Replaces `${NAME}` variables in all values below a node, in place; adds errors for unknown and
+/// malformed ones. Keys stay as they are, and `$$` becomes a dollar sign.
 pub(super) fn substitute_variables(
     node: &mut YamlNode,
     references: ReferencePolicy,
@@ -30,13 +31,15 @@ pub(super) fn substitute_variables(
 ) {
     match &mut node.value {
         YamlValue::Null => {}
-        YamlValue::Seq(items) => items
-            .iter_mut()
-            .for_each(|item| substitute_variables(item, references, variables, findings)),
+        YamlValue::Seq(items) => {
+            for item in items {
+                substitute_variables(item, references, variables, findings);
+            }
+        }
         YamlValue::Map(entries) => {
-            entries.iter_mut().for_each(|entry| {
-                substitute_variables(&mut entry.node, references, variables, findings)
-            });
+            for entry in entries {
+                substitute_variables(&mut entry.node, references, variables, findings);
+            }
         }
         YamlValue::Scalar(scalar) if scalar.text.contains('$') => {
             let new = expand_variables(&scalar.text, node.span, references, variables, findings);
@@ -46,8 +49,7 @@ pub(super) fn substitute_variables(
     }
 }
 
-/// Replaces `${NAME}`, `${NAME:-default}` and `$$` in a text; reports and leaves out invalid and unknown variables.
-/// With `ReferencePolicy::Keep`, references such as `${job.name}` stay.
+/// Replaces the variables in a text. An invalid or unknown one is reported and left out.
 fn expand_variables(
     text: &str,
     span: SourceSpan,
@@ -82,13 +84,12 @@ fn expand_variables(
     out
 }
 
-/// Creates the error for a `${` without its `}`.
 fn unclosed_variable(span: SourceSpan) -> Finding {
     Finding::error(ErrorCode::InvalidVariable, span, "`${` without its `}`")
         .with_help("write `${NAME}` or `${NAME:-default}`; for a plain `${` write `$${`")
 }
 
-/// Returns the value of `NAME` or `NAME:-default` (used if unset or empty); without one, reports it and returns "".
+/// Returns the value of `NAME` or `NAME:-default`; an empty text for one that it reports.
 fn variable_value<'a>(
     inner: &'a str,
     span: SourceSpan,
@@ -99,6 +100,7 @@ fn variable_value<'a>(
         Some((name, default)) => (name, Some(default)),
         None => (inner, None),
     };
+
     let inner_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
     if name.is_empty()
         || name.starts_with(|c: char| c.is_ascii_digit())
@@ -113,12 +115,12 @@ fn variable_value<'a>(
         findings.push(finding);
         return "";
     }
-    match (
-        variables
-            .get(name)
-            .filter(|value| !value.is_empty() || default.is_none()),
-        default,
-    ) {
+
+    // As in a shell, the default also replaces an empty value.
+    let value = variables
+        .get(name)
+        .filter(|value| !value.is_empty() || default.is_none());
+    match (value, default) {
         (Some(value), _) => value,
         (None, Some(default)) => default,
         (None, None) => {

@@ -4,9 +4,9 @@ use sdtd_catalog::release_line::{is_older_version, is_same_line, version_numbers
 
 use super::nearest::did_you_mean;
 
-/// Returns a hint at a supported version: with the same digits, else the next higher, else the newest; `None` if none.
-/// For a text without numbers, it suggests a similar spelling.
-/// It never suggests a downgrade if a higher version exists.
+/// Returns a hint at a supported version: one with the same digits, else the next higher, else the
+/// newest. So it never suggests a downgrade if a higher version exists. For a text without numbers,
+/// it suggests a similar spelling.
 pub(super) fn suggest_version<'a>(
     text: &str,
     supported: impl Iterator<Item = &'a str> + Clone,
@@ -20,9 +20,11 @@ pub(super) fn suggest_version<'a>(
     if let Some(meant) = supported.clone().find(is_slip) {
         return Some(format!("did you mean `{meant}`?"));
     }
+
     if version_numbers(text).is_empty() {
         return did_you_mean(text, supported);
     }
+
     let numbered = supported.filter(|version| !version_numbers(version).is_empty());
     let newer = numbered
         .clone()
@@ -33,6 +35,7 @@ pub(super) fn suggest_version<'a>(
         let next = of_line.max_by_key(|version| version_numbers(version))?;
         return Some(format!("the next supported version is `{next}`."));
     }
+
     let newest = numbered.max_by_key(|version| version_numbers(version))?;
     Some(format!("the newest supported version is `{newest}`."))
 }

@@ -2,7 +2,7 @@
 
 use super::source_span::SourceSpan;
 
-/// A node of the YAML tree: its value, its position, and whether it came through an alias or a merge key.
+/// A value of a YAML document, with the place where it is written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct YamlNode {
     /// Its value.
@@ -65,15 +65,16 @@ impl YamlNode {
         self.entries().iter().find(|entry| entry.key == key)
     }
 
-    /// Returns the node at a path of keys, such as `hosts`, `pi1`, `memory`; `None` if it does not exist.
+    /// Returns the node at a path of keys, such as `hosts`, `pi1`, `memory`; `None` if it does not
+    /// exist.
     #[must_use]
     pub fn find_path(&self, path: &[&str]) -> Option<&YamlNode> {
         path.iter()
             .try_fold(self, |node, key| node.entry(key).map(|entry| &entry.node))
     }
 
-    /// Returns the position that an error about a path of keys points at; if a key is missing, that of the last found.
-    /// Of an entry, it is the value if that is a text or list on the key's line, else the key.
+    /// Returns the position that a finding about a path of keys points at: that of
+    /// [`MapEntry::span_to_show`] for the last key that exists.
     #[must_use]
     pub fn span_to_show(&self, path: &[&str]) -> SourceSpan {
         let mut node = self;
@@ -102,7 +103,8 @@ impl YamlNode {
 }
 
 impl MapEntry {
-    /// Returns the position to show for an entry: its value if that is a text or list on the key's line, else the key.
+    /// Returns the position to show for an entry: its value if that is a text or list on the key's
+    /// line, else the key.
     #[must_use]
     pub fn span_to_show(&self) -> SourceSpan {
         let is_on_one_line = matches!(self.node.value, YamlValue::Scalar(_) | YamlValue::Seq(_));

@@ -1,7 +1,7 @@
 //! A YAML document as a tree whose every node knows where it was written.
 //!
-//! Scalars keep the text that the user wrote (`3.10` stays `3.10`, `no` stays `no`): what a text means is
-//! decided where it is read. What is read here is bounded in size, depth and aliases.
+//! Scalars keep the text that the user wrote (`3.10` stays `3.10`, `no` stays `no`): what a text
+//! means is decided where it is read. What is read here is bounded in size, depth and aliases.
 
 use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError};
 
@@ -31,6 +31,7 @@ pub fn parse_yaml(text: &str) -> Result<(YamlNode, Vec<Finding>), Box<Finding>> 
                 .into(),
         );
     }
+
     let options = granit_parser::options! {
         emit_comments: false,
         flow_nesting_limit: MAX_DEPTH,
@@ -61,10 +62,10 @@ pub fn parse_yaml(text: &str) -> Result<(YamlNode, Vec<Finding>), Box<Finding>> 
             _ => {}
         }
     }
+
     Ok(builder.finish(text))
 }
 
-/// Converts a YAML scalar to a node's value: null for an unquoted `null`, `~` or nothing, else a text.
 fn scalar_value(text: String, style: ScalarStyle) -> YamlValue {
     let quoted = style != ScalarStyle::Plain;
     match text.as_str() {
@@ -77,7 +78,6 @@ fn scalar_value(text: String, style: ScalarStyle) -> YamlValue {
     }
 }
 
-/// Creates the error for a text that is not YAML, at the position where parsing stopped.
 fn syntax_error(text: &str, error: &ScanError) -> Box<Finding> {
     let mark = error.marker();
     let start = mark
@@ -90,6 +90,7 @@ fn syntax_error(text: &str, error: &ScanError) -> Box<Finding> {
         start,
         end: start,
     };
+
     let line = text.lines().nth(span.line - 1).unwrap_or_default();
     let (cause, help) = match error.kind() {
         ErrorKind::UnknownAnchor => (
@@ -118,7 +119,6 @@ fn syntax_error(text: &str, error: &ScanError) -> Box<Finding> {
         .into()
 }
 
-/// Formats a parser error as `this is not YAML: …`, without its position.
 fn describe_syntax_error(error: &ScanError) -> String {
     format!("this is not YAML: {}", error.info())
 }
