@@ -16,14 +16,16 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::ClusterName;
 use sdtd_model::security::SecurityPhase;
 
-use super::finding::{Finding, Findings};
-use super::missing_space::explain_missing_space;
-use super::model::Cluster;
-use super::reader::{InventoryReader, ReadContext, describe_value};
-use super::security_model::SecuritySwitch;
-use super::variables::{self, InventoryVariables, ReferencePolicy};
-use super::yaml_tree::{self, SourceSpan, YamlNode, YamlValue};
-use super::{apps, folder_setting, hosts, inventory_keys, jobs, rules, security, services, topics};
+use crate::diagnostics::finding::{Finding, Findings};
+use crate::diagnostics::missing_space::explain_missing_space;
+use crate::model::cluster::Cluster;
+use crate::model::security::SecuritySwitch;
+use crate::read::reader::{InventoryReader, ReadContext, describe_value};
+use crate::read::{apps, folder_setting, hosts, jobs, security, services, topics};
+use crate::rules::cluster::check_rules;
+use crate::schema::keys;
+use crate::yaml::tree::{self, SourceSpan, YamlNode, YamlValue};
+use crate::yaml::variables::{self, InventoryVariables, ReferencePolicy};
 
 /// A checked inventory: the cluster that it describes, its warnings and its text.
 #[derive(Debug, Clone)]
@@ -170,7 +172,7 @@ fn read_inventory(
     text: &str,
     context: &ReadContext<'_>,
 ) -> Result<(Cluster, Vec<Finding>), Vec<Finding>> {
-    let (mut root, mut findings) = yaml_tree::parse_yaml(text).map_err(|finding| vec![*finding])?;
+    let (mut root, mut findings) = tree::parse_yaml(text).map_err(|finding| vec![*finding])?;
     let yaml_findings = findings.len();
 
     substitute_in_sections(&mut root, context.variables, &mut findings);
@@ -243,7 +245,7 @@ fn check_rules_with_all_ports(
     };
 
     cluster.security.state.phase = widest;
-    let findings = rules::check_rules(cluster, root, catalog);
+    let findings = check_rules(cluster, root, catalog);
     cluster.security.state.phase = first;
     findings
 }
@@ -256,7 +258,7 @@ fn read_cluster(reader: &mut InventoryReader<'_>, root: &YamlNode) -> Option<Clu
         reader.add_finding(finding);
         return None;
     }
-    reader.known_entries(root, "the inventory", inventory_keys::TOP);
+    reader.known_entries(root, "the inventory", keys::TOP);
     if !matches!(root.value, YamlValue::Map(_)) {
         return None;
     }
@@ -318,7 +320,7 @@ fn read_drills_allowed(reader: &mut InventoryReader<'_>, root: &YamlNode) -> boo
         return false;
     };
 
-    if !inventory_keys::DRILLS.contains(&text) {
+    if !keys::DRILLS.contains(&text) {
         let help =
             "write `allowed` if drills may break this cluster on purpose, otherwise `refused`";
         let cause = format!("`drills` cannot be {}", describe_value(&entry.node));

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use sdtd_catalog::Catalog;
 
-use super::yaml_tree::SourceSpan;
 use super::*;
+use crate::yaml::tree::SourceSpan;
 
 fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../.."))

@@ -1,0 +1,652 @@
+//! Reads `apps:`, and turns each app into a service. `docs/design/apps.md` explains how.
+//!
+//! 1. The keys that say how an app runs make its [`AppDefinition`], from which the catalog makes a
+//!    service's folder.
+//! 2. `from` and `on` become an entry under `services:`, so that all rules for services apply to
+//!    apps too.
+//! 3. The values of its secrets become secret settings of that service.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+
+use sdtd_catalog::Catalog;
+use sdtd_catalog::app_definition::{AppDefinition, AppRoute, AppRunMode, secret_setting_name};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::id::ServiceName;
+
+use super::process_options::check_variable_name;
+use super::reader::{InventoryReader, describe_value};
+use super::setting_values::read_texts;
+use crate::diagnostics::finding::Finding;
+use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
+use crate::model::cluster::Cluster;
+use crate::model::process::{ExtraFile, FileSource};
+use crate::schema::keys::{APP, AppKey, ROUTE, RUNS, RouteKey, SECRET_FILE, TOP};
+use crate::yaml::tree::{MapEntry, SourceSpan, YamlNode, YamlValue, parse_yaml};
+
+/// The most characters of an app's name. Its user has 32 at most, with `app-` and the cluster's
+/// prefix.
+const LONGEST_NAME: usize = 28;
+/// The most seconds that an instance may take to stop.
+const LONGEST_STOP: u64 = 3600;
+/// The fewest characters of a secret. A shorter one could not be masked in output.
+const SHORTEST_SECRET: usize = 8;
+
+/// The apps of an inventory, between their reading and their place in the cluster.
+#[derive(Default)]
+pub(crate) struct InventoryApps {
+    definitions: BTreeMap<ServiceName, AppDefinition>,
+    /// The values of the secret variables that the inventory gives, by app and variable.
+    secrets: BTreeMap<ServiceName, BTreeMap<String, String>>,
+    /// The canonical paths of the files that secrets were read from.
+    secret_files: Vec<PathBuf>,
+    /// The entry under `services:` of each app.
+    service_entries: Vec<MapEntry>,
+}
+
+impl InventoryApps {
+    /// Adds the apps under `services:` in the tree, and returns the reader's catalog with a service
+    /// for each.
+    pub(crate) fn add_as_services<'a>(
+        &self,
+        reader: &mut InventoryReader<'a>,
+        root: &mut YamlNode,
+    ) -> Cow<'a, Catalog> {
+        let mut catalog = Cow::Borrowed(reader.context.catalog);
+        let (Some(first), YamlValue::Map(top)) = (self.service_entries.first(), &mut root.value)
+        else {
+            return catalog;
+        };
+
+        if let Err(error) = catalog.to_mut().add_apps(&self.definitions) {
+            let cause = error.to_string();
+            let finding = Finding::error(ErrorCode::CatalogInvalid, first.key_span, cause);
+            reader.add_finding(finding.with_help("correct `_app` in the folder of `--templates`"));
+        }
+
+        if !top.iter().any(|entry| entry.key == "services") {
+            top.push(map_entry("services", first.key_span, Vec::new()));
+        }
+        for services in top.iter_mut().filter(|entry| entry.key == "services") {
+            match &mut services.node.value {
+                YamlValue::Map(entries) => entries.extend(self.service_entries.clone()),
+                value @ YamlValue::Null => *value = YamlValue::Map(self.service_entries.clone()),
+                _ => {}
+            }
+        }
+        catalog
+    }
+
+    /// Stores the apps' definitions and secrets in a cluster.
+    pub(crate) fn store_in_cluster(self, cluster: &mut Cluster) {
+        // A secret's file may lie in an app's folder, and a static site would publish it.
+        if !self.secret_files.is_empty() {
+            for app in cluster.services.values_mut().filter(|app| app.is_app()) {
+                app.process
+                    .files
+                    .retain(|_, file| !self.is_secret_file(file));
+            }
+        }
+
+        for (name, secrets) in self.secrets {
+            let Some(service) = cluster.services.get_mut(&name) else {
+                continue;
+            };
+            for (variable, value) in secrets {
+                let setting = secret_setting_name(&variable);
+                service.settings.insert(setting, value.into());
+            }
+        }
+        cluster.apps = self.definitions;
+    }
+
+    fn is_secret_file(&self, file: &ExtraFile) -> bool {
+        let ExtraFile::Opaque {
+            from: FileSource::Path(path),
+            ..
+        } = file
+        else {
+            return false;
+        };
+        path.canonicalize()
+            .is_ok_and(|path| self.secret_files.contains(&path))
+    }
+
+    /// Whether an app reaches itself by following `needs`.
+    fn needs_itself(&self, name: &str) -> bool {
+        let mut reached = BTreeSet::new();
+        let mut queue = vec![name];
+        while let Some(app) = queue.pop() {
+            let Some(app) = self.definitions.get(app) else {
+                continue;
+            };
+            for need in &app.needs {
+                if reached.insert(need.as_str()) {
+                    queue.push(need);
+                }
+            }
+        }
+        reached.contains(name)
+    }
+}
+
+/// Reads `apps:`, and reports its errors. An app without a valid name or without `from` is left
+/// out.
+pub(crate) fn read_apps(reader: &mut InventoryReader<'_>, root: &YamlNode) -> InventoryApps {
+    let mut apps = InventoryApps::default();
+    let all = root.find_path(&["apps"]);
+    let Some(all) = all.filter(|node| node.value != YamlValue::Null) else {
+        return apps;
+    };
+
+    for entry in reader.map_entries(all, "`apps`") {
+        let Some(name) = read_app_name(reader, root, entry) else {
+            continue;
+        };
+        let mut app_reader = AppReader {
+            reader,
+            root,
+            entry,
+            app: AppDefinition {
+                memory_mb: 128,
+                ready_within: 120,
+                stop_within: 30,
+                ..AppDefinition::default()
+            },
+            secrets: BTreeMap::new(),
+            secret_files: &mut apps.secret_files,
+        };
+        if let Some(service_entry) = app_reader.read_app() {
+            apps.service_entries.push(service_entry);
+            apps.secrets.insert(name.clone(), app_reader.secrets);
+            apps.definitions.insert(name, app_reader.app);
+        }
+    }
+
+    if let Some(app) = all.entries().iter().find(|app| apps.needs_itself(&app.key)) {
+        let cause = format!("app `{}` needs itself, through other apps", app.key);
+        let finding = Finding::error(ErrorCode::SettingsConflict, app.key_span, cause);
+        reader.add_finding(finding.with_help("remove a name under `needs`: one must start first"));
+    }
+    apps
+}
+
+/// Replaces the values of the apps' secrets in an inventory's text by stars, so that positions stay
+/// valid. Their keys can have any name, so nothing else would keep them out of the lines that
+/// findings show.
+pub(crate) fn star_out_app_secrets(text: &str) -> String {
+    let Ok((root, yaml_findings)) = parse_yaml(text) else {
+        return star_out_possible_secrets(text);
+    };
+    // With YAML errors the tree can lack values, such as that of a duplicate key.
+    let mut starred = match yaml_findings.is_empty() {
+        true => text.to_owned(),
+        false => star_out_possible_secrets(text),
+    };
+
+    for app in root
+        .find_path(&["apps"])
+        .into_iter()
+        .flat_map(YamlNode::entries)
+    {
+        let secrets = app.node.find_path(&["secrets"]);
+        for secret in secrets.into_iter().flat_map(YamlNode::entries) {
+            let range = secret.node.span.start..secret.node.span.end;
+            if let (Some(_), Some(written)) = (scalar_text(&secret.node), text.get(range.clone())) {
+                let lines = written.split('\n').map(|line| "*".repeat(line.len()));
+                starred.replace_range(range, &lines.collect::<Vec<_>>().join("\n"));
+            }
+        }
+    }
+    starred
+}
+
+/// Stars out all values from each line with the word `secrets` to the next top-level key. It is for
+/// invalid YAML, whose indentation and brackets don't tell where the secrets end.
+fn star_out_possible_secrets(text: &str) -> String {
+    let mut starred = String::with_capacity(text.len());
+    let mut may_be_secret = false;
+    for line in text.split_inclusive('\n') {
+        let key = leading_key(line);
+        if key.is_some_and(|key| TOP.iter().any(|top| top.name == key)) {
+            may_be_secret = false;
+        }
+        may_be_secret |= line.contains("secrets") && !line.trim_start().starts_with('#');
+        if !may_be_secret {
+            starred.push_str(line);
+            continue;
+        }
+
+        let rest = &line[key.map_or(0, |key| key.len() + 1)..];
+        let start = line.len() - rest.trim_start().len();
+        let length = rest.trim().len();
+        starred.push_str(&line[..start]);
+        starred.push_str(&"*".repeat(length));
+        starred.push_str(&line[start + length..]);
+    }
+    starred
+}
+
+/// Returns the plain key with which a line of YAML begins, with its indentation; `None` if there is
+/// none.
+fn leading_key(line: &str) -> Option<&str> {
+    let (key, rest) = line.split_once(':')?;
+    let mut name = key.trim_start().chars();
+    let is_plain = name.all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '-'));
+    (is_plain && rest.chars().next().is_none_or(char::is_whitespace)).then_some(key)
+}
+
+fn read_app_name(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    entry: &MapEntry,
+) -> Option<ServiceName> {
+    let prefix = root.find_path(&["prefix"]).and_then(scalar_text);
+    let longest = LONGEST_NAME.saturating_sub(prefix.map_or(0, |prefix| prefix.len() + 1));
+    let cause = match entry.key.parse::<ServiceName>() {
+        Err(error) => error.to_string(),
+        Ok(name) if reader.context.catalog.service_folder(&name).is_some() => {
+            format!("`{name}` is the name of a service")
+        }
+        Ok(name) if entry.key.len() > longest => {
+            format!("`{name}` has more than {longest} characters")
+        }
+        Ok(name) => return Some(name),
+    };
+    let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);
+    reader.add_finding(finding.with_help("give the app a name such as `shop-api`"));
+    None
+}
+
+/// Reads the keys of one app into its definition and the values of its secrets.
+struct AppReader<'r, 'a> {
+    reader: &'r mut InventoryReader<'a>,
+    root: &'r YamlNode,
+    entry: &'r MapEntry,
+    app: AppDefinition,
+    secrets: BTreeMap<String, String>,
+    secret_files: &'r mut Vec<PathBuf>,
+}
+
+impl AppReader<'_, '_> {
+    /// Reads all keys into `self.app`, and returns the app's entry for `services:`; `None` without
+    /// `from`.
+    fn read_app(&mut self) -> Option<MapEntry> {
+        let entry = self.entry;
+        let what = format!("app `{}`", entry.key);
+        for (key, option) in self.reader.known_fields(&entry.node, &what, APP) {
+            self.read_option(key, option);
+        }
+
+        let Some(from) = entry.node.entry("from") else {
+            self.report_missing_key("from", "name the folder with its files: `from: ./api`");
+            return None;
+        };
+        let mut entries = vec![MapEntry {
+            key: "code".to_owned(),
+            ..from.clone()
+        }];
+
+        let mut instances = 1;
+        if let Some(mut on) = entry.node.entry("on").cloned() {
+            let hosts = self.root.find_path(&["hosts"]);
+            if let YamlValue::Scalar(scalar) = &mut on.node.value
+                && scalar.text == "all"
+            {
+                scalar.text = hosts.map_or(1, |hosts| hosts.entries().len()).to_string();
+            }
+            instances = match &on.node.value {
+                YamlValue::Seq(hosts) => hosts.len(),
+                _ => scalar_text(&on.node).map_or(1, |text| text.parse().unwrap_or(1)),
+            };
+            entries.push(on);
+        }
+
+        self.report_missing_or_conflicting_keys(instances);
+        if self.app.schedule.is_some() && instances > 1 {
+            self.app.runs = AppRunMode::One;
+        }
+        if self.is_static() && entry.node.entry("memory").is_none() {
+            self.app.memory_mb = 32;
+        }
+        Some(map_entry(&entry.key, entry.key_span, entries))
+    }
+
+    /// Returns `None` if it gave up on the value, which it has reported.
+    fn read_option(&mut self, key: AppKey, option: &MapEntry) -> Option<()> {
+        let name = option.key.as_str();
+        let node = &option.node;
+        match key {
+            AppKey::Run => {
+                // An invalid command is reported only once, and not as a missing one too.
+                self.app.command = Some(String::new());
+                self.reader.read_nonempty_text(node, "`run`")?;
+                self.app.command = Some(self.read_text_with_references(option)?);
+            }
+            AppKey::Static => _ = self.reader.read_boolean(node, "`static`")?,
+            AppKey::Python => self.app.requirements = Some(self.read_lock_file(node)?),
+            AppKey::Runs => self.app.runs = self.read_run_mode(node)?,
+            AppKey::Schedule => self.app.schedule = Some(self.read_schedule(node)?),
+            AppKey::Port => self.app.port = Some(self.reader.read_port(node, name)?),
+            AppKey::Health => self.app.health = Some(self.read_url_path(option)?),
+            AppKey::Route => self.app.route = Some(self.read_route(node)?),
+            AppKey::Env | AppKey::Secrets => self.read_variables(option),
+            AppKey::Needs => self.read_needs(node)?,
+            AppKey::Memory => self.app.memory_mb = self.reader.read_size_mb(node, name)?,
+            AppKey::ReadyWithin => {
+                self.app.ready_within = self.reader.read_seconds(node, name, 10, 6 * 3600)?;
+            }
+            AppKey::StopWithin => {
+                self.app.stop_within = self.reader.read_seconds(node, name, 1, LONGEST_STOP)?
+            }
+            // They become keys of the app's service, and are checked there.
+            AppKey::From | AppKey::On => {}
+        }
+        Some(())
+    }
+
+    fn is_static(&self) -> bool {
+        self.entry.node.find_path(&["static"]).and_then(scalar_text) == Some("true")
+    }
+
+    fn report_missing_or_conflicting_keys(&mut self, instances: usize) {
+        let node = &self.entry.node;
+        if self.is_static() {
+            let keys = ["run", "python", "runs", "schedule", "env", "secrets"];
+            self.refuse_keys(&keys, "a static site runs no command");
+        } else if self.app.command.is_none() {
+            let help = "write its command, such as `run: python3 main.py`, or `static: true`";
+            self.report_missing_key("run", help);
+        } else if node.entry("schedule").is_some() {
+            let keys = ["runs", "port", "health", "route"];
+            self.refuse_keys(
+                &keys,
+                "a scheduled job runs only now and then, on one instance",
+            );
+        } else if self.app.runs != AppRunMode::All {
+            let keys = ["port", "health", "route"];
+            self.refuse_keys(
+                &keys,
+                "the app does not run all the time on all its instances",
+            );
+            if self.app.runs == AppRunMode::Once && instances > 1 {
+                self.refuse_keys(&["on"], "a one-time job has a single instance");
+            }
+            return;
+        }
+
+        let needs_port =
+            self.is_static() || node.entry("health").is_some() || node.entry("route").is_some();
+        if needs_port && node.entry("port").is_none() && node.entry("schedule").is_none() {
+            self.report_missing_key("port", "write the port on which it listens: `port: 8000`");
+        }
+    }
+
+    fn refuse_keys(&mut self, keys: &[&str], reason: &str) {
+        for entry in keys.iter().filter_map(|key| self.entry.node.entry(key)) {
+            let cause = format!("`{}` can't be used here: {reason}", entry.key);
+            let finding = Finding::error(ErrorCode::KeyWithoutEffect, entry.key_span, cause);
+            self.reader.add_finding(finding.with_help("remove it"));
+        }
+    }
+
+    fn report_missing_key(&mut self, key: &str, help: &str) {
+        let cause = format!("app `{}` has no `{key}`", self.entry.key);
+        let finding = Finding::error(ErrorCode::MissingKey, self.entry.key_span, cause);
+        self.reader.add_finding(finding.with_help(help));
+    }
+
+    /// Reports an invalid value, and always returns `None`.
+    fn refuse_value<T>(&mut self, node: &YamlNode, cause: String, help: &str) -> Option<T> {
+        let finding = Finding::error(ErrorCode::InvalidValue, node.span, cause);
+        self.reader.add_finding(finding.with_help(help));
+        None
+    }
+
+    fn read_run_mode(&mut self, node: &YamlNode) -> Option<AppRunMode> {
+        match self.reader.read_text(node, "`runs`")? {
+            "all" => Some(AppRunMode::All),
+            "one" => Some(AppRunMode::One),
+            "once" => Some(AppRunMode::Once),
+            _ => {
+                let cause = format!("`runs` cannot be {}", describe_value(node));
+                let help = format!("write one of {}", quote_list(RUNS.iter().copied()));
+                self.refuse_value(node, cause, &help)
+            }
+        }
+    }
+
+    /// Reads the five fields of a crontab: minute, hour, day, month and weekday.
+    fn read_schedule(&mut self, node: &YamlNode) -> Option<String> {
+        const RANGES: [(u32, u32); 5] = [(0, 59), (0, 23), (1, 31), (1, 12), (0, 7)];
+        let text = self.reader.read_text(node, "`schedule`")?;
+        let fields: Vec<&str> = text.split_whitespace().collect();
+        let mut with_ranges = fields.iter().zip(RANGES);
+        if fields.len() == RANGES.len()
+            && with_ranges.all(|(field, (least, most))| is_crontab_field(field, least, most))
+        {
+            return Some(fields.join(" "));
+        }
+
+        let cause = format!("{} is not a schedule", describe_value(node));
+        let help = "write minute, hour, day, month and weekday as numbers: `\"30 2 * * *\"` is each night at 02:30 UTC, `\"*/10 * * * *\"` every ten minutes";
+        self.refuse_value(node, cause, help)
+    }
+
+    fn read_url_path(&mut self, entry: &MapEntry) -> Option<String> {
+        let text = self
+            .reader
+            .read_text(&entry.node, &quote_for_message(&entry.key))?;
+        let is_usual = text
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "/-._~".contains(c));
+        if text.starts_with('/') && is_usual {
+            return Some(text.to_owned());
+        }
+        let cause = format!("{} is not a valid path", describe_value(&entry.node));
+        let help = "begin with `/`, and use only letters, digits, `/`, `-`, `.`, `_` and `~`";
+        self.refuse_value(&entry.node, cause, help)
+    }
+
+    fn read_route(&mut self, node: &YamlNode) -> Option<AppRoute> {
+        let mut port = 80;
+        let mut path = String::new();
+        for (key, entry) in self.reader.known_fields(node, "`route`", ROUTE) {
+            match key {
+                RouteKey::Port => port = self.reader.read_port(&entry.node, "port")?,
+                RouteKey::Path => path = self.read_url_path(entry)?,
+            }
+        }
+        let path = format!("/{}", path.trim_matches('/'));
+        Some(AppRoute { port, path })
+    }
+
+    fn read_needs(&mut self, node: &YamlNode) -> Option<()> {
+        let catalog = self.reader.context.catalog;
+        let apps = self.root.find_path(&["apps"])?.entries().iter();
+        let mut known: Vec<&str> = apps.map(|app| app.key.as_str()).collect();
+        known.extend(catalog.service_names().map(ServiceName::as_str));
+        known.retain(|name| *name != self.entry.key && name.parse::<ServiceName>().is_ok());
+
+        for name in read_texts(self.reader, node, "`needs`")? {
+            if !known.contains(&name.as_str()) {
+                let cause = format!(
+                    "there is no other app or service {}",
+                    quote_for_message(&name)
+                );
+                self.report_unknown_name(node.span, cause, &name, &known);
+                return None;
+            }
+            self.app.needs.insert(name);
+        }
+        Some(())
+    }
+
+    fn report_unknown_name(&mut self, span: SourceSpan, cause: String, name: &str, known: &[&str]) {
+        let help = did_you_mean(name, known.iter().copied())
+            .unwrap_or_else(|| format!("there are {}", quote_list(known.iter().copied())));
+        let finding = Finding::error(ErrorCode::UnknownReference, span, cause);
+        self.reader.add_finding(finding.with_help(help));
+    }
+
+    /// Returns the text of the lock file that `python` names inside `from`.
+    fn read_lock_file(&mut self, node: &YamlNode) -> Option<String> {
+        let name = self.reader.read_nonempty_text(node, "`python`")?;
+        let from = self.entry.node.find_path(&["from"])?;
+        // An invalid `from` is reported with the service.
+        let folder = scalar_text(from)?.trim_end_matches('/');
+        let path = self.reader.read_path(from, "the folder")?.join(name);
+        let problem = match std::fs::read_to_string(path) {
+            Ok(text) if text.contains("--hash=") => return Some(text),
+            Ok(_) => "is not a lock file: it has no hashes".to_owned(),
+            Err(error) => format!("can't be read: {error}"),
+        };
+
+        let help = format!(
+            "run `sdtd lock-requirements {folder}/requirements.txt`, and write `python: requirements.lock`"
+        );
+        self.refuse_value(node, format!("`{folder}/{name}` {problem}"), &help)
+    }
+
+    fn read_variables(&mut self, option: &MapEntry) {
+        let what = quote_for_message(&option.key);
+        for entry in self.reader.map_entries(&option.node, &what) {
+            if !check_variable_name(self.reader, entry) {
+                continue;
+            }
+            if option.key == "secrets" {
+                self.read_secret(entry);
+            } else if let Some(value) = self.read_text_with_references(entry) {
+                self.app.env.insert(entry.key.clone(), value);
+            }
+        }
+    }
+
+    /// A secret without a value is generated later. One with an empty text is left out.
+    fn read_secret(&mut self, entry: &MapEntry) -> Option<()> {
+        let (name, what) = (&entry.key, quote_for_message(&entry.key));
+        let value = match &entry.node.value {
+            YamlValue::Null => {
+                self.app.secrets.insert(name.clone());
+                return Some(());
+            }
+            YamlValue::Map(_) => self.read_secret_file(&entry.node, &what)?,
+            _ => match self.reader.read_long_text(&entry.node, &what)? {
+                "" => return Some(()),
+                text => text.to_owned(),
+            },
+        };
+
+        if value.chars().count() < SHORTEST_SECRET {
+            let cause = format!("{what} needs at least {SHORTEST_SECRET} characters");
+            let help = "use a longer one, or move it to `env` if it is no secret";
+            let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);
+            self.reader.add_finding(finding.with_help(help));
+            return None;
+        }
+
+        self.app.secrets.insert(name.clone());
+        self.secrets.insert(name.clone(), value);
+        Some(())
+    }
+
+    /// Reads `{ file: PATH }`, and notes the path, so that the file is not sent to hosts as code.
+    fn read_secret_file(&mut self, node: &YamlNode, what: &str) -> Option<String> {
+        self.reader.known_entries(node, what, SECRET_FILE);
+        let help = "write `{ file: PATH }`; a relative path begins at the inventory's folder";
+        let Some(file) = node.find_path(&["file"]) else {
+            return self.refuse_value(node, format!("{what} has no `file`"), help);
+        };
+
+        let path = self.reader.read_path(file, "`file`")?;
+        self.secret_files.extend(path.canonicalize());
+        match std::fs::read_to_string(path) {
+            Ok(text) => Some(text.trim_end_matches(['\r', '\n']).to_owned()),
+            Err(error) => {
+                let cause = format!("{} can't be read: {error}", describe_value(file));
+                self.refuse_value(file, cause, help)
+            }
+        }
+    }
+
+    /// Reads a text, and notes its `${service.name}` references. The app needs each service that it
+    /// refers to.
+    fn read_text_with_references(&mut self, entry: &MapEntry) -> Option<String> {
+        let what = quote_for_message(&entry.key);
+        let text = self.reader.read_long_text(&entry.node, &what)?;
+        let templates = self.reader.context.catalog.reference_templates();
+        for reference in references_in(text) {
+            if is_escaped_reference(&entry.node, reference) {
+                continue;
+            }
+            if !templates.contains_key(reference) {
+                let known: Vec<&str> = templates.keys().map(String::as_str).collect();
+                let cause = format!("there is no reference {}", quote_for_message(reference));
+                self.report_unknown_name(entry.node.span, cause, reference, &known);
+                continue;
+            }
+
+            self.app.references.insert(reference.to_owned());
+            let service = reference
+                .split('.')
+                .next()
+                .filter(|name| *name != "cluster");
+            self.app.needs.extend(service.map(str::to_owned));
+        }
+        Some(text.to_owned())
+    }
+}
+
+/// Returns the dotted names in `${…}`, such as `db.url`. Plain variables are no references, nor are
+/// those with a default.
+fn references_in(text: &str) -> impl Iterator<Item = &str> {
+    let names = text.split("${").skip(1);
+    let names = names.filter_map(|rest| Some(rest.split_once('}')?.0));
+    names.filter(|name| name.contains('.') && !name.contains(":-"))
+}
+
+/// Whether a value has a reference only in the escaped form `$${name}`, which stands for the plain
+/// text `${name}`.
+fn is_escaped_reference(node: &YamlNode, reference: &str) -> bool {
+    let YamlValue::Scalar(scalar) = &node.value else {
+        return false;
+    };
+    let written = scalar.written.as_deref().unwrap_or_default();
+    let mut unescaped = written.split("$$").flat_map(references_in);
+    written.contains(&format!("$${{{reference}}}")) && !unescaped.any(|name| name == reference)
+}
+
+/// Whether a text is a field of a crontab with numbers in a range: a list of `*`, `N` or `N-M`,
+/// each with any `/STEP`.
+fn is_crontab_field(field: &str, least: u32, most: u32) -> bool {
+    field.split(',').all(|item| {
+        let (values, step) = item.split_once('/').unwrap_or((item, "1"));
+        let (first, last) = values.split_once('-').unwrap_or((values, values));
+        let is_in_range = match (first.parse::<u32>(), last.parse::<u32>()) {
+            (Ok(first), Ok(last)) => least <= first && first <= last && last <= most,
+            _ => values == "*",
+        };
+        is_in_range && step.parse::<u32>().is_ok_and(|step| step > 0)
+    })
+}
+
+fn scalar_text(node: &YamlNode) -> Option<&str> {
+    match &node.value {
+        YamlValue::Scalar(scalar) => Some(&scalar.text),
+        _ => None,
+    }
+}
+
+/// Creates an entry whose value is a map. Findings about it point at `span`.
+fn map_entry(key: &str, span: SourceSpan, entries: Vec<MapEntry>) -> MapEntry {
+    MapEntry {
+        key: key.to_owned(),
+        key_span: span,
+        node: YamlNode {
+            value: YamlValue::Map(entries),
+            span,
+            borrowed: false,
+        },
+    }
+}

@@ -1,0 +1,25 @@
+//! Reads the parts of an inventory from the tree into the model, each part by itself.
+//!
+//! All go through the [`reader`], which collects the findings. A module is named after the key that
+//! it reads. What concerns several parts at once is checked afterwards, in `rules`.
+
+pub(crate) mod apps;
+mod config;
+mod data_folders;
+mod duplicates;
+pub(crate) mod folder_setting;
+mod host_hints;
+pub(crate) mod host_list;
+pub(crate) mod hosts;
+pub(crate) mod jobs;
+mod process_options;
+pub(crate) mod reader;
+pub(crate) mod role_placement;
+pub(crate) mod security;
+mod service;
+pub(crate) mod services;
+mod setting_values;
+pub(crate) mod ssh;
+pub(crate) mod stand_ins;
+pub(crate) mod topics;
+mod users;

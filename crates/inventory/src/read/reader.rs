@@ -1,0 +1,430 @@
+//! Reads typed values out of the tree.
+//!
+//! A `read_…` function, here and in the other readers, never fails: it adds a finding for an
+//! invalid value and returns `None`, and its caller goes on with the next key. So one run shows all
+//! mistakes, and a `None` needs no second message. `what` names the value in messages.
+
+use std::path::{Path, PathBuf};
+
+use sdtd_catalog::Catalog;
+use sdtd_model::error_code::ErrorCode;
+
+use crate::diagnostics::finding::Finding;
+use crate::diagnostics::nearest::{quote_for_message, quote_list, suggest_key};
+use crate::schema::keys::{InventoryKey, TableKey};
+use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
+use crate::yaml::variables::InventoryVariables;
+
+/// The catalog, the environment variables and the folder with which an inventory is read.
+#[derive(Debug, Clone, Copy)]
+pub struct ReadContext<'a> {
+    /// The known services.
+    pub catalog: &'a Catalog,
+    /// The environment: its variables may be used in the inventory; `HOME` is what `~` stands for.
+    pub variables: &'a InventoryVariables,
+    /// The inventory's folder, at which relative paths begin.
+    pub folder: &'a Path,
+}
+
+/// Reads values from an inventory's nodes, and collects the findings about them.
+pub(crate) struct InventoryReader<'a> {
+    pub(crate) context: ReadContext<'a>,
+    /// The canonical path of the cluster's secrets file, if known. Folder settings leave this file
+    /// out.
+    pub(crate) secrets_file: Option<PathBuf>,
+    pub(crate) findings: Vec<Finding>,
+}
+
+impl<'a> InventoryReader<'a> {
+    pub(crate) fn new(context: ReadContext<'a>, findings: Vec<Finding>) -> Self {
+        Self {
+            context,
+            secrets_file: None,
+            findings,
+        }
+    }
+
+    pub(crate) fn add_finding(&mut self, finding: Finding) {
+        self.findings.push(finding);
+    }
+
+    /// Returns the entries of a map whose keys are `known`, and reports all others.
+    pub(crate) fn known_entries<'n>(
+        &mut self,
+        node: &'n YamlNode,
+        what: &str,
+        known: &[InventoryKey],
+    ) -> Vec<&'n MapEntry> {
+        let names: Vec<_> = known.iter().map(|key| key.name).collect();
+        let mut valid_items = Vec::new();
+        for entry in self.map_entries(node, what) {
+            if names.contains(&entry.key.as_str()) {
+                valid_items.push(entry);
+            } else {
+                self.report_unknown_key(entry, what, &names);
+            }
+        }
+        valid_items
+    }
+
+    /// Like [`Self::known_entries`], with each key as a variant of its table's enum. `known` is
+    /// that table, or a part of it.
+    pub(crate) fn known_fields<'n, K: TableKey>(
+        &mut self,
+        node: &'n YamlNode,
+        what: &str,
+        known: &[InventoryKey],
+    ) -> Vec<(K, &'n MapEntry)> {
+        self.known_entries(node, what, known)
+            .into_iter()
+            .filter_map(|entry| Some((K::from_name(&entry.key)?, entry)))
+            .collect()
+    }
+
+    /// Reports an unknown key, and suggests the most similar known one.
+    pub(crate) fn report_unknown_key(&mut self, entry: &MapEntry, what: &str, known: &[&str]) {
+        let help = suggest_key(&entry.key, known)
+            .unwrap_or_else(|| format!("the keys here are {}", quote_list(known.iter().copied())));
+        let cause = format!("{what} has no key {}", quote_for_message(&entry.key));
+        self.add_finding(
+            Finding::error(ErrorCode::UnknownKey, entry.key_span, cause).with_help(help),
+        );
+    }
+
+    /// Returns the entries of a map. Reports any other node, and returns nothing for it.
+    pub(crate) fn map_entries<'n>(&mut self, node: &'n YamlNode, what: &str) -> &'n [MapEntry] {
+        if !matches!(node.value, YamlValue::Map(_)) {
+            self.report_wrong_type(
+                node,
+                what,
+                "a map",
+                "write `key: value` lines below it, or `{ key: value }`",
+            );
+        }
+        node.entries()
+    }
+
+    /// Reads a single value of one line, without control characters.
+    pub(crate) fn read_text<'n>(&mut self, node: &'n YamlNode, what: &str) -> Option<&'n str> {
+        let YamlValue::Scalar(scalar) = &node.value else {
+            self.report_wrong_type(
+                node,
+                what,
+                "a single value",
+                "write the value behind the colon, or remove the key",
+            );
+            return None;
+        };
+
+        if scalar.text.chars().any(|c| c.is_control() && c != '\t') {
+            let cause = format!("{what} contains a line break or another control character");
+            self.add_finding(
+                Finding::error(ErrorCode::InvalidValue, node.span, cause)
+                    .with_help("write it on one line"),
+            );
+            return None;
+        }
+        Some(&scalar.text)
+    }
+
+    /// Reads a single value, which may have several lines.
+    pub(crate) fn read_long_text<'n>(&mut self, node: &'n YamlNode, what: &str) -> Option<&'n str> {
+        let is_printable = |c: char| !c.is_control() || matches!(c, '\t' | '\n');
+        match &node.value {
+            YamlValue::Scalar(scalar) if scalar.text.chars().all(is_printable) => {
+                Some(&scalar.text)
+            }
+            _ => self.read_text(node, what),
+        }
+    }
+
+    /// Like [`Self::read_text`], but refuses a blank value.
+    pub(crate) fn read_nonempty_text<'n>(
+        &mut self,
+        node: &'n YamlNode,
+        what: &str,
+    ) -> Option<&'n str> {
+        let text = self.read_text(node, what)?;
+        if text.trim().is_empty() {
+            let help = "give it a value, or remove the key";
+            self.add_finding(
+                Finding::error(
+                    ErrorCode::InvalidValue,
+                    node.span,
+                    format!("{what} is empty"),
+                )
+                .with_help(help),
+            );
+            return None;
+        }
+        Some(text)
+    }
+
+    pub(crate) fn read_number(
+        &mut self,
+        node: &YamlNode,
+        key: &str,
+        from: i64,
+        to: i64,
+    ) -> Option<i64> {
+        let what = quote_for_message(key);
+        let text = self.read_text(node, &what)?;
+        let number = text.parse::<i64>().ok().filter(|_| !text.starts_with('+'));
+        if number.is_some_and(|number| (from..=to).contains(&number)) {
+            return number;
+        }
+
+        let (cause, help) = match number {
+            Some(_) => (
+                format!("{what} cannot be {}", describe_value(node)),
+                format!("write {from} to {to}"),
+            ),
+            None => (
+                format!(
+                    "{what} must be a whole number, not {}",
+                    describe_value(node)
+                ),
+                "write a number, such as `3`".to_owned(),
+            ),
+        };
+        self.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
+        None
+    }
+
+    pub(crate) fn read_port(&mut self, node: &YamlNode, key: &str) -> Option<u16> {
+        let what = quote_for_message(key);
+        let text = self.read_text(node, &what)?;
+        let port = text
+            .parse::<u16>()
+            .ok()
+            .filter(|port| *port > 0 && !text.starts_with('+'));
+        if port.is_none() {
+            let cause = format!("{what} must be a port, not {}", describe_value(node));
+            let help = "ports are whole numbers from 1 to 65535";
+            self.add_finding(
+                Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help),
+            );
+        }
+        port
+    }
+
+    /// Reads a UUID: 16 bytes as 22 characters of base64url.
+    pub(crate) fn read_uuid<'n>(&mut self, node: &'n YamlNode, what: &str) -> Option<&'n str> {
+        let text = self.read_text(node, what)?;
+        if sdtd_model::digest::is_uuid(text) {
+            return Some(text);
+        }
+
+        let cause = format!("{what} must be an identifier, not {}", describe_value(node));
+        let help = "write 22 letters, digits, `-` or `_`, not beginning with `-`; or leave it out, and sdtd generates one";
+        self.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
+        None
+    }
+
+    pub(crate) fn read_boolean(&mut self, node: &YamlNode, what: &str) -> Option<bool> {
+        match self.read_text(node, what)? {
+            "true" => Some(true),
+            "false" => Some(false),
+            _ => {
+                let cause = format!(
+                    "{what} must be `true` or `false`, not {}",
+                    describe_value(node)
+                );
+                self.add_finding(
+                    Finding::error(ErrorCode::InvalidValue, node.span, cause)
+                        .with_help("write `true` or `false`"),
+                );
+                None
+            }
+        }
+    }
+
+    /// Reads a size such as `256M`, and returns it in MiB. Reports one that is invalid, or not from 16 MiB to 1024 TiB.
+    pub(crate) fn read_size_mb(&mut self, node: &YamlNode, key: &str) -> Option<u64> {
+        const LEAST: u64 = 16;
+        let what = quote_for_message(key);
+        let text = self.read_text(node, &what)?;
+        let (cause, help) = match parse_mebibytes(text) {
+            Some(size) if (LEAST..=1 << 30).contains(&size) => return Some(size),
+            Some(_) => ("cannot be", "it must be at least 16M, and at most 1024T"),
+            None if text.parse::<f64>().is_ok() => (
+                "has no unit:",
+                "write `256M` for megabytes or `1G` for gigabytes",
+            ),
+            None => (
+                "must be a size, not",
+                "write a number and its unit: `256M`, `1G` or `1.5G` (M is 1024 × 1024 bytes)",
+            ),
+        };
+        let cause = format!("{what} {cause} {}", describe_value(node));
+        self.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
+        None
+    }
+
+    /// Reads a duration such as `10m`, and returns it in seconds. Reports one that is invalid or out of bounds.
+    pub(crate) fn read_seconds(
+        &mut self,
+        node: &YamlNode,
+        key: &str,
+        least: u64,
+        most: u64,
+    ) -> Option<u64> {
+        let what = quote_for_message(key);
+        let text = self.read_text(node, &what)?;
+        let cause = match parse_seconds(text) {
+            Some(time) if (least..=most).contains(&time) => return Some(time),
+            Some(_) => format!(
+                "{what} must be at least {least}s and at most {most}s, not {}",
+                describe_value(node)
+            ),
+            None => format!("{what} must be a time, not {}", describe_value(node)),
+        };
+        let help = "write a number and its unit: `90s`, `10m` or `2h`";
+        self.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
+        None
+    }
+
+    /// Reads a path on the operator's machine. It begins at `HOME` with `~`, else at the
+    /// inventory's folder.
+    pub(crate) fn read_path(&mut self, node: &YamlNode, what: &str) -> Option<PathBuf> {
+        let text = self.read_nonempty_text(node, what)?;
+        let Some(rest) = text.strip_prefix('~') else {
+            return Some(self.context.folder.join(text));
+        };
+
+        if !rest.is_empty() && !rest.starts_with('/') {
+            let cause = format!(
+                "{what} begins with another user's home, {}",
+                describe_value(node)
+            );
+            self.add_finding(
+                Finding::error(ErrorCode::InvalidValue, node.span, cause)
+                    .with_help("write the full path"),
+            );
+            return None;
+        }
+
+        let home = self.context.variables.get("HOME");
+        let Some(home) = home.filter(|home| !home.is_empty()) else {
+            let cause =
+                format!("{what} begins with `~`, but the environment has no variable `HOME`");
+            self.add_finding(
+                Finding::error(ErrorCode::InvalidVariable, node.span, cause)
+                    .with_help("write the full path, or set `HOME`"),
+            );
+            return None;
+        };
+        Some(Path::new(home).join(rest.trim_start_matches('/')))
+    }
+
+    /// Reports a value of the wrong type, such as a list instead of a map.
+    pub(crate) fn report_wrong_type(
+        &mut self,
+        node: &YamlNode,
+        what: &str,
+        wanted: &str,
+        help: &str,
+    ) {
+        let cause = match &node.value {
+            YamlValue::Null => format!("{what} has no value"),
+            YamlValue::Scalar(_) => {
+                format!("{what} must be {wanted}, not {}", describe_value(node))
+            }
+            YamlValue::Seq(_) | YamlValue::Map(_) => {
+                format!("{what} must be {wanted}, not {}", node.type_name())
+            }
+        };
+        self.add_finding(Finding::error(ErrorCode::InvalidValue, node.span, cause).with_help(help));
+    }
+}
+
+/// Describes a value for messages: a text in backquotes as the user wrote it, a list or map by its
+/// type.
+///
+/// Variables are not replaced, since they may hold secrets.
+pub(crate) fn describe_value(node: &YamlNode) -> String {
+    match &node.value {
+        YamlValue::Scalar(scalar) => {
+            quote_for_message(scalar.written.as_ref().unwrap_or(&scalar.text))
+        }
+        _ => node.type_name().to_owned(),
+    }
+}
+
+/// Parses a duration such as `90s`, `10m` or `2h`, and returns it in seconds.
+fn parse_seconds(text: &str) -> Option<u64> {
+    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
+    let factor = match unit.trim_start() {
+        "s" => 1,
+        "m" => 60,
+        "h" => 60 * 60,
+        "d" => 24 * 60 * 60,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(factor)
+}
+
+/// Parses a size such as `256M`, `1G` or `1.5GiB`, and returns it in MiB.
+fn parse_mebibytes(text: &str) -> Option<u64> {
+    let digits = text
+        .find(|c: char| !c.is_ascii_digit() && c != '.')
+        .filter(|at| *at > 0)?;
+    let (number, unit) = text.split_at(digits);
+    let factor: u64 = match unit.trim_start().to_ascii_lowercase().as_str() {
+        "m" | "mb" | "mib" => 1,
+        "g" | "gb" | "gib" => 1 << 10,
+        "t" | "tb" | "tib" => 1 << 20,
+        _ => return None,
+    };
+    let (integer_part, part) = number.split_once('.').unwrap_or((number, "0"));
+    if part.is_empty() || part.len() > 3 {
+        return None;
+    }
+    let thousandths = part.parse::<u64>().ok()? * 10_u64.pow(3 - u32::try_from(part.len()).ok()?);
+    integer_part
+        .parse::<u64>()
+        .ok()?
+        .checked_mul(factor)?
+        .checked_add(thousandths * factor / 1000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{parse_mebibytes, parse_seconds};
+
+    #[test]
+    fn times_are_read_with_their_unit() {
+        for (text, time) in [("90s", 90), ("10m", 600), ("2 h", 7200), ("1d", 86_400)] {
+            assert_eq!(parse_seconds(text), Some(time), "{text}");
+        }
+        for text in ["90", "m", "", "1w", "1.5h", "-1m", "99999999999999999999d"] {
+            assert_eq!(parse_seconds(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn sizes_are_read_as_people_write_them() {
+        for (text, size) in [
+            ("256M", 256),
+            ("1G", 1024),
+            ("1GiB", 1024),
+            ("1.5g", 1536),
+            ("2 GB", 2048),
+        ] {
+            assert_eq!(parse_mebibytes(text), Some(size), "{text}");
+        }
+        for text in [
+            "256",
+            "G",
+            "",
+            "1X",
+            "1.G",
+            ".5G",
+            "-1G",
+            "1.2.3G",
+            "99999999999999999999G",
+        ] {
+            assert_eq!(parse_mebibytes(text), None, "{text}");
+        }
+    }
+}

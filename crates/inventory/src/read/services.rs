@@ -1,0 +1,354 @@
+//! Reads `services:`, and adds and checks the dependencies of each service.
+
+use indexmap::IndexMap;
+
+use sdtd_catalog::descriptor::CountRule;
+use sdtd_catalog::release_line::is_older_version;
+use sdtd_catalog::{Catalog, ServiceFolder};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::id::ServiceName;
+
+use super::reader::InventoryReader;
+use super::service;
+use super::stand_ins::assign_stand_ins;
+use crate::diagnostics::finding::Finding;
+use crate::diagnostics::nearest::{did_you_mean, find_nearest, quote_for_message, quote_list};
+use crate::model::cluster::{HostMap, Service};
+use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
+
+/// The services of a cluster by name, in the order written or, once sorted, in the order of their
+/// dependencies.
+pub type ServiceMap = IndexMap<ServiceName, Service>;
+
+/// Reads `services:`, and returns them in the order of their dependencies. A service with errors is
+/// included as far as it is readable.
+pub(crate) fn read_services(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    hosts: &HostMap,
+) -> ServiceMap {
+    let catalog = reader.context.catalog;
+    let known: Vec<_> = catalog.service_names().map(ServiceName::as_str).collect();
+    let Some(all) = root.entry("services") else {
+        let help = format!(
+            "add `services:` with the services to run: {}",
+            quote_list(known)
+        );
+        reader.add_finding(
+            Finding::error(
+                ErrorCode::MissingKey,
+                root.span_to_show(&[]),
+                "the inventory has no `services`",
+            )
+            .with_help(help),
+        );
+        return ServiceMap::new();
+    };
+
+    let entries = match &all.node.value {
+        YamlValue::Null => &[],
+        _ => reader.map_entries(&all.node, "`services`"),
+    };
+    if entries.is_empty() && matches!(all.node.value, YamlValue::Null | YamlValue::Map(_)) {
+        let help = format!(
+            "add a line such as `name: {{}}`; known services are {}",
+            quote_list(known.iter().copied())
+        );
+        reader.add_finding(
+            Finding::error(ErrorCode::MissingKey, all.key_span, "there are no services")
+                .with_help(help),
+        );
+    }
+
+    let mut services = ServiceMap::new();
+    for entry in entries {
+        let name = entry.key.parse::<ServiceName>().ok();
+        let folder = name.as_ref().and_then(|name| catalog.service_folder(name));
+        let (Some(name), Some(folder)) = (name, folder) else {
+            let cause = format!("there is no service {}", quote_for_message(&entry.key));
+            let help = did_you_mean(&entry.key, known.iter().copied()).unwrap_or_else(|| {
+                format!(
+                    "known services are {}; add your own with `--templates DIR`",
+                    quote_list(known.iter().copied())
+                )
+            });
+            reader.add_finding(
+                Finding::error(ErrorCode::UnknownReference, entry.key_span, cause).with_help(help),
+            );
+            continue;
+        };
+        let context = service::create_read_context(&name, folder, hosts, &entry.node);
+        let service = service::read_service(reader, entry, context);
+        services.insert(name, service);
+    }
+
+    add_dependencies(reader, entries, &mut services);
+    align_dependency_versions(reader, root, &mut services);
+    check_dependency_versions(reader, root, &services);
+    check_untested_patches(reader, root, &services);
+    add_stand_ins(reader, root, &mut services);
+
+    let mut services = sort_by_dependency(services);
+    place_roles_beside_other_services(catalog, &mut services);
+    services
+}
+
+/// Gives each role that runs on the hosts of another service the count or the hosts of that
+/// service's first role.
+fn place_roles_beside_other_services(catalog: &Catalog, services: &mut ServiceMap) {
+    for (name, folder) in catalog.folders_of(services.keys()) {
+        for (role, spec) in &folder.descriptor.roles {
+            let CountRule::SameHostsAsService(other) = &spec.count else {
+                continue;
+            };
+            let placement = services.get(other).and_then(|other| other.roles.first());
+            let placement = placement.map(|(_, placement)| placement.clone());
+            if let (Some(service), Some(placement)) = (services.get_mut(name), placement) {
+                service.roles.insert(role.clone(), placement);
+            }
+        }
+    }
+}
+
+/// Adds needed services that run no processes, such as Java. Reports other needed services that are
+/// missing.
+fn add_dependencies(
+    reader: &mut InventoryReader<'_>,
+    entries: &[MapEntry],
+    services: &mut ServiceMap,
+) {
+    let catalog = reader.context.catalog;
+    let needs = |service: &Service| {
+        let pair = |need: &ServiceName| (service.name.clone(), need.clone());
+        service.needs.iter().map(pair).collect::<Vec<_>>()
+    };
+    let mut queue: Vec<(ServiceName, ServiceName)> = services.values().flat_map(needs).collect();
+
+    while let Some((of, need)) = queue.pop() {
+        // A misspelt service is reported already: don't report it as a missing one too.
+        if services.contains_key(&need)
+            || entries
+                .iter()
+                .any(|entry| is_probably_named(entry, &need, services))
+        {
+            continue;
+        }
+
+        let span = entries
+            .iter()
+            .find(|entry| entry.key == of.as_str())
+            .map(|entry| entry.key_span)
+            .unwrap_or_default();
+        match catalog.service_folder(&need) {
+            None => {
+                let finding = Finding::error(
+                    ErrorCode::UnknownReference,
+                    span,
+                    format!("`{of}` needs `{need}`, which is not in the catalog"),
+                )
+                .with_help("add its folder with `--templates DIR`");
+                reader.add_finding(finding);
+            }
+            Some(folder) if folder.descriptor.roles.is_empty() => {
+                let service = service::default_service(&need, folder);
+                queue.extend(needs(&service));
+                services.insert(need, service);
+            }
+            Some(folder) => {
+                let line = smallest_entry(folder, &need);
+                let cause = format!("`{of}` needs `{need}`, which is not in the inventory");
+                let folder = catalog.service_folder(&of).zip(services.get(&of));
+                let other =
+                    folder.and_then(|(folder, of)| setting_without_dependency(folder, of, &need));
+                let help = format!("add `{line}` under `services`{}", other.unwrap_or_default());
+                let finding = Finding::error(ErrorCode::MissingKey, span, cause).with_help(help);
+                reader.add_finding(finding);
+            }
+        }
+    }
+}
+
+/// Returns the shortest entry for a service under `services`, such as `db: {}`.
+///
+/// It has only the counts without a default. The defaults fit any number of hosts and any mode.
+fn smallest_entry(folder: &ServiceFolder, name: &ServiceName) -> String {
+    let settings = folder.descriptor.default_settings();
+    let mut required = Vec::new();
+    for (_, role) in folder.descriptor.roles_with(&settings) {
+        if let CountRule::Key {
+            name,
+            default: None,
+            min,
+            ..
+        } = &role.count
+        {
+            required.push(format!("{name}: {}", min.max(&1)));
+        }
+    }
+    if required.is_empty() {
+        format!("{name}: {{}}")
+    } else {
+        format!("{name}: {{ {} }}", required.join(", "))
+    }
+}
+
+/// Returns the end of a help text that suggests a setting with which `of` does not depend on
+/// `need`; `None` if none.
+fn setting_without_dependency(
+    folder: &ServiceFolder,
+    of: &Service,
+    need: &ServiceName,
+) -> Option<String> {
+    let descriptor = &folder.descriptor;
+    let mut needs = descriptor.needs.iter();
+    let when = needs.find(|other| other.service() == need)?.condition()?;
+    let setting = when.setting_names().next()?;
+    if descriptor
+        .version_spec(&of.version)?
+        .settings
+        .contains_key(setting)
+    {
+        return None;
+    }
+    let choices = &descriptor.settings.get(setting)?.one_of;
+    let other = choices
+        .iter()
+        .find(|value| !when.to_string().contains(*value))?;
+    Some(format!(", or `{setting}: {other}` to `{}`", of.name))
+}
+
+/// Whether an entry's key is `name`, or is no known service of the inventory and looks like a
+/// misspelling of `name`.
+fn is_probably_named(entry: &MapEntry, name: &ServiceName, services: &ServiceMap) -> bool {
+    let unread = || !services.contains_key(entry.key.as_str());
+    entry.key == name.as_str() || (unread() && find_nearest(&entry.key, [name.as_str()]).is_some())
+}
+
+/// Gives each `same_version` dependency the version of its service; reports it if the inventory
+/// sets a different one.
+fn align_dependency_versions(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    services: &mut ServiceMap,
+) {
+    for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
+        for need in folder
+            .descriptor
+            .needs
+            .iter()
+            .filter(|need| need.has_same_version())
+        {
+            let version = services.get(name).map(|service| service.version.clone());
+            let (Some(version), Some(needed)) = (version, services.get_mut(need.service())) else {
+                continue;
+            };
+            let path = ["services", needed.name.as_str(), "version"];
+            if needed.version != version && root.find_path(&path).is_some() {
+                let cause = format!(
+                    "`{}` must have the version of `{name}`, {version}",
+                    needed.name
+                );
+                reader.add_finding(
+                    Finding::error(ErrorCode::InvalidVersion, root.span_to_show(&path), cause)
+                        .with_help("remove this `version`"),
+                );
+            }
+            needed.version = version;
+        }
+    }
+}
+
+/// Reports services with a version that is too old for a service that needs them.
+fn check_dependency_versions(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    services: &ServiceMap,
+) {
+    let catalog = reader.context.catalog;
+    for (name, service) in services {
+        let folder = catalog.service_folder(name);
+        let version = folder.and_then(|folder| folder.descriptor.version_spec(&service.version));
+        for (need, least) in version.into_iter().flat_map(|version| &version.requires) {
+            let Some(given) = services
+                .get(need)
+                .filter(|g| is_older_version(&g.version, least))
+            else {
+                continue;
+            };
+
+            let span = root.span_to_show(&["services", need.as_str(), "version"]);
+            let cause = format!(
+                "`{name}` {} needs `{need}` {least} or later, not {}",
+                service.version, given.version
+            );
+            let help = format!("write `{need}: {{ version: {least} }}`, or use an older `{name}`");
+            reader.add_finding(
+                Finding::error(ErrorCode::InvalidVersion, span, cause).with_help(help),
+            );
+        }
+    }
+}
+
+/// Reports patches that the catalog does not list, if no source has them and the inventory names no
+/// package.
+fn check_untested_patches(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+    services: &ServiceMap,
+) {
+    for (name, folder) in reader.context.catalog.folders_of(services.keys()) {
+        let service = &services[name];
+        let descriptor = &folder.descriptor;
+        let Some(package) = &descriptor.package else {
+            continue;
+        };
+        let mut sources = package.sources.iter();
+        if descriptor.versions.contains_key(&service.version)
+            || service.package.is_some()
+            || sources.any(|source| descriptor.can_fetch_version(source, &service.version))
+        {
+            continue;
+        }
+
+        let span = root.span_to_show(&["services", name.as_str(), "version"]);
+        let cause = format!("sdtd knows no download of `{name}` {}", service.version);
+        let help = format!(
+            "name a file of your own as `package:` of `{name}`, or use a tested version: {}",
+            quote_list(descriptor.versions.keys().map(String::as_str))
+        );
+        reader.add_finding(Finding::error(ErrorCode::InvalidVersion, span, cause).with_help(help));
+    }
+}
+
+/// Adds older versions of packages for services that need them. Reports those that the catalog
+/// lacks.
+fn add_stand_ins(reader: &mut InventoryReader<'_>, root: &YamlNode, services: &mut ServiceMap) {
+    for (name, need, newest) in assign_stand_ins(services, reader.context.catalog) {
+        let span = root.span_to_show(&["services", name.as_str()]);
+        let cause = format!(
+            "`{name}` {} runs with `{need}` {newest} at most, not with {}",
+            services[&name].version, services[&need].version
+        );
+        let help = format!("write `{need}: {{ version: {newest} }}` under `services`");
+        reader.add_finding(Finding::error(ErrorCode::InvalidVersion, span, cause).with_help(help));
+    }
+}
+
+/// Sorts services so that each follows those that it needs, else in the same order; a cycle is
+/// broken, not reported.
+#[must_use]
+pub fn sort_by_dependency(mut services: ServiceMap) -> ServiceMap {
+    let mut sorted = ServiceMap::new();
+    while !services.is_empty() {
+        let ready = |service: &Service| {
+            let mut needs = service.needs.iter();
+            !needs.any(|need| *need != service.name && services.contains_key(need))
+        };
+        // Where services need each other in a circle, the first of them goes first.
+        let at = services.values().position(ready).unwrap_or(0);
+        if let Some((name, service)) = services.shift_remove_index(at) {
+            sorted.insert(name, service);
+        }
+    }
+    sorted
+}

@@ -1,0 +1,119 @@
+//! Reads the value of a setting that a service's descriptor defines.
+
+use serde_json::{Map, Value as Json};
+
+use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
+use sdtd_model::error_code::ErrorCode;
+
+use super::reader::{InventoryReader, describe_value};
+use crate::diagnostics::finding::Finding;
+use crate::diagnostics::nearest::{did_you_mean, quote_for_message, quote_list};
+use crate::yaml::tree::{MapEntry, YamlNode, YamlValue};
+
+/// The fewest characters of a secret. A shorter one may be an ordinary word, which would be masked
+/// in all output.
+const SHORTEST_SECRET: usize = 12;
+
+/// Reads a setting as JSON. Returns `None` for an invalid one, and for a folder, which
+/// `read_folder_setting` reads.
+pub(super) fn read_setting(
+    reader: &mut InventoryReader<'_>,
+    entry: &MapEntry,
+    setting: &SettingSpec,
+) -> Option<Json> {
+    let node = &entry.node;
+    let what = quote_for_message(&entry.key);
+    match setting.kind {
+        SettingKind::Integer => reader
+            .read_number(node, &entry.key, i64::MIN, i64::MAX)
+            .map(Json::from),
+        SettingKind::Boolean => reader.read_boolean(node, &what).map(Json::from),
+        SettingKind::Uuid => reader.read_uuid(node, &what).map(Json::from),
+        SettingKind::List => read_texts(reader, node, &what).map(Json::from),
+        SettingKind::Map => Some(read_map(reader, entry, setting)),
+        SettingKind::Folder => None,
+        SettingKind::Secret => {
+            let text = reader.read_text(node, &what)?;
+            if text.chars().count() < SHORTEST_SECRET {
+                let cause = format!("{what} needs at least {SHORTEST_SECRET} characters");
+                let finding = Finding::error(ErrorCode::InvalidValue, entry.key_span, cause);
+                reader.add_finding(
+                    finding.with_help("write a longer one, or remove it: sdtd then generates one"),
+                );
+                return None;
+            }
+            Some(Json::from(text))
+        }
+        SettingKind::Text => {
+            let text = reader.read_text(node, &what)?;
+            let allowed = || setting.one_of.iter().map(String::as_str);
+            if !setting.one_of.is_empty() && !setting.one_of.iter().any(|one| one == text) {
+                let help = did_you_mean(text, allowed())
+                    .unwrap_or_else(|| format!("write one of {}", quote_list(allowed())));
+                reader.add_finding(
+                    Finding::error(
+                        ErrorCode::InvalidValue,
+                        node.span,
+                        format!("{what} cannot be {}", describe_value(node)),
+                    )
+                    .with_help(help),
+                );
+                return None;
+            }
+            Some(Json::from(text))
+        }
+    }
+}
+
+/// Reads a list of non-empty texts. Only the first invalid item is reported.
+pub(super) fn read_texts(
+    reader: &mut InventoryReader<'_>,
+    node: &YamlNode,
+    what: &str,
+) -> Option<Vec<String>> {
+    let YamlValue::Seq(items) = &node.value else {
+        reader.report_wrong_type(node, what, "a list", "write `[first, second]`");
+        return None;
+    };
+    let what = format!("an item of {what}");
+    let texts = items
+        .iter()
+        .map(|item| reader.read_nonempty_text(item, &what).map(str::to_owned));
+    texts.collect()
+}
+
+/// Reads the entries of a `map` setting, with defaults for their fields; reports unknown, invalid
+/// and missing fields.
+fn read_map(reader: &mut InventoryReader<'_>, map: &MapEntry, setting: &SettingSpec) -> Json {
+    let names: Vec<&str> = setting.fields.keys().map(String::as_str).collect();
+    let mut entries = Map::new();
+    for entry in reader.map_entries(&map.node, &quote_for_message(&map.key)) {
+        let what = format!("{} under `{}`", quote_for_message(&entry.key), map.key);
+        let given = match entry.node.value {
+            YamlValue::Null => &[],
+            _ => reader.map_entries(&entry.node, &what),
+        };
+
+        let mut fields = Map::new();
+        for (name, spec) in &setting.fields {
+            if spec.default.is_none() && entry.node.entry(name).is_none() {
+                let cause = format!("{what} has no `{name}`");
+                let finding = Finding::error(ErrorCode::MissingKey, entry.key_span, cause);
+                reader.add_finding(finding.with_help(format!("add `{name}`: {}", spec.help)));
+            }
+            fields.insert(name.clone(), spec.default.clone().unwrap_or_default());
+        }
+
+        for field in given {
+            let Some(spec) = setting.fields.get(&field.key) else {
+                reader.report_unknown_key(field, &what, &names);
+                continue;
+            };
+            if let Some(value) = read_setting(reader, field, spec) {
+                fields.insert(field.key.clone(), value);
+            }
+        }
+        entries.insert(entry.key.clone(), fields.into());
+    }
+    entries.into()
+}

@@ -1,0 +1,106 @@
+//! Reads `users:`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::id::LoginName;
+use sdtd_model::security::LoginPermissions;
+
+use super::reader::InventoryReader;
+use crate::diagnostics::finding::Finding;
+use crate::diagnostics::nearest::quote_for_message;
+use crate::schema::keys;
+use crate::yaml::tree::{SourceSpan, YamlNode, YamlValue};
+
+/// Returns the logins of all users, each with its user's permissions. A user without `logins` has
+/// one with its own name.
+pub(super) fn read_logins(
+    reader: &mut InventoryReader<'_>,
+    root: &YamlNode,
+) -> BTreeMap<LoginName, LoginPermissions> {
+    let mut logins = BTreeMap::new();
+    let Some(users) = root
+        .entry("users")
+        .filter(|entry| entry.node.value != YamlValue::Null)
+    else {
+        return logins;
+    };
+
+    for user in reader.map_entries(&users.node, "`users`") {
+        reader.known_entries(
+            &user.node,
+            &format!("user {}", quote_for_message(&user.key)),
+            keys::USER,
+        );
+        let permissions = LoginPermissions {
+            read: read_patterns(reader, &user.node, "read"),
+            write: read_patterns(reader, &user.node, "write"),
+            groups: read_patterns(reader, &user.node, "groups"),
+            transactions: read_patterns(reader, &user.node, "transactions"),
+        };
+
+        let names = read_text_list(reader, &user.node, "logins")
+            .unwrap_or_else(|| vec![(&user.key, user.key_span)]);
+        for (name, span) in names {
+            let cause = match name
+                .parse::<LoginName>()
+                .map(|login| logins.insert(login, permissions.clone()))
+            {
+                Ok(None) => continue,
+                Ok(Some(_)) => format!("the login `{name}` exists twice"),
+                Err(error) => error.to_string(),
+            };
+            reader.add_finding(
+                Finding::error(ErrorCode::InvalidValue, span, cause)
+                    .with_help("give each login a name of its own, such as `shop-2`"),
+            );
+        }
+    }
+    logins
+}
+
+/// Reads a user's list of names that may end with `*`; one with `*` elsewhere is reported, but
+/// kept.
+fn read_patterns(reader: &mut InventoryReader<'_>, user: &YamlNode, key: &str) -> BTreeSet<String> {
+    let mut patterns = BTreeSet::new();
+    for (pattern, span) in read_text_list(reader, user, key).unwrap_or_default() {
+        if pattern.strip_suffix('*').unwrap_or(pattern).contains('*') {
+            let finding = Finding::error(
+                ErrorCode::InvalidValue,
+                span,
+                "`*` can only be the last character",
+            );
+            reader.add_finding(
+                finding.with_help("write a name, a prefix such as `shop-*`, or `\"*\"` for all"),
+            );
+        }
+        patterns.insert(pattern.to_owned());
+    }
+    patterns
+}
+
+/// Reads a user's list of texts with their positions; `None` if the key is missing, or is no list,
+/// which it reports.
+fn read_text_list<'n>(
+    reader: &mut InventoryReader<'_>,
+    user: &'n YamlNode,
+    key: &str,
+) -> Option<Vec<(&'n str, SourceSpan)>> {
+    let node = &user.entry(key)?.node;
+    let what = format!("`{key}`");
+    let YamlValue::Seq(items) = &node.value else {
+        reader.report_wrong_type(
+            node,
+            &what,
+            "a list",
+            &format!("write `{key}: [first, second]`"),
+        );
+        return None;
+    };
+    Some(
+        items
+            .iter()
+            .filter_map(|item| Some((reader.read_nonempty_text(item, &what)?, item.span)))
+            .collect(),
+    )
+}

@@ -1,0 +1,119 @@
+//! The nodes of a YAML tree, each with its position.
+
+use crate::diagnostics::source_span::SourceSpan;
+
+/// A value of a YAML document, with the place where it is written.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct YamlNode {
+    /// Its value.
+    pub value: YamlValue,
+    /// Its position; if it came through an alias, the position of the anchor.
+    pub span: SourceSpan,
+    /// Whether it came through an alias or a merge key, and so is written at another place.
+    pub borrowed: bool,
+}
+
+/// The value of a [`YamlNode`]: nothing, a scalar, a list or a map.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum YamlValue {
+    /// Nothing: an empty value, `~` or `null`.
+    Null,
+    /// A text, number or word.
+    Scalar(YamlScalar),
+    /// A list.
+    Seq(Vec<YamlNode>),
+    /// A map, in the order written; keys differ from each other.
+    Map(Vec<MapEntry>),
+}
+
+/// A YAML scalar: its text before and after variables were replaced, and whether it was quoted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct YamlScalar {
+    /// The text, with variables replaced.
+    pub text: String,
+    /// Whether it was quoted or a block.
+    pub quoted: bool,
+    /// The text before variables were replaced, where it had any. Messages show this one.
+    pub written: Option<String>,
+}
+
+/// An entry of a YAML map: its key, the key's position, and its value.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MapEntry {
+    /// The key.
+    pub key: String,
+    /// Where the key is.
+    pub key_span: SourceSpan,
+    /// What it holds.
+    pub node: YamlNode,
+}
+
+impl YamlNode {
+    /// Returns the entries of a map; an empty slice for any other node.
+    #[must_use]
+    pub fn entries(&self) -> &[MapEntry] {
+        if let YamlValue::Map(entries) = &self.value {
+            entries
+        } else {
+            &[]
+        }
+    }
+
+    /// Returns the entry of a map with this key; `None` if there is none.
+    #[must_use]
+    pub fn entry(&self, key: &str) -> Option<&MapEntry> {
+        self.entries().iter().find(|entry| entry.key == key)
+    }
+
+    /// Returns the node at a path of keys, such as `hosts`, `pi1`, `memory`; `None` if it does not
+    /// exist.
+    #[must_use]
+    pub fn find_path(&self, path: &[&str]) -> Option<&YamlNode> {
+        path.iter()
+            .try_fold(self, |node, key| node.entry(key).map(|entry| &entry.node))
+    }
+
+    /// Returns the position that a finding about a path of keys points at: that of
+    /// [`MapEntry::span_to_show`] for the last key that exists.
+    #[must_use]
+    pub fn span_to_show(&self, path: &[&str]) -> SourceSpan {
+        let mut node = self;
+        let mut span = SourceSpan {
+            end: self.span.start,
+            ..self.span
+        };
+        for key in path {
+            let Some(entry) = node.entry(key) else { break };
+            node = &entry.node;
+            span = entry.span_to_show();
+        }
+        span
+    }
+
+    /// Returns the type of the node in words, such as `a list`.
+    #[must_use]
+    pub fn type_name(&self) -> &'static str {
+        match &self.value {
+            YamlValue::Null => "nothing",
+            YamlValue::Scalar(_) => "a text",
+            YamlValue::Seq(_) => "a list",
+            YamlValue::Map(_) => "a map",
+        }
+    }
+}
+
+impl MapEntry {
+    /// Returns the position to show for an entry: its value if that is a text or list on the key's
+    /// line, else the key.
+    #[must_use]
+    pub fn span_to_show(&self) -> SourceSpan {
+        let is_on_one_line = matches!(self.node.value, YamlValue::Scalar(_) | YamlValue::Seq(_));
+        let is_beside_key =
+            self.node.span.line == self.key_span.line && self.node.span.end > self.node.span.start;
+        if is_on_one_line && is_beside_key {
+            self.node.span
+        } else {
+            self.key_span
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! `${VAR}` and `${VAR:-default}` in an inventory's values, from an environment that is passed in.
+
+use std::collections::BTreeMap;
+
+use sdtd_model::error_code::ErrorCode;
+
+use super::tree::{SourceSpan, YamlNode, YamlValue};
+use crate::diagnostics::finding::Finding;
+use crate::diagnostics::nearest::did_you_mean;
+
+/// The environment variables that an inventory may use, and `HOME` for `~`.
+pub type InventoryVariables = BTreeMap<String, String>;
+
+/// Whether a reference with a dot in its name, such as `${job.name}`, is refused or kept to be
+/// replaced on the hosts.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReferencePolicy {
+    /// It is an invalid variable.
+    Refuse,
+    /// It stays, to be replaced on the hosts.
+    Keep,
+}
+
+/// Replaces `${NAME}` variables in all values below a node, in place; adds errors for unknown and
+/// malformed ones. Keys stay as they are, and `$$` becomes a dollar sign.
+pub(crate) fn substitute_variables(
+    node: &mut YamlNode,
+    references: ReferencePolicy,
+    variables: &InventoryVariables,
+    findings: &mut Vec<Finding>,
+) {
+    match &mut node.value {
+        YamlValue::Null => {}
+        YamlValue::Seq(items) => {
+            for item in items {
+                substitute_variables(item, references, variables, findings);
+            }
+        }
+        YamlValue::Map(entries) => {
+            for entry in entries {
+                substitute_variables(&mut entry.node, references, variables, findings);
+            }
+        }
+        YamlValue::Scalar(scalar) if scalar.text.contains('$') => {
+            let new = expand_variables(&scalar.text, node.span, references, variables, findings);
+            scalar.written = Some(std::mem::replace(&mut scalar.text, new));
+        }
+        YamlValue::Scalar(_) => {}
+    }
+}
+
+/// Replaces the variables in a text. An invalid or unknown one is reported and left out.
+fn expand_variables(
+    text: &str,
+    span: SourceSpan,
+    references: ReferencePolicy,
+    variables: &InventoryVariables,
+    findings: &mut Vec<Finding>,
+) -> String {
+    let mut out = String::with_capacity(text.len());
+    let mut rest = text;
+    while let Some(at) = rest.find('$') {
+        out.push_str(&rest[..at]);
+        rest = &rest[at + 1..];
+        if let Some(after) = rest.strip_prefix('$') {
+            out.push('$');
+            rest = after;
+        } else if let Some(after) = rest.strip_prefix('{') {
+            let Some((inner, after)) = after.split_once('}') else {
+                findings.push(unclosed_variable(span));
+                return out;
+            };
+            if references == ReferencePolicy::Keep && inner.contains('.') && !inner.contains(":-") {
+                out.push_str(&format!("${{{inner}}}"));
+            } else {
+                out.push_str(variable_value(inner, span, variables, findings));
+            }
+            rest = after;
+        } else {
+            out.push('$');
+        }
+    }
+    out.push_str(rest);
+    out
+}
+
+fn unclosed_variable(span: SourceSpan) -> Finding {
+    Finding::error(ErrorCode::InvalidVariable, span, "`${` without its `}`")
+        .with_help("write `${NAME}` or `${NAME:-default}`; for a plain `${` write `$${`")
+}
+
+/// Returns the value of `NAME` or `NAME:-default`; an empty text for one that it reports.
+fn variable_value<'a>(
+    inner: &'a str,
+    span: SourceSpan,
+    variables: &'a InventoryVariables,
+    findings: &mut Vec<Finding>,
+) -> &'a str {
+    let (name, default) = match inner.split_once(":-") {
+        Some((name, default)) => (name, Some(default)),
+        None => (inner, None),
+    };
+
+    let inner_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    if name.is_empty()
+        || name.starts_with(|c: char| c.is_ascii_digit())
+        || !name.chars().all(inner_char)
+    {
+        let finding = Finding::error(
+            ErrorCode::InvalidVariable,
+            span,
+            format!("`{name}` is not a valid variable name"),
+        )
+        .with_help("write `${NAME}` or `${NAME:-default}`; for a plain `${` write `$${`");
+        findings.push(finding);
+        return "";
+    }
+
+    // As in a shell, the default also replaces an empty value.
+    let value = variables
+        .get(name)
+        .filter(|value| !value.is_empty() || default.is_none());
+    match (value, default) {
+        (Some(value), _) => value,
+        (None, Some(default)) => default,
+        (None, None) => {
+            let near = did_you_mean(name, variables.keys().map(String::as_str));
+            let near = near
+                .map(|near| format!("{near} Otherwise "))
+                .unwrap_or_default();
+            let cause = format!("the environment has no variable `{name}`");
+            let help = format!("{near}set it, or write a default: `${{{name}:-…}}`");
+            findings.push(Finding::error(ErrorCode::InvalidVariable, span, cause).with_help(help));
+            ""
+        }
+    }
+}
