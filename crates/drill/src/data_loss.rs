@@ -1,7 +1,9 @@
-//! Loses messages on purpose, to test that the check reports it. Otherwise a good verdict would prove nothing.
+//! Loses messages on purpose, to test that the check reports it. Otherwise a good verdict would
+//! prove nothing.
 //!
-//! On a separate topic that allows loss, the followers are paused until only the leader is in sync. The leader
-//! acknowledges messages, is killed and kept down. The followers resume, and one of them leads without these messages.
+//! On a separate topic that allows loss, the followers are paused until only the leader is in sync.
+//! The leader acknowledges messages, is killed and kept down. The followers resume, and one of them
+//! leads without these messages.
 
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ use sdtd_plan_model::{InstanceView, RoleRef};
 use sdtd_run::verify::Prober;
 
 use super::drill_context::{DrillContext, unix_time_ms};
-use super::drill_host::{DrillHost, HostFault};
+use super::drill_host::HostFault;
 use super::drill_spec::{DrillSpec, FaultSpec};
 use super::load_process::LoadProcess;
 use super::target::{broker_id, prober_without};
@@ -23,14 +25,15 @@ use super::topic_replicas::fetch_partitions;
 
 /// How many messages the leader acknowledges alone.
 const ALONE: u64 = 1000;
-/// How long each step may take: followers fall out of sync after 30 s, a new controller takes a session timeout.
+/// How long each step may take: followers fall out of sync after 30 s, a new controller takes a
+/// session timeout.
 const STEP: Duration = Duration::from_secs(120);
 /// After how many seconds, plus a grace period, hosts end this drill's faults by themselves.
 const LONGEST: u64 = 400;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Makes the cluster lose acknowledged messages, stops the load, ends all faults, and returns the evidence as text.
-/// Only the leader `target` stores the messages; then another replica becomes the leader.
+/// Makes the cluster lose acknowledged messages, and returns the evidence in sentences. The load is
+/// stopped, and all faults are ended.
 ///
 /// Source: "Unclean leader election" in upstream's documentation of replication.
 pub async fn lose_acknowledged_messages(
@@ -49,26 +52,29 @@ pub async fn lose_acknowledged_messages(
     };
     let followers = loss.find_followers().await?;
     let result = loss.run(&followers, load).await;
-    // Whatever happened: all run again.
+
+    // Whatever happened, all must run again.
     let mut all = followers;
     all.push(target);
     let lifted = loss.end_faults(&all).await;
     result.and_then(|seen| lifted.map(|()| seen))
 }
 
-/// Describes the deliberate loss that the verdict reports; `Err` with a message if the check missed the loss.
+/// Describes the deliberate loss that the verdict reports.
 ///
 /// # Errors
-/// When a reading found all of them, or the verdict is good all the same.
+/// A message that the check missed the loss: a reading found all messages, or the verdict is good
+/// all the same.
 pub fn judge_lost_messages(verdict: &LoadVerdict) -> Result<String, String> {
-    let count_lost = |round: &ReadPass| round.lost.len() + round.other.len();
     let least = verdict
         .rounds
         .iter()
-        .map(count_lost)
+        .map(|round: &ReadPass| round.lost.len() + round.other.len())
         .min()
         .unwrap_or_default();
-    let (acked, readings) = (verdict.acked, verdict.rounds.len());
+    let acked = verdict.acked;
+    let readings = verdict.rounds.len();
+
     if least == 0 || verdict.good {
         let cause = "messages were lost on purpose, but the check did not notice it";
         return Err(format!(
@@ -90,7 +96,7 @@ struct DataLossDrill<'a> {
 }
 
 impl<'a> DataLossDrill<'a> {
-    /// Asks which other members have a replica of the topic; fails without any, or with one on the target's host.
+    /// Returns the other members that have a replica of the topic.
     async fn find_followers(&self) -> Result<Vec<&'a InstanceView>, Problem> {
         let found = fetch_partitions(self.context, &self.context.prober, self.topic).await;
         let partition = found.and_then(|all| all.into_iter().next());
@@ -100,13 +106,16 @@ impl<'a> DataLossDrill<'a> {
                 "the brokers of the topic are unknown",
             )
         })?;
+
         let peers = self.context.prober.view.peers(self.target);
         let peers = peers.filter(|m| m.id != self.target.id);
         let peers: Vec<&InstanceView> = peers
             .filter(|m| broker_id(m).is_some_and(|n| partition.replicas.contains(&n)))
             .collect();
-        let alone = peers.iter().all(|m| m.id.host != self.target.id.host);
-        if peers.is_empty() || !alone {
+
+        // A fault is begun and ended for a whole host, so no follower may share the target's.
+        let has_host_alone = peers.iter().all(|m| m.id.host != self.target.id.host);
+        if peers.is_empty() || !has_host_alone {
             return Err(Problem::new(
                 ErrorCode::NoDrillTarget,
                 "the topic has no replicas on other hosts, so no other broker could become its leader",
@@ -115,8 +124,6 @@ impl<'a> DataLossDrill<'a> {
         Ok(peers)
     }
 
-    /// Pauses followers so that only the leader stores messages, kills it, lets one take over; returns the evidence.
-    /// The load is stopped before the leader is killed.
     async fn run(
         &self,
         followers: &[&InstanceView],
@@ -125,13 +132,14 @@ impl<'a> DataLossDrill<'a> {
         for follower in followers {
             self.begin_fault(follower, FaultSpec::Pause).await?;
         }
+
+        // Paused followers don't answer, so only the target is asked.
         let target_id = broker_id(self.target);
         let view = &self.context.prober.view;
-        let it = [self.target.id.clone()].into();
-        let itself = self
-            .context
-            .prober
-            .with_view(view.with_role_members(&RoleRef::of_instance(&self.target.id), &it));
+        let only_target = [self.target.id.clone()].into();
+        let itself = self.context.prober.with_view(
+            view.with_role_members(&RoleRef::of_instance(&self.target.id), &only_target),
+        );
         let is_only_in_sync_on_target =
             |p: &PartitionInfo| p.leader == target_id && p.in_sync.len() == 1;
         self.wait_for_partition(
@@ -140,17 +148,21 @@ impl<'a> DataLossDrill<'a> {
             is_only_in_sync_on_target,
         )
         .await?;
+
         let since = unix_time_ms();
         load.wait_for_acknowledgements(since, ALONE, &self.context.stop)
             .await?;
+
         // Stop the load first, so that it writes nothing to the new leader.
         load.stop().await?;
         self.begin_fault(self.target, FaultSpec::PowerOff).await?;
         self.end_faults(followers).await?;
+
         let prober = prober_without(self.context, self.target);
         let has_other_leader = |p: &PartitionInfo| p.leader.is_some() && p.leader != target_id;
         self.wait_for_partition(&prober, "another broker is the leader", has_other_leader)
             .await?;
+
         let names: Vec<String> = followers.iter().map(|m| m.id.to_string()).collect();
         Ok(vec![
             format!(
@@ -164,7 +176,8 @@ impl<'a> DataLossDrill<'a> {
         ])
     }
 
-    /// Waits until `holds` is true of the topic's partition, then reports `what` as progress. Fails after two minutes.
+    /// Waits until `holds` is true of the topic's partition, then reports `what` as progress. Fails
+    /// after two minutes.
     async fn wait_for_partition(
         &self,
         by: &Prober,
@@ -187,20 +200,8 @@ impl<'a> DataLossDrill<'a> {
         }
     }
 
-    /// Returns the connected host of a member; fails if it is not connected.
-    fn drill_host(&self, member: &InstanceView) -> Result<DrillHost<'_>, Problem> {
-        let not_connected_problem = || {
-            Problem::new(
-                ErrorCode::HostUnreachable,
-                format!("{} is not connected", member.id.host),
-            )
-        };
-        self.context
-            .drill_host(&member.id.host)
-            .ok_or_else(not_connected_problem)
-    }
-
-    /// Causes a fault, such as a pause or a kill, of a single member. The host ends it by itself after some minutes.
+    /// Causes a fault, such as a pause or a kill, of a single member. The host ends it by itself
+    /// after some minutes.
     async fn begin_fault(&self, member: &InstanceView, fault: FaultSpec) -> Result<(), Problem> {
         let order = HostFault {
             fault,
@@ -211,18 +212,22 @@ impl<'a> DataLossDrill<'a> {
             seconds: LONGEST,
             patience: Duration::ZERO,
         };
-        self.drill_host(member)?.begin_fault(&self.id, &order).await
+        self.context
+            .require_drill_host(&member.id.host)?
+            .begin_fault(&self.id, &order)
+            .await
     }
 
-    /// Ends the faults on the hosts of all these members, even if one fails, and returns the first error.
+    /// Ends the faults on the hosts of all these members, even if one fails, and returns the first
+    /// error.
     async fn end_faults(&self, members: &[&InstanceView]) -> Result<(), Problem> {
         let mut lifted = Ok(());
         for member in members {
-            let drill_host = match self.drill_host(member) {
+            let ended = match self.context.require_drill_host(&member.id.host) {
                 Ok(host) => host.end_fault().await.map(|_| ()),
                 Err(problem) => Err(problem),
             };
-            lifted = lifted.and(drill_host);
+            lifted = lifted.and(ended);
         }
         lifted
     }

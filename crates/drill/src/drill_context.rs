@@ -24,7 +24,9 @@ use super::self_invocation::SelfInvocation;
 
 /// How many messages each partition must have acknowledged before, during and after a fault.
 pub(super) const LEAST: u64 = 20;
-/// What all drills of a run share: the cluster, its hosts, the service under load, and where reports go.
+
+/// What all drills of a run share: the cluster, its hosts, the service under load, and where
+/// reports go.
 pub struct DrillContext {
     /// Probes the cluster's instances.
     pub prober: Prober,
@@ -68,7 +70,8 @@ pub(super) fn elapsed_ms(since: Instant) -> u64 {
 }
 
 impl DrillContext {
-    /// Returns a connected host with what drills need to cause faults there; `None` if it is not connected.
+    /// Returns a connected host with what drills need to cause faults there; `None` if it is not
+    /// connected.
     pub(super) fn drill_host(&self, host: &HostName) -> Option<DrillHost<'_>> {
         Some(DrillHost {
             name: host.to_string(),
@@ -78,14 +81,22 @@ impl DrillContext {
         })
     }
 
+    /// Like [`Self::drill_host`], but fails for a host that is not connected.
+    pub(super) fn require_drill_host(&self, host: &HostName) -> Result<DrillHost<'_>, Problem> {
+        self.drill_host(host).ok_or_else(|| {
+            Problem::new(
+                ErrorCode::HostUnreachable,
+                format!("{host} is not connected"),
+            )
+        })
+    }
+
     /// Fails if the user has interrupted the run, or if the cluster's lock was lost.
     pub(super) fn check_not_interrupted(&self) -> Result<(), Problem> {
-        let interrupted_problem = || Problem::new(ErrorCode::Interrupted, "interrupted");
         if self.stop.is_requested() {
-            Err(interrupted_problem())
-        } else {
-            Ok(())
+            return Err(Problem::new(ErrorCode::Interrupted, "interrupted"));
         }
+        Ok(())
     }
 
     /// Emits an event for the user that the part `what` of a drill has succeeded, with a detail.
@@ -94,10 +105,14 @@ impl DrillContext {
         self.report_outcome(drill, what, Outcome::Ok { detail });
     }
 
-    /// Emits an event for the user that the part `what` of a drill has succeeded, failed or was skipped.
+    /// Emits an event for the user that the part `what` of a drill has succeeded, failed or was
+    /// skipped.
     pub(super) fn report_outcome(&self, drill: &DrillSpec, what: &str, outcome: Outcome) {
-        let (who, what) = (drill.name.clone(), what.to_owned());
-        self.events.emit(EventKind::Checked { who, what, outcome });
+        self.events.emit(EventKind::Checked {
+            who: drill.name.clone(),
+            what: what.to_owned(),
+            outcome,
+        });
     }
 
     /// Waits for the cluster's lock and acquires it, so that no other run changes what a drill observes.
@@ -119,10 +134,11 @@ impl DrillContext {
         taken.map_err(|failure| first_problem(failure.problems).unwrap_or_else(lock_problem))
     }
 
-    /// Ends the faults that interrupted drills left on connected hosts, and returns the hosts that had one.
+    /// Ends the faults that interrupted drills left on connected hosts, and returns the hosts that
+    /// had one.
     ///
     /// # Errors
-    /// When something can't be ended.
+    /// `FaultFailed` if a host can't be asked; `DrillLeftover` if a fault can't be ended.
     pub async fn end_leftover_faults(&self) -> Result<Vec<HostName>, Problem> {
         let hosts = self
             .fault_folders
@@ -132,8 +148,11 @@ impl DrillContext {
             let lifted = drill_host.end_fault().await?;
             Ok::<_, Problem>(lifted.then(|| host.clone()))
         });
-        let ended = futures_util::future::join_all(ended).await;
-        let ended: Result<Vec<_>, Problem> = ended.into_iter().collect();
-        Ok(ended?.into_iter().flatten().collect())
+
+        let mut had_fault = Vec::new();
+        for host in futures_util::future::join_all(ended).await {
+            had_fault.extend(host?);
+        }
+        Ok(had_fault)
     }
 }

@@ -1,4 +1,8 @@
-//! Causes, observes and ends faults on a host through one shell script, and parses its output.
+//! Causes, observes and ends faults on a host, through the functions of `host.sh`.
+//!
+//! Before a fault begins, the host stores the script that ends it, and sets a timer to run that
+//! script. Whoever ends the fault, this drill, a later one or the timer, runs the same script. A
+//! host that can't be asked, or whose script fails, gives `FaultFailed`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,7 +48,7 @@ impl UnitProcess {
 /// The process of each unit; `None` for a unit that does not run.
 pub type UnitProcesses = BTreeMap<String, Option<UnitProcess>>;
 
-/// A fault to cause on one host: its kind, its target, the affected units and ports, and its duration.
+/// A fault to cause on one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostFault {
     /// The kind of fault.
@@ -64,7 +68,8 @@ pub struct HostFault {
 }
 
 impl HostFault {
-    /// Returns the shell line that begins or ends the fault, as `when` says; `None` for a killed sdtd or for data loss.
+    /// Returns the call that begins or ends the fault, as `when` says; `None` for a fault that is
+    /// not caused on a host.
     fn script_call(&self, when: &str) -> Option<String> {
         let name = match self.fault {
             FaultSpec::Kill => "kill",
@@ -75,6 +80,7 @@ impl HostFault {
             FaultSpec::DiskFull => "disk",
             FaultSpec::KillSdtd | FaultSpec::KillMove | FaultSpec::Lose => return None,
         };
+
         let options: Vec<String> = match self.fault {
             FaultSpec::CutNetwork => [&self.own_ports, &self.other_ports]
                 .map(|p| port_list(p))
@@ -87,13 +93,12 @@ impl HostFault {
     }
 }
 
-/// Joins ports with commas.
 fn port_list(ports: &[u16]) -> String {
     let all: Vec<String> = ports.iter().map(u16::to_string).collect();
     all.join(",")
 }
 
-/// A connected host on which drills cause faults, with its folders for sdtd's state and for ending a fault.
+/// A connected host on which drills cause faults.
 pub struct DrillHost<'a> {
     /// The host's name.
     pub name: String,
@@ -106,7 +111,7 @@ pub struct DrillHost<'a> {
 }
 
 impl DrillHost<'_> {
-    /// Returns the shell script that causes and ends faults, with the drill's ID and this host's paths, then `call`.
+    /// Returns `host.sh` with its variables before it, and `call` after it.
     fn script_text(&self, id: &str, call: &str) -> String {
         let units = if self.state_paths.pidfiles {
             format!("{}/units", self.state_paths.state)
@@ -133,6 +138,7 @@ impl DrillHost<'_> {
             .remote
             .run_script(text, within, &mut collect_line)
             .await;
+
         match code {
             Ok(Some(0)) => Ok(lines),
             Ok(code) => {
@@ -150,10 +156,7 @@ impl DrillHost<'_> {
         }
     }
 
-    /// Asks the host for the process (ID, state, start time) of each of these units; `None` for one that does not run.
-    ///
-    /// # Errors
-    /// When the host can't be asked.
+    /// Returns the process of each of these units; `None` for one that does not run.
     pub async fn find_processes(&self, units: &[String]) -> Result<UnitProcesses, Problem> {
         let quoted: Vec<String> = units.iter().map(|unit| quote(unit)).collect();
         let text = self.script_text("", &format!("look {}", quoted.join(" ")));
@@ -165,18 +168,13 @@ impl DrillHost<'_> {
     }
 
     /// Asks the host whether an instance has data on a disk that the operating system does not use.
-    ///
-    /// # Errors
-    /// When the host can't be asked.
     pub async fn has_own_disk(&self, instance: &str) -> Result<bool, Problem> {
         let text = self.script_text("", &format!("own_disk {} || :", quote(instance)));
         Ok(!self.run_script(&text, WITHIN).await?.is_empty())
     }
 
-    /// Asks the host how much space is left on a disk that a fault fills, in KiB; `None` without such a fault.
-    ///
-    /// # Errors
-    /// When the host can't be asked.
+    /// Returns how much space is left on a disk that a fault fills, in KiB; `None` without such a
+    /// fault.
     pub async fn free_kib_on_filled_disk(&self) -> Result<Option<u64>, Problem> {
         let lines = self
             .run_script(&self.script_text("", "left"), WITHIN)
@@ -185,11 +183,7 @@ impl DrillHost<'_> {
         Ok(left.and_then(|left| left.parse().ok()))
     }
 
-    /// Causes a fault on the host, after storing a script that ends it and setting a timer to run that script.
-    /// The timer only takes effect if nobody else ends the fault.
-    ///
-    /// # Errors
-    /// When the host refuses, or the fault of another drill is there.
+    /// Causes a fault. The host refuses if it still has the fault of another drill.
     pub async fn begin_fault(&self, id: &str, host_fault: &HostFault) -> Result<(), Problem> {
         let timer = host_fault.seconds + host_fault.patience.as_secs() + GRACE;
         let text = self.begin_script(id, host_fault, timer);
@@ -203,11 +197,11 @@ impl DrillHost<'_> {
         self.run_script(&text, within).await.map(|_| ())
     }
 
-    /// Returns a script that sets a timer of `timer` seconds to end the fault, then causes it; `None` if no host fault.
+    /// `timer` is the number of seconds after which the host ends the fault by itself.
     fn begin_script(&self, id: &str, host_fault: &HostFault, timer: u64) -> Option<String> {
-        let (begin, end) = host_fault
-            .script_call("begin")
-            .zip(host_fault.script_call("end"))?;
+        let begin = host_fault.script_call("begin")?;
+        let end = host_fault.script_call("end")?;
+
         let last = format!(
             "[ \"$1\" != hold ] || {{ hold \"$2\"; exit; }}\nturn \"$1\" || exit 0\n{end}\ncode=$?\nrm -rf \"$dir\"\nexit $code"
         );
@@ -216,10 +210,8 @@ impl DrillHost<'_> {
         Some(self.script_text(id, &call))
     }
 
-    /// Ends the host's present fault by running the script stored for that, and returns whether there was a fault.
-    ///
-    /// # Errors
-    /// When the host can't be reached, or what ends the fault does not work.
+    /// Ends the host's present fault, and returns whether there was one. Fails with `DrillLeftover`
+    /// if the stored script does not work.
     pub async fn end_fault(&self) -> Result<bool, Problem> {
         let lines = self
             .run_script(&self.script_text("", "lift"), END_WITHIN)
@@ -234,7 +226,7 @@ impl DrillHost<'_> {
     }
 }
 
-/// Parses `@process UNIT PID STATE START` into the unit and its process, if it runs; `None` for any other line.
+/// Parses `@process UNIT PID STATE START`. A unit that does not run has only its name.
 fn parse_process_line(line: &str) -> Option<(String, Option<UnitProcess>)> {
     let rest = line.strip_prefix("@process ")?;
     let mut fields = rest.split_whitespace();

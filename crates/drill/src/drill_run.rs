@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tokio::time::Instant;
+use tracing::debug;
 
 use super::load_process::{LoadProcess, LoadTopicKind};
 pub use super::self_invocation::SelfInvocation;
@@ -35,8 +36,7 @@ pub enum DrillOutcome {
     NotHere,
 }
 
-/// The result of a drill: its outcome, target, evidence, problems and timings, and the verdict on its load.
-/// It is printed, or written as JSON.
+/// The result of a drill. It is printed, or written as JSON.
 #[derive(Debug, Clone, Serialize)]
 pub struct DrillReport {
     /// The drill's name.
@@ -53,7 +53,8 @@ pub struct DrillReport {
     pub wrong: Vec<String>,
     /// When the fault began and ended.
     pub window: Option<TimeWindow>,
-    /// The longest time since the fault began in which a partition acknowledged nothing, in milliseconds.
+    /// The longest time since the fault began in which a partition acknowledged nothing, in
+    /// milliseconds.
     pub pause_ms: Option<u64>,
     /// How long such a pause may be, in milliseconds, if the drill limits it.
     pub allowed_ms: Option<u64>,
@@ -69,7 +70,8 @@ pub struct DrillReport {
     pub verdict: Option<LoadVerdict>,
 }
 
-/// Causes a drill's fault under load, checks for lost messages, cleans up, and reports; skips it without a target.
+/// Runs a drill, and cleans up after it. It never fails: whatever goes wrong is in the report. A
+/// drill for which the cluster has no target is skipped.
 pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport {
     let began = Instant::now();
     let id = uuid::Uuid::new_v4().simple().to_string();
@@ -100,6 +102,7 @@ pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport
             verdict: None,
         },
     };
+
     let done = match target::suitable_targets(context, drill).await {
         Ok(_) => drill_run.run_phases().await,
         Err(problem) if problem.code == Some(ErrorCode::NoDrillTarget) => {
@@ -110,13 +113,15 @@ pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport
         }
         Err(problem) => Err(problem),
     };
+
     drill_run.clean_up(done).await;
     let mut report = drill_run.report;
     report.took_ms = elapsed_ms(began);
     report
 }
 
-/// Returns how long writes may pause, in milliseconds: the drill's limit times `slack`; `None` without a limit.
+/// Returns how long writes may pause, in milliseconds: the drill's limit times `slack`; `None`
+/// without a limit.
 fn allowed_pause_ms(drill: &DrillSpec, slack: u32) -> Option<u64> {
     let seconds = drill.expect.pause?;
     Some(seconds.saturating_mul(1000).saturating_mul(slack.into()))
@@ -130,15 +135,20 @@ fn describe_long_pause(pause: Option<u64>, allowed: Option<u64>) -> Option<Strin
     ))
 }
 
-/// Deletes a drill's local files: the load's record, and the output of the load and of the killed run. Ignores errors.
+/// Deletes the load's record, and the output of the load and of the killed run.
 fn remove_local_files(record: &Path) {
     for extension in ["record", "said", "run"] {
         // What can't be deleted harms nobody.
-        let _ = std::fs::remove_file(record.with_extension(extension));
+        let file = record.with_extension(extension);
+        if let Err(error) = std::fs::remove_file(&file)
+            && error.kind() != std::io::ErrorKind::NotFound
+        {
+            debug!(file = %file.display(), %error, "could not delete a file of the drill");
+        }
     }
 }
 
-/// A fault drill in progress: its load process, its target, and the observations and the report so far.
+/// A drill in progress.
 struct DrillRun<'a> {
     context: &'a DrillContext,
     drill: &'a DrillSpec,
@@ -178,7 +188,6 @@ impl DrillRun<'_> {
         done
     }
 
-    /// Causes the fault or deliberate loss, waits for recovery, and writes the verdict to the report, even a bad one.
     async fn cause_fault_and_judge(&mut self) -> Result<(), Problem> {
         if self.drill.fault == FaultSpec::Lose {
             self.lose_messages().await?;
@@ -188,7 +197,6 @@ impl DrillRun<'_> {
         self.judge_recovery().await
     }
 
-    /// Makes the cluster lose acknowledged messages, stops the load, and records the evidence; fails without a target.
     async fn lose_messages(&mut self) -> Result<(), Problem> {
         let (Some(target), Some(load)) = (&self.target, &mut self.load) else {
             return Err(Problem::new(
@@ -208,13 +216,14 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Ends leftover faults, waits for health, starts the load, and chooses a target unless a run is to be killed.
+    /// Ends leftover faults, starts the load on a healthy cluster, and chooses the target.
     async fn prepare(&mut self) -> Result<(), Problem> {
         for host in self.context.end_leftover_faults().await? {
             let text = format!("{host}: ended a fault that an earlier drill left behind");
             let problem = Problem::new(ErrorCode::DrillLeftover, text);
             self.context.events.emit_warning(problem);
         }
+
         health::wait_until_healthy(self.context, WHOLE).await?;
         let (topic, record) = (&self.report.topic, &self.report.record);
         let kind = match self.drill.fault {
@@ -235,6 +244,7 @@ impl DrillRun<'_> {
             "load",
             format!("messages are acknowledged, on topic {topic}"),
         );
+
         if self.drill.fault.kills_sdtd() {
             return Ok(());
         }
@@ -246,7 +256,6 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Causes the target's fault, ends it, waits a limited time for recovery, and records the observations and times.
     async fn cause_and_end_fault(&mut self) -> Result<(), Problem> {
         let (Some(target), Some(load)) = (&self.target, &mut self.load) else {
             return Err(Problem::new(
@@ -255,27 +264,24 @@ impl DrillRun<'_> {
             ));
         };
         let context = self.context;
-        let not_connected_problem = || {
-            Problem::new(
-                ErrorCode::HostUnreachable,
-                format!("{} is not connected", target.id.host),
-            )
-        };
-        let host = context
-            .drill_host(&target.id.host)
-            .ok_or_else(not_connected_problem)?;
+        let host = context.require_drill_host(&target.id.host)?;
+
         let order = observer::host_fault(context, self.drill, target)?;
         let mut watch = TargetObserver::new(context, self.drill, target, &self.report.topic);
         watch.observe_before(&host, &order.units).await?;
+
         let from = unix_time_ms();
         self.report.window = Some(TimeWindow { from, to: from });
         host.begin_fault(&self.id, &order).await?;
+
+        // The fault is ended even if observing it fails.
         let lasted = watch.observe_during_fault(&host, load, from).await;
         let lifted = host.end_fault().await;
         let back = match (&lasted, &lifted) {
             (Ok(()), Ok(_)) => watch.observe_recovery(&host).await,
             _ => Ok(()),
         };
+
         self.report.window = Some(TimeWindow {
             from,
             to: unix_time_ms(),
@@ -284,7 +290,6 @@ impl DrillRun<'_> {
         lasted.and(lifted.map(|_| ())).and(back)
     }
 
-    /// Starts sdtd to restart a role, kills it after the first member, runs it again, and records what was observed.
     async fn kill_restart(&mut self) -> Result<(), Problem> {
         let from = unix_time_ms();
         let output_file = self.report.record.with_extension("run");
@@ -300,18 +305,18 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Returns the load topic's replication factors before and after a replica is added; fails with under two members.
+    /// Returns the replication factors of the load's topic, before and after the move.
     fn replication_factors(&self) -> Result<(usize, usize), Problem> {
         topic_replicas::replication_factors(
             candidate_targets(&self.context.prober.view, self.drill).len(),
         )
     }
 
-    /// Starts sdtd to add replicas to the load's topic, kills it while data move, runs it again, and records that.
     async fn kill_move(&mut self) -> Result<(), Problem> {
         let from = unix_time_ms();
         let output_file = self.report.record.with_extension("run");
-        let (topic, replicas) = (&self.report.topic, self.replication_factors()?.1);
+        let topic = &self.report.topic;
+        let (_, replicas) = self.replication_factors()?;
         let moved =
             killed_move::run_and_kill_move(self.context, self.drill, topic, replicas, &output_file)
                 .await;
@@ -324,14 +329,15 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Waits for recovery, stops the load, checks for lost messages, and writes evidence and verdict to the report.
-    /// A bad verdict is no error.
+    /// Waits for recovery, stops the load, and checks for lost messages. A bad verdict is no error:
+    /// it goes into the report.
     async fn judge_recovery(&mut self) -> Result<(), Problem> {
         let context = self.context;
         let proof = prove_fault(self.drill, &self.observations);
         self.report.evidence = proof.seen;
         context.report_progress(self.drill, "fault", self.report.evidence.join("; "));
         self.report.wrong = proof.missing;
+
         let began = Instant::now();
         let recovery = health::wait_until_healthy(context, WHOLE).await;
         context.check_not_interrupted()?;
@@ -346,12 +352,14 @@ impl DrillRun<'_> {
                 Duration::ZERO
             }
         };
+
         let Some(load) = &mut self.load else {
             return Err(Problem::new(
                 ErrorCode::DrillLoadFailed,
                 "the load does not run",
             ));
         };
+
         // A drill that loses messages on purpose has no window: its load has stopped already.
         if let Some(window) = self.report.window {
             let went_on = load
@@ -365,6 +373,7 @@ impl DrillRun<'_> {
             let long = describe_long_pause(self.report.pause_ms, self.report.allowed_ms);
             self.report.wrong.extend(long);
         }
+
         load.stop().await?;
         let check = LoadCheck {
             record: self.report.record.clone(),
@@ -379,6 +388,7 @@ impl DrillRun<'_> {
                 .driver_request(&context.action.action, &context.service, None);
         let load_test = context.driver.require_load_test()?;
         let verdict = load_test.judge_load(driver_request, &check).await?;
+
         if self.drill.fault == FaultSpec::Lose {
             let judgment = data_loss::judge_lost_messages(&verdict);
             self.report.evidence.extend(judgment.as_ref().ok().cloned());
@@ -390,7 +400,8 @@ impl DrillRun<'_> {
         Ok(())
     }
 
-    /// Ends a leftover fault and the load, and judges the drill by all findings; cleans up unless it has failed.
+    /// Ends what still runs, and decides the outcome. A failed drill keeps its topic and its files,
+    /// so that they can be inspected.
     async fn clean_up(&mut self, done: Result<(), Problem>) {
         let context = self.context;
         let unended = match &self.target {
@@ -402,10 +413,13 @@ impl DrillRun<'_> {
         };
         let wrong = done.err().into_iter().chain(unended);
         self.report.wrong.extend(wrong.map(|problem| problem.cause));
+
         if let Some(load) = &mut self.load {
             if self.report.verdict.is_none() {
                 // The load ended too early or ends now. The report already has the cause.
-                let _ = load.stop().await;
+                if let Err(problem) = load.stop().await {
+                    debug!(cause = %problem.cause, "the load did not stop in order");
+                }
             }
             if self.report.wrong.is_empty() {
                 self.report.ended = DrillOutcome::Good;
@@ -416,6 +430,7 @@ impl DrillRun<'_> {
                 self.delete_topic().await;
             }
         }
+
         let outcome = match self.report.wrong.first() {
             None => Outcome::Ok {
                 detail: Some(match self.drill.fault {
@@ -430,7 +445,6 @@ impl DrillRun<'_> {
         context.report_outcome(self.drill, "verdict", outcome);
     }
 
-    /// Deletes the load's topic, and warns if that fails.
     async fn delete_topic(&self) {
         let context = self.context;
         let driver_request =
@@ -442,6 +456,7 @@ impl DrillRun<'_> {
             Ok(topics) => topics.delete_topics(driver_request, &names).await,
             Err(problem) => Err(problem),
         };
+
         if let Err(error) = deleted {
             let text = format!(
                 "can't delete the topic {}: {}",

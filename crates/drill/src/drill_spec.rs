@@ -85,7 +85,6 @@ pub struct FaultTarget {
 pub struct RoleSelector(pub RoleRef);
 
 impl TryFrom<String> for RoleSelector {
-    /// The message for a text that is not a role.
     type Error = String;
     /// Parses `service.role`.
     fn try_from(text: String) -> Result<Self, String> {
@@ -95,13 +94,13 @@ impl TryFrom<String> for RoleSelector {
                 role: role.parse().ok()?,
             })
         });
-        let not_a_role_message = || format!("`{text}` is not a role: write `service.role`");
-        parsed.map(Self).ok_or_else(not_a_role_message)
+        parsed
+            .map(Self)
+            .ok_or_else(|| format!("`{text}` is not a role: write `service.role`"))
     }
 }
 
 impl From<RoleSelector> for String {
-    /// Formats the role as `service.role`.
     fn from(role: RoleSelector) -> Self {
         role.0.to_string()
     }
@@ -153,7 +152,8 @@ impl FaultSpec {
         matches!(self, Self::KillSdtd | Self::KillMove)
     }
 
-    /// Whether the fault lasts as long as the drill's `seconds` say: all but killing a process or sdtd, and data loss.
+    /// Whether the fault lasts as long as the drill's `seconds` say: all but killing a process or
+    /// sdtd, and data loss.
     #[must_use]
     pub fn has_duration(self) -> bool {
         !matches!(
@@ -189,10 +189,11 @@ pub enum InSyncExpectation {
 }
 
 impl DrillSpec {
-    /// Parses a drill from YAML, and checks that its keys fit together. `place` names its file in errors.
+    /// Parses a drill from YAML, and checks that its keys fit together. `place` names its file in
+    /// errors.
     ///
     /// # Errors
-    /// When the drill is invalid. Names the file, the mistake (with line and column if known), and the remedy.
+    /// `InvalidDrill`, with the file, the mistake (with line and column if known), and the remedy.
     pub fn parse(name: &str, place: &str, text: &str) -> Result<Self, Problem> {
         let invalid_drill_problem = |cause: String, help: &str| {
             Problem::new(ErrorCode::InvalidDrill, format!("{place}: {cause}")).with_help(help)
@@ -213,7 +214,7 @@ impl DrillSpec {
             })
     }
 
-    /// Returns the first invalid value or combination of keys as a message with its remedy; `None` if all are valid.
+    /// Returns the cause and the help for the first key that does not fit the others.
     fn find_contradiction(&self) -> Option<(String, &'static str)> {
         let lasts = self.fault.has_duration();
         let contradiction = |cause: &str, help| Some((cause.to_owned(), help));
@@ -261,7 +262,7 @@ impl DrillSpec {
     /// Fails if the drill names a role that the catalog does not have.
     ///
     /// # Errors
-    /// Names the unknown role.
+    /// `InvalidDrill`, with the unknown role and the known ones.
     pub fn check_against_catalog(&self, catalog: &Catalog) -> Result<(), Problem> {
         let is_in_catalog = |role: &RoleRef| {
             let folder = catalog.service_folder(&role.service);
@@ -272,25 +273,32 @@ impl DrillSpec {
             .roles
             .iter()
             .find(|role| !is_in_catalog(&role.0));
-        unknown.map_or(Ok(()), |role| {
-            let cause = format!(
-                "drill {}: `roles`: there is no role `{}`",
-                self.name, role.0
+        let Some(role) = unknown else {
+            return Ok(());
+        };
+
+        let cause = format!(
+            "drill {}: `roles`: there is no role `{}`",
+            self.name, role.0
+        );
+        let mut all = Vec::new();
+        for (service, folder) in catalog.iter() {
+            all.extend(
+                folder
+                    .descriptor
+                    .roles
+                    .keys()
+                    .map(|role| format!("{service}.{role}")),
             );
-            let all = catalog.iter().flat_map(|(service, folder)| {
-                let roles = folder.descriptor.roles.keys();
-                roles.map(move |role| format!("{service}.{role}"))
-            });
-            let all: Vec<String> = all.collect();
-            Err(Problem::new(ErrorCode::InvalidDrill, cause)
-                .with_help(format!("the roles are {}", all.join(", "))))
-        })
+        }
+        Err(Problem::new(ErrorCode::InvalidDrill, cause)
+            .with_help(format!("the roles are {}", all.join(", "))))
     }
 
     /// Parses and checks all drills of a catalog.
     ///
     /// # Errors
-    /// When a drill is invalid.
+    /// `InvalidDrill` for the first one that is invalid.
     pub fn load_all(catalog: &Catalog) -> Result<Vec<Self>, Problem> {
         let read = catalog.drills().iter().map(|(name, file)| {
             let drill = Self::parse(name, &file.origin, &file.text)?;

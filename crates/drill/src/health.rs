@@ -1,4 +1,5 @@
-//! Checks that all quorums, instances and services are healthy, with the probes that their descriptors name.
+//! Checks that all quorums, instances and services are healthy, with the probes that their
+//! descriptors name.
 
 use std::time::Duration;
 
@@ -18,10 +19,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How many failed probes an error message lists.
 const NAMED: usize = 3;
 
-/// Waits until all instances, quorums and services are healthy. Fails if that takes longer than `within`.
+/// Waits until all instances, quorums and services are healthy.
 ///
 /// # Errors
-/// When the time is over (names the failed probes), or the run is interrupted.
+/// `ClusterNotHealthy`, with the failed probes, after `within`; or `Interrupted`.
 pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Result<(), Problem> {
     let began = Instant::now();
     loop {
@@ -29,6 +30,7 @@ pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Res
         if wrong.is_empty() {
             return Ok(());
         }
+
         context.check_not_interrupted()?;
         if began.elapsed() > within {
             let named: Vec<String> = wrong.into_iter().take(NAMED).collect();
@@ -44,7 +46,8 @@ pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Res
     }
 }
 
-/// Probes instances and quorums and, if they are all healthy, services; describes each failure. Empty if healthy.
+/// Probes instances and quorums and, if they are all healthy, services; describes each failure.
+/// Empty if healthy.
 async fn find_unhealthy(prober: &Prober) -> Vec<String> {
     // Probes of whole services are expensive, so they run only once all instances are healthy.
     let wrong = unhealthy_instances(prober).await;
@@ -55,16 +58,19 @@ async fn find_unhealthy(prober: &Prober) -> Vec<String> {
     }
 }
 
-/// Runs the `ready` probes of all instances and checks each quorum; describes each that fails or takes over 30 seconds.
+/// Runs the `ready` probes of all instances and checks each quorum; describes each that fails or
+/// takes over 30 seconds.
 async fn unhealthy_instances(prober: &Prober) -> Vec<String> {
     let prober = prober.with_shared_answers();
     let mut asks = Vec::new();
     for role in &prober.view.roles {
         for (n, member) in prober.view.members_of_role(&role.role).enumerate() {
+            // A quorum is checked once, through its first member.
             let quorum = (n == 0 && role.quorum.is_some()).then_some(&Probe::Quorum);
             asks.extend(role.ready.iter().chain(quorum).map(|probe| (probe, member)));
         }
     }
+
     let asked = asks.into_iter().map(|(probe, member)| {
         let prober = &prober;
         async move {
@@ -79,7 +85,8 @@ async fn unhealthy_instances(prober: &Prober) -> Vec<String> {
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Runs the `verify` probes of each service that has instances, and describes each that fails or takes over 30 seconds.
+/// Runs the `verify` probes of each service that has instances, and describes each that fails or
+/// takes over 30 seconds.
 async fn unhealthy_services(prober: &Prober) -> Vec<String> {
     let mut wrong = Vec::new();
     for (service, probes) in &prober.view.verify {
@@ -88,8 +95,10 @@ async fn unhealthy_services(prober: &Prober) -> Vec<String> {
         }
         for probe in probes {
             let answer = timeout(LOOK, prober.probe_service(probe, service)).await;
-            let why = answer.map(|answer| answer.reason().map(str::to_owned));
-            let why = why.unwrap_or_else(|_| Some("it does not answer".to_owned()));
+            let why = match answer {
+                Ok(answer) => answer.reason().map(str::to_owned),
+                Err(_) => Some("it does not answer".to_owned()),
+            };
             wrong.extend(why.map(|why| format!("{service}: {probe}: {why}")));
         }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::process::Child;
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
 use sdtd_driver::PartitionInfo;
 use sdtd_model::error_code::ErrorCode;
@@ -26,7 +27,7 @@ const ENDS: Duration = Duration::from_secs(120);
 /// The pause between two checks. It is short, since small replicas are copied quickly.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Starts sdtd to change a topic's replication factor, kills it once data move, and repeats it; returns what it saw.
+/// Starts sdtd to change a topic's replication factor, kills it once data move, and repeats it.
 pub async fn run_and_kill_move(
     context: &DrillContext,
     drill: &DrillSpec,
@@ -44,7 +45,9 @@ pub async fn run_and_kill_move(
     let mut child = context.self_invocation.spawn(&arguments, output_file)?;
     let alive = wait_until_moving(context, topic, &before, &mut child).await?;
     // The run may have ended already.
-    let _ = child.kill().await;
+    if let Err(error) = child.kill().await {
+        debug!(%error, "could not kill the run");
+    }
     if !alive {
         let text = format!(
             "the run ended before it could be killed: {}",
@@ -53,10 +56,12 @@ pub async fn run_and_kill_move(
         let problem = Problem::new(ErrorCode::FaultFailed, text);
         context.events.emit_warning(problem);
     }
+
     let now = require_partitions(context, topic).await?;
     let begun = count_changed_partitions(&before, &now);
     let detail = format!("killed when {begun} of {of} partitions had begun to move");
     context.report_progress(drill, "run", detail);
+
     let again = run_again(context, &arguments, output_file).await?;
     let done = wait_until_moved(context, topic, replicas, of).await?;
     Ok(KilledMove {
@@ -68,14 +73,15 @@ pub async fn run_and_kill_move(
     })
 }
 
-/// Waits up to two minutes until a partition's replicas change; returns whether they did while `child` still ran.
+/// Returns whether a partition's replicas changed while `child` still ran.
 async fn wait_until_moving(
     context: &DrillContext,
     topic: &str,
     before: &[PartitionInfo],
     child: &mut Child,
 ) -> Result<bool, Problem> {
-    let (since, mut awake) = (Instant::now(), HostKeepAlive(Instant::now()));
+    let since = Instant::now();
+    let mut awake = HostKeepAlive(since);
     while since.elapsed() < BEGINS {
         awake.keep_alive(context).await?;
         if !matches!(child.try_wait(), Ok(None)) {
@@ -90,14 +96,16 @@ async fn wait_until_moving(
     Ok(false)
 }
 
-/// Waits up to two minutes until all partitions have this many replicas, all in sync. Returns how many do.
+/// Returns how many partitions have this many replicas, all in sync, once all do or the time is
+/// over.
 async fn wait_until_moved(
     context: &DrillContext,
     topic: &str,
     replicas: usize,
     partition_count: usize,
 ) -> Result<usize, Problem> {
-    let (since, mut awake) = (Instant::now(), HostKeepAlive(Instant::now()));
+    let since = Instant::now();
+    let mut awake = HostKeepAlive(since);
     let is_moved = |partition: &&PartitionInfo| {
         partition.replicas.len() == replicas && partition.in_sync.len() == replicas
     };
@@ -116,14 +124,14 @@ async fn wait_until_moved(
     }
 }
 
-/// Counts the partitions whose list of replicas differs from before.
 fn count_changed_partitions(before: &[PartitionInfo], now: &[PartitionInfo]) -> usize {
-    let has_other_replicas =
-        |(before, now): &(&PartitionInfo, &PartitionInfo)| before.replicas != now.replicas;
-    before.iter().zip(now).filter(has_other_replicas).count()
+    before
+        .iter()
+        .zip(now)
+        .filter(|(before, now)| before.replicas != now.replicas)
+        .count()
 }
 
-/// Fetches the leaders and replicas of a topic's partitions. Fails if no broker answers or the topic does not exist.
 async fn require_partitions(
     context: &DrillContext,
     topic: &str,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -29,7 +30,8 @@ const AWAKE: Duration = Duration::from_secs(10);
 /// The process of each instance; `None` for one that does not run.
 type ProcessesByInstance = BTreeMap<InstanceId, Option<UnitProcess>>;
 
-/// Starts a rolling restart, kills sdtd after the first member, repeats it, and returns the role and observations.
+/// Starts a rolling restart, kills sdtd after the first member, and repeats it. Returns the role,
+/// and what was observed.
 pub async fn run_and_kill_restart(
     context: &DrillContext,
     drill: &DrillSpec,
@@ -40,6 +42,7 @@ pub async fn run_and_kill_restart(
     let role = first
         .ok_or_else(|| Problem::new(ErrorCode::NoDrillTarget, "there is no instance to restart"))?;
     let members: Vec<&InstanceView> = context.prober.view.members_of_role(&role).collect();
+
     // Partitions with a single replica are briefly unavailable, which is acceptable in a drill.
     let arguments = ["restart", "--yes", "--accept-unavailable", "--only"];
     let mut arguments: Vec<OsString> = arguments.map(OsString::from).into();
@@ -50,7 +53,8 @@ pub async fn run_and_kill_restart(
 
     let before = find_processes(context, &members).await?;
     let mut child = context.self_invocation.spawn(&arguments, output_file)?;
-    let (began, mut awake) = (Instant::now(), HostKeepAlive(Instant::now()));
+    let began = Instant::now();
+    let mut awake = HostKeepAlive(began);
     let alive = loop {
         awake.keep_alive(context).await?;
         if !matches!(child.try_wait(), Ok(None)) {
@@ -65,8 +69,11 @@ pub async fn run_and_kill_restart(
         }
         sleep(PAUSE).await;
     };
+
     // The run may have ended already.
-    let _ = child.kill().await;
+    if let Err(error) = child.kill().await {
+        debug!(%error, "could not kill the run");
+    }
     if !alive {
         let text = format!(
             "the run ended before it could be killed: {}",
@@ -75,31 +82,34 @@ pub async fn run_and_kill_restart(
         let problem = Problem::new(ErrorCode::FaultFailed, text);
         context.events.emit_warning(problem);
     }
+
     let restarted = count_new_processes(&before, &find_processes(context, &members).await?);
     let detail = format!(
         "killed when {restarted} of {} had been restarted",
         members.len()
     );
     context.report_progress(drill, "run", detail);
+
     let again = run_again(context, &arguments, output_file).await?;
-    let (of, role) = (members.len(), role.to_string());
     let run = KilledRun {
         alive,
         restarted,
-        of,
+        of: members.len(),
         again,
     };
-    Ok((role, run))
+    Ok((role.to_string(), run))
 }
 
-/// Runs sdtd to its end, warns if it fails, and returns its exit code; `None` after a signal or 20 minutes.
+/// Runs sdtd to its end, warns if it fails, and returns its exit code; `None` after a signal or 20
+/// minutes.
 pub(super) async fn run_again(
     context: &DrillContext,
     arguments: &[OsString],
     output_file: &Path,
 ) -> Result<Option<i32>, Problem> {
     let mut child = context.self_invocation.spawn(arguments, output_file)?;
-    let (began, mut awake) = (Instant::now(), HostKeepAlive(Instant::now()));
+    let began = Instant::now();
+    let mut awake = HostKeepAlive(began);
     loop {
         awake.keep_alive(context).await?;
         match child.try_wait() {
@@ -115,7 +125,11 @@ pub(super) async fn run_again(
                 return Ok(status.code());
             }
             Ok(None) if began.elapsed() < LONGEST => context.check_not_interrupted()?,
-            _ => return Ok(None),
+            Ok(None) => return Ok(None),
+            Err(error) => {
+                debug!(%error, "could not wait for the next run");
+                return Ok(None);
+            }
         }
         sleep(PAUSE).await;
     }
@@ -135,7 +149,8 @@ fn count_new_processes(before: &ProcessesByInstance, now: &ProcessesByInstance) 
 pub(super) struct HostKeepAlive(pub(super) Instant);
 
 impl HostKeepAlive {
-    /// Sends a request to all hosts if the last one was at least 10 seconds ago, so that idle connections stay open.
+    /// Sends a request to all hosts if the last one was at least 10 seconds ago, so that idle
+    /// connections stay open.
     pub(super) async fn keep_alive(&mut self, context: &DrillContext) -> Result<(), Problem> {
         if self.0.elapsed() < AWAKE {
             return Ok(());
@@ -150,21 +165,12 @@ impl HostKeepAlive {
     }
 }
 
-/// Asks the hosts for each member's process, `None` for one that does not run; fails if a host can't be asked.
 async fn find_processes(
     context: &DrillContext,
     members: &[&InstanceView],
 ) -> Result<ProcessesByInstance, Problem> {
     let each = members.iter().map(|member| async {
-        let not_connected_problem = || {
-            Problem::new(
-                ErrorCode::HostUnreachable,
-                format!("{} is not connected", member.id.host),
-            )
-        };
-        let host = context
-            .drill_host(&member.id.host)
-            .ok_or_else(not_connected_problem)?;
+        let host = context.require_drill_host(&member.id.host)?;
         let units = [member.unit.clone()];
         let found = host.find_processes(&units).await?;
         let process = found.get(&member.unit).copied().flatten();

@@ -1,15 +1,23 @@
-//! Fault drills: break a cluster on purpose under load, and prove that the fault happened and nothing was lost.
+//! Fault drills: break a cluster on purpose under load, and prove that the fault happened and that
+//! nothing was lost.
 //!
-//! ```text
-//! spec (YAML) ─▶ target ─▶ host: store the undo script, begin the fault ─▶ observe ─▶ end it ─▶ healthy again
-//!                          └──────────── meanwhile a load runs as a child process ─────────┘    └▶ verdict
-//! ```
-//! [`drill_spec`] and [`proof`] are pure. The script that ends a fault is on its host before the fault begins, and a
-//! timer there runs it if the drill does not: an interrupted drill leaves no fault behind.
+//! A drill is a YAML file ([`drill_spec`]). The drills of a run share a [`drill_context`], and
+//! [`drill_run`] takes each through these steps:
+//!
+//! 1. Wait until the cluster is healthy (`health`).
+//! 2. Start a load as a child process, which records each acknowledged message (`load_process`).
+//! 3. Choose the instance to break (`target`).
+//! 4. Cause the fault on its host (`drill_host`), watch its effects (`observer`), and end it. Three
+//!    faults have a course of their own: `killed_restart`, `killed_move` and `data_loss`.
+//! 5. Check that the fault was really observed (`proof`), that the cluster is healthy again, and
+//!    that each acknowledged message can be read.
+//!
+//! The script that ends a fault is on its host before the fault begins, and a timer there runs it
+//! if the drill does not. So an interrupted drill leaves no fault behind.
 
 mod data_loss;
 pub mod drill_context;
-pub mod drill_host;
+mod drill_host;
 pub mod drill_run;
 pub mod drill_spec;
 mod health;
@@ -19,7 +27,7 @@ mod killed_move;
 mod killed_restart;
 mod load_process;
 mod observer;
-pub mod proof;
+mod proof;
 mod self_invocation;
 mod target;
 mod topic_replicas;

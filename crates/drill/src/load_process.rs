@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
+use tracing::debug;
 
 use sdtd_driver::drill::record::{LoadRecordEntry, LoadRecordHeader};
 use sdtd_model::StopSignal;
@@ -27,16 +28,20 @@ const GOES_ON: Duration = Duration::from_secs(150);
 const END: Duration = Duration::from_secs(200);
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The acknowledgements (partition and time) read so far from a load's growing record file, and the read position.
+/// What has been read so far of a load's growing record.
 #[derive(Debug, Default)]
 pub struct LoadRecordTail {
+    /// The offset of the first line that is not read yet.
     place: u64,
+    /// The number of partitions; 0 until the header is read.
     partitions: i32,
+    /// The partition and the time of each acknowledgement.
     acks: Vec<(i32, u64)>,
 }
 
 impl LoadRecordTail {
-    /// Collects the acknowledgements added to the record since the last call; skips bad lines and a missing file.
+    /// Collects the acknowledgements added to the record since the last call; skips bad lines and a
+    /// missing file.
     pub fn read_new_entries(&mut self, record: &Path) -> std::io::Result<()> {
         let mut file = match File::open(record) {
             // The load makes it when it begins.
@@ -46,6 +51,8 @@ impl LoadRecordTail {
         file.seek(SeekFrom::Start(self.place))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
+
+        // The load may be in the middle of a line.
         let complete_lines = bytes
             .iter()
             .rposition(|b| *b == b'\n')
@@ -63,7 +70,8 @@ impl LoadRecordTail {
         Ok(())
     }
 
-    /// Counts each partition's acknowledgements since `since_ms` that were read so far, and returns the lowest count.
+    /// Counts each partition's acknowledgements since `since_ms` that were read so far, and returns
+    /// the lowest count.
     pub fn acknowledged_since(&self, since_ms: u64) -> u64 {
         let count_acknowledged = |p: i32| {
             let is_recent_in_partition = |ack: &&(i32, u64)| ack.0 == p && ack.1 >= since_ms;
@@ -73,8 +81,8 @@ impl LoadRecordTail {
         u64::try_from(least.unwrap_or_default()).unwrap_or_default()
     }
 
-    /// Returns the longest gap between two acknowledgements on any partition, of gaps that end from `since_ms` on.
-    /// `None` if there is no such gap.
+    /// Returns the longest gap between two acknowledgements on any partition, of gaps that end from
+    /// `since_ms` on. `None` if there is no such gap.
     pub fn longest_pause_ms(&self, since_ms: u64) -> Option<u64> {
         let longest_pause_of = |p: i32| {
             let acks = self.acks.iter().filter(move |ack| ack.0 == p);
@@ -87,14 +95,15 @@ impl LoadRecordTail {
     }
 }
 
-/// The topic that a load creates: one that allows no loss, one that can lose messages, or one that is slow to move.
+/// The topic that a load creates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LoadTopicKind {
     /// Six partitions, with settings that allow no loss.
     Usual,
     /// One partition that can lose acknowledged messages.
     Loses,
-    /// Many partitions with this number of replicas, and large messages, so that moving them takes a moment.
+    /// Many partitions with this number of replicas, and large messages, so that moving them takes
+    /// a moment.
     Replicated(usize),
 }
 
@@ -113,7 +122,7 @@ impl LoadTopicKind {
     }
 }
 
-/// A running `sdtd drill load`, which writes test messages, and the acknowledgements read so far from its record file.
+/// A running `sdtd drill load`, which writes test messages.
 pub struct LoadProcess {
     child: Child,
     record: PathBuf,
@@ -122,10 +131,7 @@ pub struct LoadProcess {
 }
 
 impl LoadProcess {
-    /// Starts `sdtd drill load` as a child process, which writes test messages to a topic and logs them in `record`.
-    ///
-    /// # Errors
-    /// When the program can't be started.
+    /// Starts a load that writes to `topic`, and logs its messages in `record`.
     pub fn start(
         self_invocation: &SelfInvocation,
         topic: &str,
@@ -146,10 +152,8 @@ impl LoadProcess {
         })
     }
 
-    /// Reads new entries; returns the fewest acknowledgements of a partition since `since_ms`. Fails if the load ended.
-    ///
-    /// # Errors
-    /// When the load is over, or its record can't be read.
+    /// Reads the record's new entries, and returns the fewest acknowledgements that a partition has
+    /// since `since_ms`. Fails if the load has ended.
     pub fn acknowledged_since(&mut self, since_ms: u64) -> Result<u64, Problem> {
         let place = self.record.display().to_string();
         let read = self.tail.read_new_entries(&self.record);
@@ -164,10 +168,10 @@ impl LoadProcess {
         Ok(self.tail.acknowledged_since(since_ms))
     }
 
-    /// Waits until each partition has acknowledged `least` messages since a time. Fails after 150 seconds.
+    /// Waits until each partition has acknowledged `least` messages since a time.
     ///
     /// # Errors
-    /// When the time is over, the load has ended, or the run is interrupted.
+    /// `DrillLoadFailed` if the load has ended, or after [`GOES_ON`]; or `Interrupted`.
     pub async fn wait_for_acknowledgements(
         &mut self,
         since_ms: u64,
@@ -194,16 +198,13 @@ impl LoadProcess {
         }
     }
 
-    /// Returns the longest gap between two acknowledgements on any partition, of gaps that end from `since_ms` on.
-    /// `None` if there is no such gap in the part of the record read so far.
+    /// Returns the longest gap between two acknowledgements on any partition, of gaps that end from
+    /// `since_ms` on. `None` if there is no such gap in the part of the record read so far.
     pub fn longest_pause_ms(&self, since_ms: u64) -> Option<u64> {
         self.tail.longest_pause_ms(since_ms)
     }
 
-    /// Stops the load and waits for its end; fails if it ends with an error, or has to be killed after 200 seconds.
-    ///
-    /// # Errors
-    /// When the load fails, or has to be killed.
+    /// Stops the load, and waits for its end. Fails if it ends with an error, or has to be killed.
     pub async fn stop(&mut self) -> Result<(), Problem> {
         // Closing its standard input asks the load to stop.
         drop(self.child.stdin.take());
@@ -222,7 +223,9 @@ impl LoadProcess {
             )),
             Err(_) => {
                 // The load must not outlive the drill.
-                let _ = self.child.kill().await;
+                if let Err(error) = self.child.kill().await {
+                    debug!(%error, "could not kill the load");
+                }
                 let cause = format!("the load did not end within {} s", END.as_secs());
                 Err(Problem::new(ErrorCode::DrillLoadFailed, cause))
             }

@@ -30,16 +30,19 @@ const BACK: Duration = Duration::from_secs(180);
 /// The default SSH port.
 const SSH: u16 = 22;
 
-/// Returns the units, ports and duration of the target's fault, without causing it. Fails on an impossible network cut.
+/// Describes the target's fault, without causing it.
 ///
 /// # Errors
-/// When the network is to be cut, but the host is local or the only one, or the cut would block SSH.
+/// `FaultFailed` if the network is to be cut, but the host is local or the only one, or the cut
+/// would block SSH.
 pub fn host_fault(
     context: &DrillContext,
     drill: &DrillSpec,
     target: &InstanceView,
 ) -> Result<HostFault, Problem> {
-    let (view, host) = (&context.prober.view, &target.id.host);
+    let view = &context.prober.view;
+    let host = &target.id.host;
+
     let affects_whole_host = matches!(drill.fault, FaultSpec::CutNetwork | FaultSpec::PowerOff);
     let is_affected = |m: &&InstanceView| {
         if affects_whole_host {
@@ -50,6 +53,7 @@ pub fn host_fault(
     };
     let units = view.members.iter().filter(is_affected);
     let units: Vec<String> = units.map(|m| m.unit.clone()).collect();
+
     let collect_ports = |here: bool| {
         let of = view.members.iter().filter(|m| (&m.id.host == host) == here);
         let mut ports: Vec<u16> = of.flat_map(|m| m.ports.values().copied()).collect();
@@ -57,7 +61,9 @@ pub fn host_fault(
         ports.dedup();
         ports
     };
-    let (own_ports, other_ports) = (collect_ports(true), collect_ports(false));
+    let own_ports = collect_ports(true);
+    let other_ports = collect_ports(false);
+
     if drill.fault == FaultSpec::CutNetwork {
         let local = context
             .places
@@ -76,6 +82,7 @@ pub fn host_fault(
                 .with_help("a service uses the port of SSH, or the cluster has only one host"));
         }
     }
+
     let stop = view
         .role_view(&target.id)
         .map_or(0, |role| role.stop_within);
@@ -91,7 +98,6 @@ pub fn host_fault(
     })
 }
 
-/// Returns how long a fault may last: as long as the drill says, else 90 seconds.
 fn max_fault_duration(drill: &DrillSpec) -> Duration {
     if drill.fault.has_duration() {
         Duration::from_secs(drill.seconds)
@@ -114,7 +120,6 @@ pub struct TargetObserver<'a> {
 }
 
 impl<'a> TargetObserver<'a> {
-    /// Creates an observer without observations.
     pub fn new(
         context: &'a DrillContext,
         drill: &'a DrillSpec,
@@ -132,10 +137,7 @@ impl<'a> TargetObserver<'a> {
         }
     }
 
-    /// Records the target's processes, whether its port answers, and how many partitions it leads, before the fault.
-    ///
-    /// # Errors
-    /// When the host can't be asked.
+    /// Records the target's processes, whether its port answers, and how many partitions it leads.
     pub async fn observe_before(
         &mut self,
         drill_host: &DrillHost<'_>,
@@ -144,6 +146,7 @@ impl<'a> TargetObserver<'a> {
         self.units = units.to_vec();
         self.observations.before = drill_host.find_processes(units).await?;
         self.observations.was_open = self.is_target_port_open().await;
+
         let target_id = broker_id(self.target);
         let found = fetch_partitions(self.context, &self.peer_prober, self.topic).await;
         let is_led_by_target =
@@ -152,11 +155,9 @@ impl<'a> TargetObserver<'a> {
         Ok(())
     }
 
-    /// Observes the target for the fault's duration; without one, until the expected effects show, for up to 90 s.
-    /// Writes since `fault_start_ms` are one such effect. Missing effects are no error here.
-    ///
-    /// # Errors
-    /// When the host can't be asked, the load ended, or the run is asked to end.
+    /// Observes the target for the fault's duration. A fault without one is observed until the
+    /// expected effects show, among them new acknowledgements, or for [`PATIENCE`]. Missing effects
+    /// are no error here: the proof reports them.
     pub async fn observe_during_fault(
         &mut self,
         drill_host: &DrillHost<'_>,
@@ -175,16 +176,14 @@ impl<'a> TargetObserver<'a> {
             {
                 return Ok(());
             }
+
             self.context.check_not_interrupted()?;
             let left = lasts.saturating_sub(began.elapsed());
             sleep(if over { PAUSE } else { PAUSE.min(left) }).await;
         }
     }
 
-    /// Observes the target after the fault until it has recovered; gives up without an error after three minutes.
-    ///
-    /// # Errors
-    /// When the host can't be asked, or the run is asked to end.
+    /// Observes the target until it has recovered. After [`BACK`] it gives up without an error.
     pub async fn observe_recovery(&mut self, drill_host: &DrillHost<'_>) -> Result<(), Problem> {
         let began = Instant::now();
         loop {
@@ -200,37 +199,32 @@ impl<'a> TargetObserver<'a> {
         }
     }
 
-    /// Whether replicas fell out of sync and another member took over, each only as far as the drill expects it.
+    /// Whether replicas fell out of sync and another member took over, as far as the drill expects
+    /// it.
     fn has_seen_expected_effects(&self) -> bool {
         let shrinks = self.drill.expect.in_sync == Some(InSyncExpectation::Shrinks);
         let copies = !shrinks || self.observations.behind > 0;
         copies && (!self.drill.expect.moves || self.observations.moved_to.is_some())
     }
 
-    /// Records the target's processes, port and disk, its out-of-sync replicas, and who has taken over its role.
     async fn observe_once(&mut self, drill_host: &DrillHost<'_>) -> Result<(), Problem> {
-        let looks = self.drill.expect.in_sync.is_some();
-        let moves = self.drill.expect.moves && self.observations.moved_to.is_none();
-        let copies = async {
-            if looks {
-                self.count_lagging_replicas().await
-            } else {
-                None
-            }
+        let lagging = async {
+            self.drill.expect.in_sync?;
+            self.count_lagging_replicas().await
         };
         let moved = async {
-            if moves {
-                self.find_successor().await
-            } else {
-                None
+            if !self.drill.expect.moves || self.observations.moved_to.is_some() {
+                return None;
             }
+            self.find_successor().await
         };
         let (now, open, behind, moved) = tokio::join!(
             drill_host.find_processes(&self.units),
             self.is_target_port_open(),
-            copies,
+            lagging,
             moved
         );
+
         self.observations.note_processes(now?);
         self.observations.closed |= !open;
         if self.drill.fault == FaultSpec::DiskFull {
@@ -267,7 +261,7 @@ impl<'a> TargetObserver<'a> {
         Some(all.iter().filter(is_target_out_of_sync).count())
     }
 
-    /// Probes the peers for one that has taken over the target's role, such as quorum leader; returns its ID or `None`.
+    /// Returns the ID of the peer that has taken over the target's role, such as quorum leader.
     async fn find_successor(&self) -> Option<String> {
         let which = &self.drill.target.which;
         let MemberSelector::Is(_) = which else {

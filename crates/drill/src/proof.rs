@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::drill_host::{UnitProcess, UnitProcesses};
 use super::drill_spec::{DrillSpec, FaultSpec, InSyncExpectation};
 
-/// What was observed around a fault: the target's processes, port, replicas and disk, its successor, and killed runs.
+/// What was observed around a fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct FaultObservations {
     /// The processes before the fault.
@@ -40,7 +40,7 @@ pub struct FaultObservations {
     pub lost: Vec<String>,
 }
 
-/// How far a rolling restart got before sdtd was killed, whether it still ran then, and the second run's exit code.
+/// What was observed of a rolling restart in which sdtd was killed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct KilledRun {
     /// Whether it was still running when it was killed.
@@ -53,7 +53,7 @@ pub struct KilledRun {
     pub again: Option<i32>,
 }
 
-/// How many partitions were moving when sdtd was killed, how many the second run completed, and that run's exit code.
+/// What was observed of a move of replicas in which sdtd was killed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct KilledMove {
     /// Whether it was still running when it was killed.
@@ -78,7 +78,8 @@ pub struct FaultProof {
 }
 
 impl FaultProof {
-    /// Adds `seen` to the evidence if the condition holds, else adds `missing` to the missing evidence.
+    /// Adds `seen` to the evidence if the condition holds, else adds `missing` to the missing
+    /// evidence.
     fn record_evidence(&mut self, holds: bool, seen: String, missing: &str) {
         if holds {
             self.seen.push(seen);
@@ -104,18 +105,18 @@ impl FaultObservations {
         self.now.extend(now);
     }
 
-    /// Whether all units run again and are not paused; if the fault ends processes, they must be new ones.
+    /// Whether all units run again and are not paused; if the fault ends processes, they must be
+    /// new ones.
     #[must_use]
     pub fn is_recovered(&self, fault: FaultSpec) -> bool {
         self.before.iter().all(|(unit, had)| {
             let now = self.now.get(unit).copied().flatten();
-            let goes = now.is_some_and(|p| p.state != 'T');
-            goes && (!ends_processes(fault) || !is_same_optional(*had, now))
+            let runs = now.is_some_and(|p| p.state != 'T');
+            runs && (!ends_processes(fault) || !is_same_optional(*had, now))
         })
     }
 }
 
-/// Whether this kind of fault ends the processes of its target: a kill, a stop or a power loss.
 fn ends_processes(fault: FaultSpec) -> bool {
     matches!(
         fault,
@@ -132,7 +133,8 @@ fn is_same_optional(one: Option<UnitProcess>, other: Option<UnitProcess>) -> boo
     }
 }
 
-/// Compares the observations with what the fault must cause. Returns the evidence, and what is missing of it.
+/// Compares the observations with what the fault must cause. Returns the evidence, and what is
+/// missing of it.
 #[must_use]
 pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> FaultProof {
     let mut proof = FaultProof::default();
@@ -173,10 +175,12 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
             proof.record_evidence(back, what, "it did not come back as a new process");
         }
     }
+
     if observations.led > 0 {
         let led = format!("it was the leader of {} partitions", observations.led);
         proof.seen.push(led);
     }
+
     match drill.expect.in_sync {
         None => {}
         Some(InSyncExpectation::Shrinks) => {
@@ -204,6 +208,7 @@ pub fn prove_fault(drill: &DrillSpec, observations: &FaultObservations) -> Fault
             }
         }
     }
+
     if drill.expect.moves {
         let successor = observations.moved_to.clone().unwrap_or_default();
         let cause = "no other member took over from it";
@@ -233,6 +238,7 @@ fn record_effect_on_units(
         .iter()
         .filter_map(|(unit, process)| Some(format!("{unit} ({})", process.as_ref()?.pid)))
         .collect();
+
     let all = !had.is_empty() && had.iter().all(|(unit, _)| affected_units.contains(*unit));
     let observation = format!("{} {did}", named.join(", "));
     let cause = if had.is_empty() {
@@ -243,12 +249,11 @@ fn record_effect_on_units(
     proof.record_evidence(all, observation, &cause);
 }
 
-/// Adds to the proof whether a restart was killed halfway, and whether the second run completed it.
 fn prove_killed_run(proof: &mut FaultProof, run: Option<&KilledRun>) {
     let none = KilledRun::default();
     let run = run.unwrap_or(&none);
     let middle = run.alive && run.restarted > 0 && run.restarted < run.of;
-    let (restarted, of) = (run.restarted, run.of);
+    let KilledRun { restarted, of, .. } = run;
     let sign = format!("the run was killed when {restarted} of {of} had been restarted");
     let cause = format!(
         "the run was not killed in the middle: {restarted} of {of} had been restarted, and it {}",
@@ -258,14 +263,16 @@ fn prove_killed_run(proof: &mut FaultProof, run: Option<&KilledRun>) {
     prove_second_run(proof, run.again);
 }
 
-/// Adds to the proof whether a move was killed while data moved, and whether the second run completed it.
 fn prove_killed_move(proof: &mut FaultProof, run: Option<&KilledMove>) {
     let none = KilledMove::default();
     let run = run.unwrap_or(&none);
-    let (begun, done, of) = (run.begun, run.done, run.of);
+    let KilledMove {
+        begun, done, of, ..
+    } = *run;
     let sign = format!("the run was killed when {begun} of {of} partitions had begun to move");
     let cause = "the run ended before it was killed, or nothing moved";
     proof.record_evidence(run.alive && begun > 0, sign, cause);
+
     prove_second_run(proof, run.again);
     if done == of {
         let sign = format!("{of} partitions have their replicas");
@@ -276,7 +283,6 @@ fn prove_killed_move(proof: &mut FaultProof, run: Option<&KilledMove>) {
     }
 }
 
-/// Adds to the proof whether the second run succeeded, given its exit code.
 fn prove_second_run(proof: &mut FaultProof, again: Option<i32>) {
     if again == Some(0) {
         proof.seen.push("the next run completed".to_owned());

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
 use tokio::process::{Child, Command};
+use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -25,10 +26,12 @@ pub struct SelfInvocation {
 }
 
 impl SelfInvocation {
-    /// Starts sdtd as a child process, with its output in a file. Dropping the returned handle kills it.
+    /// Starts sdtd as a child process, with its output in a file. Dropping the returned handle
+    /// kills it.
     ///
     /// # Errors
-    /// When it can't be started.
+    /// `LocalFileFailed` if the file can't be created; `LocalProgramFailed` if sdtd can't be
+    /// started.
     pub fn spawn(&self, arguments: &[OsString], output_file: &Path) -> Result<Child, Problem> {
         let file_problem = |e: std::io::Error| {
             Problem::new(
@@ -38,6 +41,7 @@ impl SelfInvocation {
         };
         let file = File::create(output_file).map_err(file_problem)?;
         let other = file.try_clone().map_err(file_problem)?;
+
         Command::new(&self.program)
             .args(&self.options)
             .args(arguments)
@@ -58,9 +62,11 @@ impl SelfInvocation {
     }
 }
 
-/// Returns the last three lines of a child's output file, joined by ` / `; empty if the file can't be read.
+/// Returns the last three lines of a child's output, on one line.
 pub fn last_output(output_file: &Path) -> String {
-    let text = std::fs::read_to_string(output_file).unwrap_or_default();
+    let text = std::fs::read_to_string(output_file)
+        .inspect_err(|error| debug!(?output_file, %error, "could not read a child's output"))
+        .unwrap_or_default();
     let lines: Vec<&str> = text.lines().rev().take(3).collect();
     lines.into_iter().rev().collect::<Vec<_>>().join(" / ")
 }

@@ -27,7 +27,7 @@ pub fn candidate_targets<'a>(view: &'a ClusterView, drill: &DrillSpec) -> Vec<&'
     view.members.iter().filter(is_one).collect()
 }
 
-/// Returns the members of the drill's roles (for a full disk, those with their own disk), or why the drill can't run.
+/// Returns the members of the drill's roles; for a full disk, those with a disk of their own.
 ///
 /// # Errors
 /// `NoDrillTarget` when there are none; another code when a host can't be asked about its disks.
@@ -51,6 +51,7 @@ pub async fn suitable_targets<'a>(
     if drill.fault != FaultSpec::DiskFull {
         return Ok(all);
     }
+
     let answers = join_all(all.iter().map(|member| has_own_disk(context, member))).await;
     let mut fit = Vec::new();
     for (member, answer) in all.into_iter().zip(answers) {
@@ -65,19 +66,15 @@ pub async fn suitable_targets<'a>(
     Ok(fit)
 }
 
-/// Asks a member's host whether the member has its data on a separate disk; fails if the host can't be asked.
 async fn has_own_disk(context: &DrillContext, member: &InstanceView) -> Result<bool, Problem> {
-    let Some(host) = context.drill_host(&member.id.host) else {
-        let cause = format!("{} is not connected", member.id.host);
-        return Err(Problem::new(ErrorCode::HostUnreachable, cause));
-    };
+    let host = context.require_drill_host(&member.id.host)?;
     host.has_own_disk(&member.id.to_string()).await
 }
 
-/// Chooses the member that a drill targets, such as a leader; fails if there is none within 30 seconds.
+/// Chooses the member that a drill targets, such as a leader.
 ///
 /// # Errors
-/// When a host can't be asked, no member is suitable, or none matches the selector in time.
+/// `NoDrillTarget` if no member is suitable, or none matches the selector within [`PATIENCE`].
 pub async fn choose_target(
     context: &DrillContext,
     drill: &DrillSpec,
@@ -96,6 +93,7 @@ pub async fn choose_target(
         if let Some(found) = found {
             return Ok(found.clone());
         }
+
         if began.elapsed() > PATIENCE || context.stop.is_requested() {
             let roles: Vec<String> = drill.target.roles.iter().map(|r| r.0.to_string()).collect();
             let cause = format!(
@@ -109,7 +107,6 @@ pub async fn choose_target(
     }
 }
 
-/// Asks the brokers which of `all` leads the most partitions of the topic; `None` without an answer or a leader.
 async fn find_leader_of_most<'a>(
     context: &DrillContext,
     all: &[&'a InstanceView],
@@ -120,13 +117,15 @@ async fn find_leader_of_most<'a>(
     for leader in partitions.iter().filter_map(|partition| partition.leader) {
         *counts.entry(leader).or_default() += 1;
     }
+
     let count_of_instance = |m: &InstanceView| broker_id(m).and_then(|n| counts.get(&n)).copied();
     // On a tie take the last, since all clients contact the first member first.
     let best = all.iter().filter(|m| count_of_instance(m).is_some());
     best.max_by_key(|m| count_of_instance(m)).copied()
 }
 
-/// Returns the first member whose probe answers yes (`Is`) or anything else (`IsNot`) in time; else `None`.
+/// Returns the first member whose probe answers yes (`Is`) or anything else (`IsNot`) in time; else
+/// `None`.
 pub async fn find_by_probe<'a>(
     prober: &Prober,
     all: &[&'a InstanceView],
@@ -151,7 +150,8 @@ pub fn broker_id(member: &InstanceView) -> Option<i32> {
     member.number.and_then(|n| i32::try_from(n).ok())
 }
 
-/// Returns a prober whose view of the cluster lacks the target, so that it asks the other members of its role.
+/// Returns a prober whose view of the cluster lacks the target, so that it asks the other members
+/// of its role.
 pub fn prober_without(context: &DrillContext, target: &InstanceView) -> Prober {
     let view = &context.prober.view;
     let peers = view.peers(target).filter(|m| m.id != target.id);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
+use tracing::debug;
 
 use sdtd_driver::PartitionInfo;
 use sdtd_model::error_code::ErrorCode;
@@ -13,13 +14,12 @@ use super::drill_context::DrillContext;
 
 /// The highest replication factor that the topic gets.
 const MOST: usize = 3;
-/// How long listing the topics may take. The target is not asked during a fault, but its peers may be slow.
+/// How long listing the topics may take. The target is not asked during a fault, but its peers may
+/// be slow.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// Returns the load topic's replication factors before and after adding one (3 at most); fails with under two members.
-///
-/// # Errors
-/// When there is no member for another replica.
+/// Returns the replication factors of the load's topic before and after a replica is added. Fails
+/// with `NoDrillTarget` if there is no member for another replica.
 pub fn replication_factors(members: usize) -> Result<(usize, usize), Problem> {
     let to = members.min(MOST);
     if to < 2 {
@@ -31,7 +31,8 @@ pub fn replication_factors(members: usize) -> Result<(usize, usize), Problem> {
     Ok((to - 1, to))
 }
 
-/// Fetches the leaders and replicas of a topic's partitions; `None` if nobody answers or the topic does not exist.
+/// Fetches the leaders and replicas of a topic's partitions; `None` if nobody answers or the topic
+/// does not exist.
 pub async fn fetch_partitions(
     context: &DrillContext,
     by: &Prober,
@@ -39,7 +40,12 @@ pub async fn fetch_partitions(
 ) -> Option<Vec<PartitionInfo>> {
     let driver_request = by.driver_request(&context.action.action, &context.service, None);
     let topics = context.driver.topics()?;
-    let found = timeout(LOOK, topics.list_topics(driver_request)).await;
-    let found = found.ok()?.ok()?.into_iter().find(|t| t.name == topic)?;
+    let found = timeout(LOOK, topics.list_topics(driver_request))
+        .await
+        .inspect_err(|_| debug!(topic, "listing the topics timed out"))
+        .ok()?
+        .inspect_err(|problem| debug!(topic, cause = %problem.cause, "could not list the topics"))
+        .ok()?;
+    let found = found.into_iter().find(|t| t.name == topic)?;
     Some(found.partitions)
 }

@@ -1,4 +1,5 @@
-//! Hands messages from a thread to a producer, at a given rate or as fast as the producer takes them.
+//! Hands messages from a thread to a producer, at a given rate or as fast as the producer takes
+//! them.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// The number of messages at which a chunk is handed over.
 const CHUNK_MESSAGES: usize = 1000;
 
-/// Paces messages and sends them to a producer in chunks. It blocks, so it needs a thread of its own.
+/// Paces messages and sends them to a producer in chunks. It blocks, so it needs a thread of its
+/// own.
 pub struct MessageFeeder {
     sender: mpsc::Sender<Vec<QueuedMessage>>,
     messages_per_s: Option<f64>,
@@ -35,7 +37,8 @@ impl MessageFeeder {
         }
     }
 
-    /// Returns when the next message is due. The schedule never slips, however late earlier messages were.
+    /// Returns when the next message is due. The schedule never slips, however late earlier
+    /// messages were.
     #[must_use]
     pub fn next_due(&self) -> Instant {
         match self.messages_per_s {
@@ -46,7 +49,8 @@ impl MessageFeeder {
         }
     }
 
-    /// Sends the collected messages and sleeps if the next message is not due yet; returns its due time.
+    /// Sends the collected messages and sleeps if the next message is not due yet; returns its due
+    /// time.
     pub fn wait_until_due(&mut self) -> Instant {
         let due = self.next_due();
         if self.messages_per_s.is_some() && due > Instant::now() {
@@ -56,10 +60,12 @@ impl MessageFeeder {
         due
     }
 
-    /// Starts the schedule again from now if it is over a second late, so that no burst follows a pause.
+    /// Starts the schedule again from now if it is over a second late, so that no burst follows a
+    /// pause.
     pub fn forgive_delay(&mut self) {
         if self.next_due().elapsed() > Duration::from_secs(1) {
-            (self.started, self.scheduled) = (Instant::now(), 0);
+            self.started = Instant::now();
+            self.scheduled = 0;
         }
     }
 
@@ -73,7 +79,8 @@ impl MessageFeeder {
         }
     }
 
-    /// Sends the collected messages, and blocks while the producer is busy. Drops them if the producer has ended.
+    /// Sends the collected messages, and blocks while the producer is busy. Drops them if the
+    /// producer has ended.
     pub fn flush(&mut self) {
         if !self.chunk.is_empty() {
             let _ = self.sender.blocking_send(std::mem::take(&mut self.chunk));

@@ -17,7 +17,6 @@ pub struct FieldCondition {
 }
 
 impl FromStr for FieldCondition {
-    /// A sentence that says how to write a condition.
     type Err = &'static str;
 
     /// Parses `FIELD=VALUE`, in which dots separate nested fields and array indexes.
@@ -98,6 +97,7 @@ impl MessageFilter {
         let Ok(document) = serde_json::from_slice::<Value>(value) else {
             return FilterVerdict::NotJson;
         };
+
         // jq's paths begin with a dot.
         let has_fields = self.fields.iter().all(|field| {
             field.holds_below(&document, &field.path)

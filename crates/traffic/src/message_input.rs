@@ -1,4 +1,5 @@
-//! Reads the messages of `sdtd produce` from lines or samples. Everything before a malformed line is sent, nothing after.
+//! Reads the messages of `sdtd produce` from lines or samples. Everything before a malformed line
+//! is sent, nothing after.
 
 use std::io::{BufRead, BufReader, Read};
 
@@ -21,7 +22,7 @@ pub struct LineSource {
     pub reader: Box<dyn Read + Send>,
 }
 
-/// How the partition of a new message is chosen: by its key, as a fixed number, or as its line says.
+/// How the partition of a new message is chosen.
 #[derive(Debug, Clone, Copy)]
 pub enum PartitionChoice {
     /// By the hash of its key; without a key, by the producer.
@@ -63,10 +64,12 @@ impl MessageInput {
         self.feeder.flush();
     }
 
-    /// Sends a message for each line of the sources at the set rate, up to the first malformed line.
+    /// Sends a message for each line of the sources at the set rate, up to the first malformed
+    /// line.
     ///
     /// # Errors
-    /// When a line is malformed or can't be read; the problem names its source and number.
+    /// `MalformedMessage`, with the source and the number of the line that is malformed or can't be
+    /// read.
     pub fn feed_lines(mut self, sources: Vec<LineSource>) -> Result<(), Problem> {
         let result = sources
             .into_iter()
@@ -75,15 +78,16 @@ impl MessageInput {
         result
     }
 
-    /// Sends a message for each line of one source at the set rate; fails with the number of the first malformed line.
     fn feed_source(&mut self, source: LineSource) -> Result<(), Problem> {
         let mut reader = BufReader::with_capacity(64 << 10, source.reader);
-        let (mut line, mut number) = (Vec::new(), 0_u64);
+        let mut line = Vec::new();
+        let mut number = 0_u64;
         while self.wants_more() {
             // The next read may wait for somebody who types.
             if !reader.buffer().contains(&b'\n') {
                 self.feeder.flush();
             }
+
             line.clear();
             number += 1;
             let sent = match reader
@@ -98,16 +102,18 @@ impl MessageInput {
                 Ok(_) => self.queue_line_when_due(&line),
                 Err(error) => Err(error.to_string()),
             };
-            sent.map_err(|cause| {
-                Problem::new(ErrorCode::MalformedMessage, format!("{}, line {number}: {cause}", source.name))
-                    .with_help(format!("correct it and send the rest (`tail -n +{number}`); `--format text` sends lines as they are"))
-            })?;
+            if let Err(cause) = sent {
+                let cause = format!("{}, line {number}: {cause}", source.name);
+                let help = format!(
+                    "correct it and send the rest (`tail -n +{number}`); `--format text` sends lines as they are"
+                );
+                return Err(Problem::new(ErrorCode::MalformedMessage, cause).with_help(help));
+            }
         }
         Ok(())
     }
 
-    /// Sleeps until the next message is due, then parses and queues a line; skips an empty line of JSON.
-    /// The error says why the line is malformed.
+    /// The error says why the line is malformed. An empty line of JSON is skipped.
     fn queue_line_when_due(&mut self, line: &[u8]) -> Result<(), String> {
         let line = line
             .strip_suffix(b"\r\n")
@@ -116,6 +122,7 @@ impl MessageInput {
         if line.is_empty() && self.format == MessageFormat::Json {
             return Ok(());
         }
+
         self.feeder.wait_until_due();
         let message = self
             .format
@@ -130,7 +137,6 @@ impl MessageInput {
         Ok(())
     }
 
-    /// Hands a message to the feeder with its chosen partition, counts it as sent, and restarts a late schedule.
     fn queue_message(&mut self, message: ParsedMessage) {
         let partition = match self.partition {
             PartitionChoice::ByKey => None,

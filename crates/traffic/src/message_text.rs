@@ -1,7 +1,8 @@
 //! Messages as lines of text, JSON or hex.
 //!
-//! Anybody can write to a topic, so no format lets a control character through. Values are never parsed and written
-//! again, so numbers keep all their digits. JSON and hex give the exact bytes back.
+//! Anybody can write to a topic, so no format lets a control character through. Values are never
+//! parsed and written again, so numbers keep all their digits. JSON and hex give the exact bytes
+//! back.
 
 use std::fmt::Write;
 
@@ -37,7 +38,6 @@ enum JsonBytes {
 }
 
 impl JsonBytes {
-    /// Wraps bytes as text if they are UTF-8, else as Base64.
     fn encode(bytes: &Bytes) -> Self {
         match str::from_utf8(bytes) {
             Ok(text) => Self::Text(text.to_owned()),
@@ -47,7 +47,6 @@ impl JsonBytes {
         }
     }
 
-    /// Returns the bytes; fails on invalid Base64.
     fn decode(self) -> Result<Bytes, String> {
         match self {
             Self::Text(text) => Ok(text.into()),
@@ -84,7 +83,8 @@ pub struct ParsedMessage {
 }
 
 impl MessageFormat {
-    /// Appends a message to `line` without a line break. Text and hex show at most `max_bytes` of its value.
+    /// Appends a message to `line` without a line break. Text and hex show at most `max_bytes` of
+    /// its value.
     pub fn write_message(self, message: &StoredMessage, max_bytes: usize, line: &mut String) {
         if self == Self::Json {
             return write_json(message, line);
@@ -92,6 +92,7 @@ impl MessageFormat {
         let Some(value) = &message.content.value else {
             return line.push_str("(null)");
         };
+
         let shown = &value[..value.len().min(max_bytes)];
         match self {
             Self::Hex => line.push_str(&hex::encode(shown)),
@@ -102,7 +103,8 @@ impl MessageFormat {
         }
     }
 
-    /// Parses a line without its line break. In text and hex, a key may stand before `key_separator`.
+    /// Parses a line without its line break. In text and hex, a key may stand before
+    /// `key_separator`.
     ///
     /// # Errors
     /// A sentence that says why the line is malformed.
@@ -114,6 +116,7 @@ impl MessageFormat {
         if self == Self::Json {
             return parse_json(line);
         }
+
         let mut content = MessageContent {
             timestamp_ms: now_ms(),
             ..MessageContent::default()
@@ -138,7 +141,8 @@ impl MessageFormat {
     }
 }
 
-/// Appends bytes to `line` as text, with control characters and invalid UTF-8 as escapes such as `\n` and `\xff`.
+/// Appends bytes to `line` as text, with control characters and invalid UTF-8 as escapes such as
+/// `\n` and `\xff`.
 pub fn write_escaped(bytes: &[u8], line: &mut String) {
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
@@ -156,7 +160,8 @@ fn can_disturb_terminal(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Appends a message to `line` as JSON, and also escapes the control characters that JSON itself allows.
+/// Appends a message to `line` as JSON, and also escapes the control characters that JSON itself
+/// allows.
 fn write_json(message: &StoredMessage, line: &mut String) {
     let content = &message.content;
     let headers = content.headers.iter().map(|(name, value)| {
@@ -173,6 +178,7 @@ fn write_json(message: &StoredMessage, line: &mut String) {
         value: content.value.as_ref().map(JsonBytes::encode),
         headers: headers.collect(),
     };
+
     for character in serde_json::to_string(&document).unwrap_or_default().chars() {
         match can_disturb_terminal(character) {
             true => _ = write!(line, "\\u{:04x}", u32::from(character)),
@@ -184,16 +190,13 @@ fn write_json(message: &StoredMessage, line: &mut String) {
 /// Parses a line that [`write_json`] wrote, or one with fewer fields; the error names the column.
 fn parse_json(line: &[u8]) -> Result<ParsedMessage, String> {
     let document: JsonMessage = serde_json::from_slice(line).map_err(|error| {
+        // The error may quote the input.
+        let text = error.to_string().replace("line 1 column", "column");
         let mut cause = String::new();
-        write_escaped(
-            error
-                .to_string()
-                .replace("line 1 column", "column")
-                .as_bytes(),
-            &mut cause,
-        );
+        write_escaped(text.as_bytes(), &mut cause);
         cause
     })?;
+
     let headers = document
         .headers
         .into_iter()

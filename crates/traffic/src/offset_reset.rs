@@ -10,7 +10,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_monitor::{GroupSnapshot, PartitionSnapshot};
 
-/// Where a reset moves the offsets of a group: to a position, by a number of offsets, or to those of another group.
+/// Where a reset moves the offsets of a group.
 #[derive(Debug, Clone, Copy)]
 pub enum ResetTarget<'a> {
     /// To this position in each partition.
@@ -38,7 +38,8 @@ pub struct OffsetChange {
 }
 
 impl OffsetChange {
-    /// Creates the change to `wanted`, clamped to the `stored` range, and counts the messages read again or skipped.
+    /// Creates the change to `wanted`, clamped to the `stored` range, and counts the messages read
+    /// again or skipped.
     fn new(id: &TopicPartition, old: Option<i64>, wanted: i64, stored: &Range<i64>) -> Self {
         let [from, new] = [old.unwrap_or(stored.start), wanted]
             .map(|offset| offset.max(stored.start).min(stored.end));
@@ -52,11 +53,12 @@ impl OffsetChange {
     }
 }
 
-/// Asks the leaders and computes a group's new offsets, clamped to each log; fails if a leader does not answer.
-/// Leaves out partitions without an offset to shift or to copy.
+/// Computes a group's new offsets, each clamped to its log. A partition without an offset to shift
+/// or to copy is left out.
 ///
 /// # Errors
-/// When the leader of a partition does not answer: a reset is made completely or not at all.
+/// `PartitionUnavailable`, or the client's problem, if the leader of a partition does not answer: a
+/// reset is made completely or not at all.
 pub async fn plan_offset_reset(
     client: &dyn MessageClient,
     group: &GroupSnapshot,
@@ -74,6 +76,7 @@ pub async fn plan_offset_reset(
             .or_default()
             .push(id.clone());
     }
+
     let old = committed_offsets(group);
     let wanted = match target {
         ResetTarget::Shift(by) => old
@@ -83,6 +86,7 @@ pub async fn plan_offset_reset(
         ResetTarget::Group(other) => committed_offsets(other),
         ResetTarget::Position(position) => find_all_offsets(client, &by_leader, position).await?,
     };
+
     // These come last, so that no wanted offset is newer than the end.
     let starts = find_all_offsets(client, &by_leader, LogPosition::Start).await?;
     let ends = find_all_offsets(client, &by_leader, LogPosition::End).await?;
@@ -97,7 +101,8 @@ pub async fn plan_offset_reset(
     Ok(changes.collect())
 }
 
-/// Asks each leader for the offsets of a position in its partitions; fails unless all partitions get one.
+/// Asks each leader for the offsets of a position in its partitions; fails unless all partitions
+/// get one.
 async fn find_all_offsets(
     client: &dyn MessageClient,
     by_leader: &BTreeMap<i32, Vec<TopicPartition>>,
@@ -113,7 +118,6 @@ async fn find_all_offsets(
     Ok(offsets)
 }
 
-/// Returns the offsets that a group has committed.
 fn committed_offsets(group: &GroupSnapshot) -> PartitionOffsets {
     group
         .partitions
@@ -122,8 +126,8 @@ fn committed_offsets(group: &GroupSnapshot) -> PartitionOffsets {
         .collect()
 }
 
-/// Returns the problem of a partition whose leader does not answer.
 fn unavailable_problem(id: &TopicPartition) -> Problem {
-    Problem::new(ErrorCode::PartitionUnavailable, format!("no leader answers for partition {id}; nothing was changed"))
-        .with_help("try again when `sdtd status` is healthy, or choose other partitions with `--topic` and `--partition`")
+    let cause = format!("no leader answers for partition {id}; nothing was changed");
+    let help = "try again when `sdtd status` is healthy, or choose other partitions with `--topic` and `--partition`";
+    Problem::new(ErrorCode::PartitionUnavailable, cause).with_help(help)
 }

@@ -77,16 +77,18 @@ impl SampleKind {
     }
 }
 
-/// Picks one of the choices at random, earlier ones more often, so that rankings of the samples have a winner.
+/// Picks one of the choices at random, earlier ones more often, so that rankings of the samples
+/// have a winner.
 fn pick_skewed<'a>(random: &mut Rng, choices: &[&'a str]) -> &'a str {
-    choices[random
-        .usize(..choices.len())
-        .min(random.usize(..choices.len()))]
+    let first = random.usize(..choices.len());
+    let second = random.usize(..choices.len());
+    choices[first.min(second)]
 }
 
 /// Invents a tweet, whose ID is too large for a floating-point number, as real ones are.
 fn generate_tweet(random: &mut Rng, timestamp_ms: i64) -> Value {
-    let (user, hashtag) = (random.u32(1..5000), pick_skewed(random, HASHTAGS));
+    let user = random.u32(1..5000);
+    let hashtag = pick_skewed(random, HASHTAGS);
     let words: Vec<&str> = (0..random.usize(5..30))
         .map(|_| pick_skewed(random, WORDS))
         .collect();
@@ -98,7 +100,6 @@ fn generate_tweet(random: &mut Rng, timestamp_ms: i64) -> Value {
     })
 }
 
-/// Invents a page view.
 fn generate_click(random: &mut Rng, timestamp_ms: i64) -> Value {
     let user = random.u32(1..2000);
     json!({
@@ -108,10 +109,12 @@ fn generate_click(random: &mut Rng, timestamp_ms: i64) -> Value {
     })
 }
 
-/// Invents the state of a bike station. A station keeps its address and size, and fills and empties slowly.
+/// Invents the state of a bike station. A station keeps its address and size, and fills and empties
+/// slowly.
 fn generate_bike_station(random: &mut Rng, timestamp_ms: i64) -> Value {
     let number = random.u32(1..=200);
-    let (stands, city) = (15 + number % 25, CITIES[number as usize % CITIES.len()]);
+    let stands = 15 + number % 25;
+    let city = CITIES[number as usize % CITIES.len()];
     let level = (timestamp_ms as f64 / 60_000.0 + f64::from(number)).sin() / 2.0 + 0.5;
     let bikes = (level * f64::from(stands)).round() as u32;
     json!({

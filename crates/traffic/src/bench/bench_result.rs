@@ -4,6 +4,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use super::step_measurement::StepMeasurement;
 use super::verdict::BenchVerdict;
@@ -29,21 +30,35 @@ pub struct BenchResult {
 }
 
 impl BenchResult {
-    /// Reads the results in a file, the oldest first; skips damaged lines, and a missing file has none.
+    /// Reads the results in a file, the oldest first; skips damaged lines, and a missing file has
+    /// none.
     #[must_use]
     pub fn read_all(file: &Path) -> Vec<Self> {
-        let text = std::fs::read_to_string(file).unwrap_or_default();
-        text.lines()
-            .filter_map(|line| serde_json::from_str(line).ok())
-            .collect()
+        let text = std::fs::read_to_string(file)
+            .inspect_err(
+                |error| debug!(file = %file.display(), %error, "could not read earlier benchmarks"),
+            )
+            .unwrap_or_default();
+
+        let mut results = Vec::new();
+        for line in text.lines() {
+            match serde_json::from_str(line) {
+                Ok(result) => results.push(result),
+                Err(error) => debug!(file = %file.display(), %error, "skipped a damaged benchmark"),
+            }
+        }
+        results
     }
 
-    /// Appends the result to a file as a line of JSON, and creates the file and its folder if needed.
+    /// Appends the result to a file as a line of JSON, and creates the file and its folder if
+    /// needed.
     ///
     /// # Errors
-    /// When the file can't be written.
+    /// The I/O error if the file can't be written.
     pub fn append_to(&self, file: &Path) -> io::Result<()> {
-        file.parent().map(std::fs::create_dir_all).transpose()?;
+        if let Some(folder) = file.parent() {
+            std::fs::create_dir_all(folder)?;
+        }
         let line = serde_json::to_string(self)? + "\n";
         std::fs::File::options()
             .create(true)

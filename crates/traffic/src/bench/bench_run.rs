@@ -1,4 +1,5 @@
-//! Runs a benchmark: starts workers, creates a topic, runs the steps, and removes the topic however they end.
+//! Runs a benchmark: starts workers, creates a topic, runs the steps, and removes the topic however
+//! they end.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -40,7 +41,8 @@ pub enum BenchEvent<'a> {
     Progress(&'a StepMeasurement),
 }
 
-/// The rate of a step for all workers together, how long it lasts, and the bytes after which it ends early.
+/// The rate of a step for all workers together, how long it lasts, and the bytes after which it
+/// ends early.
 #[derive(Clone, Copy)]
 struct StepLimits {
     bytes_per_s: Option<f64>,
@@ -48,7 +50,7 @@ struct StepLimits {
     max_bytes: f64,
 }
 
-/// Runs one benchmark; has the cluster's connections, the workload, the disk limits, and where progress is shown.
+/// One benchmark, with all that it needs to run.
 pub struct BenchRun<'a> {
     /// The connections to the hosts, and the signal that interrupts the run.
     pub session: &'a Session,
@@ -75,11 +77,12 @@ pub struct BenchRun<'a> {
 }
 
 impl BenchRun<'_> {
-    /// Starts workers, deletes expired benchmark topics, and measures on a new topic, which it deletes afterwards.
-    /// It deletes that topic also after a failure or an interruption.
+    /// Measures on a new topic, which it deletes afterwards, even after a failure or an
+    /// interruption.
     ///
     /// # Errors
-    /// When no worker can be started, one fails, a disk fills up, or the run is interrupted.
+    /// `BenchLoadFailed` if no worker can be started or one fails; `BenchFillsDisk`; `Interrupted`;
+    /// or the client's problem if the topic can't be created.
     pub async fn run(&self, placement: &LoadPlacement) -> Result<BenchResult, Problem> {
         let lifetime = self.duration * (SEARCH_ATTEMPTS + 1) + Duration::from_secs(3600);
         let topic = format!(
@@ -107,15 +110,14 @@ impl BenchRun<'_> {
                     .map_err(start_failure_problem),
             )
             .await?;
-        for topic in self
-            .client
-            .list_topics()
-            .await?
-            .iter()
-            .filter(|topic| is_expired_topic(&topic.name))
-        {
-            self.delete_topic(&topic.name).await;
+
+        // Benchmarks that were killed have left their topics behind.
+        for topic in self.client.list_topics().await? {
+            if is_expired_topic(&topic.name) {
+                self.delete_topic(&topic.name).await;
+            }
         }
+
         // Creating is never interrupted: the topic could appear after its deletion.
         let result = match self
             .client
@@ -128,6 +130,7 @@ impl BenchRun<'_> {
             }
             Err(problem) => Err(problem),
         };
+
         join_all(workers.into_iter().map(|worker| worker.script.close())).await;
         self.delete_topic(&setup.topic).await;
         result
@@ -144,7 +147,6 @@ impl BenchRun<'_> {
         }
     }
 
-    /// Deletes a benchmark's topic, and tells the user that it is gone or how to delete it.
     async fn delete_topic(&self, topic: &str) {
         self.show_note(match self.client.delete_topic(topic).await {
             Ok(()) => format!("Deleted topic {topic}; the brokers free its space within a minute."),
@@ -155,12 +157,12 @@ impl BenchRun<'_> {
         });
     }
 
-    /// Shows a sentence to the user.
     fn show_note(&self, text: String) {
         (self.on_event)(BenchEvent::Note(text));
     }
 
-    /// Describes a topic in which every broker leads one partition for each worker, and has equally many replicas.
+    /// Describes a topic in which every broker leads one partition for each worker, and has equally
+    /// many replicas.
     fn plan_topic(&self, name: &str, worker_count: usize) -> TemporaryTopic {
         let ring = self.brokers.iter().map(|broker| broker.id).cycle();
         let assignment = (0..self.brokers.len() * worker_count).map(|partition| {
@@ -177,7 +179,8 @@ impl BenchRun<'_> {
         }
     }
 
-    /// Warms up, then measures the wanted rate, or else the peak and up to three lower rates until one is sustained.
+    /// Warms up, then measures the wanted rate, or else the peak and up to three lower rates until
+    /// one is sustained.
     async fn run_steps(
         &self,
         workers: &mut [WorkerProcess],
@@ -195,6 +198,7 @@ impl BenchRun<'_> {
             duration: self.duration,
             max_bytes: self.forecast.max_bytes / f64::from(shares),
         };
+
         self.show_note(format!("Warming up for {} s.", WARM_UP.as_secs()));
         self.run_step(
             workers,
@@ -205,6 +209,7 @@ impl BenchRun<'_> {
             },
         )
         .await?;
+
         let mut steady = self.announce_and_run_step(workers, topic, limits).await?;
         let peak = wanted.is_none().then(|| steady.clone());
         for _ in 0..SEARCH_ATTEMPTS {
@@ -223,6 +228,7 @@ impl BenchRun<'_> {
                 )
                 .await?;
         }
+
         Ok(BenchResult {
             time_ms: now_ms(),
             workload: self.workload,
@@ -238,7 +244,6 @@ impl BenchRun<'_> {
         })
     }
 
-    /// Tells the user the rate and duration of a step, runs it, and says so if its share of the disks ended it early.
     async fn announce_and_run_step(
         &self,
         workers: &mut [WorkerProcess],
@@ -252,6 +257,7 @@ impl BenchRun<'_> {
             "Writing {rate} for {} s.",
             limits.duration.as_secs()
         ));
+
         let step = self.run_step(workers, topic, limits).await?;
         if step.acknowledged.bytes_per_s * step.acknowledged.seconds > limits.max_bytes * 0.99 {
             self.show_note(format!(
@@ -262,7 +268,8 @@ impl BenchRun<'_> {
         Ok(step)
     }
 
-    /// Has all workers run their share of a step while it samples the hosts; fails if a worker does or a disk fills.
+    /// Has all workers run their share of a step while it samples the hosts; fails if a worker does
+    /// or a disk fills.
     async fn run_step(
         &self,
         workers: &mut [WorkerProcess],
@@ -278,7 +285,10 @@ impl BenchRun<'_> {
             measurement,
             ..StepRecorder::default()
         });
-        let (share, mut partitions) = (1.0 / workers.len() as f64, 0..);
+
+        // The topic has a partition for each pair of worker and broker; see `plan_topic`.
+        let share = 1.0 / workers.len() as f64;
+        let mut partitions = 0..;
         let mut running = std::pin::pin!(try_join_all(workers.iter_mut().map(|worker| {
             let step = WorkerStep {
                 partitions: partitions.by_ref().take(self.brokers.len()).collect(),
@@ -288,6 +298,7 @@ impl BenchRun<'_> {
             };
             run_worker_step(worker, step, &recorder)
         })));
+
         let started = Instant::now();
         let mut timer = tokio::time::interval_at(started + SAMPLING_DELAY, Duration::from_secs(1));
         loop {
@@ -295,6 +306,7 @@ impl BenchRun<'_> {
                 result = &mut running => return result.map(|_| recorder.borrow().to_measurement()),
                 now = timer.tick() => now,
             };
+
             let snapshot = self.collector.snapshot();
             self.forecast.check_free_space(&snapshot)?;
             // Later the workers only empty their queues.
@@ -306,13 +318,11 @@ impl BenchRun<'_> {
     }
 }
 
-/// Converts the error of workers that can't be started into a problem with a remedy.
 fn start_failure_problem(error: anyhow::Error) -> Problem {
     Problem::new(ErrorCode::BenchLoadFailed, format!("{error:#}"))
         .with_help("the load never goes through SSH tunnels: run sdtd inside the cluster's network, or choose other hosts with `--load-on`")
 }
 
-/// Has a worker run a load step, and adds its reported traffic and CPU use to the recorder until it is done or fails.
 async fn run_worker_step(
     worker: &mut WorkerProcess,
     step: WorkerStep,
@@ -346,7 +356,8 @@ async fn run_worker_step(
     })
 }
 
-/// Whether a topic has exactly the kind of name that benchmarks give, and the time in that name has passed.
+/// Whether a topic has exactly the kind of name that benchmarks give, and the time in that name has
+/// passed.
 fn is_expired_topic(name: &str) -> bool {
     let parts = name
         .strip_prefix(TOPIC_PREFIX)

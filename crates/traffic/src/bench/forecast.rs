@@ -1,6 +1,7 @@
 //! Says before a benchmark what its load means for each host, and how much it may write.
 //!
-//! With R replicas on N brokers, each broker stores, receives and sends R/N of what is produced and read once.
+//! With R replicas on N brokers, each broker stores, receives and sends R/N of what is produced and
+//! read once.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -49,10 +50,10 @@ pub struct LoadForecast {
 }
 
 impl LoadForecast {
-    /// Computes each broker host's share of a workload and the most it may write; fails if a broker or host is down.
+    /// Computes each broker host's share of a workload, and the most that it may write.
     ///
     /// # Errors
-    /// When a broker or its host does not answer.
+    /// `ServiceUnreachable` if a broker or its host does not answer.
     pub fn new(
         workload: &Workload,
         brokers: &[BrokerAddress],
@@ -81,19 +82,17 @@ impl LoadForecast {
                 .with_log(snapshot.missing.iter().map(ToString::to_string).collect())
                 .with_help("`sdtd status` shows more; `sdtd start` starts what is down"));
             };
+
             let is_local = view.roots.contains_key(&instance.host);
+            let sharing_disk = if is_local { view.roots.len() } else { 1 };
             let forecast = hosts.entry(instance.host.clone()).or_insert(HostForecast {
                 load_factor: 0.0,
-                free_bytes: usage.disk_free_bytes.unwrap_or(0) as f64
-                    / if is_local {
-                        view.roots.len() as f64
-                    } else {
-                        1.0
-                    },
+                free_bytes: usage.disk_free_bytes.unwrap_or(0) as f64 / sharing_disk as f64,
                 link_bytes_per_s: usage.link_bytes_per_s.filter(|_| !is_local),
             });
             forecast.load_factor += overhead * workload.replicas as f64 / brokers.len() as f64;
         }
+
         let limits = hosts
             .values()
             .map(|host| host.free_bytes * USABLE_FRACTION / host.load_factor);
@@ -104,10 +103,11 @@ impl LoadForecast {
         })
     }
 
-    /// Fails if the workload would use more than half the free space of a disk in `duration` and the warm-up.
+    /// Fails if the workload would use more than half the free space of a disk in `duration` and
+    /// the warm-up.
     ///
     /// # Errors
-    /// The problem names the host, and a rate that fits.
+    /// `BenchFillsDisk`, with the host and a rate that fits.
     pub fn refuse_full_disks(
         &self,
         workload: &Workload,
@@ -124,6 +124,7 @@ impl LoadForecast {
         else {
             return Ok(());
         };
+
         let cause = format!(
             "the benchmark would write {} to {name}, more than half of its free {}",
             format_size(bytes * host.load_factor),
@@ -136,7 +137,8 @@ impl LoadForecast {
         Err(Problem::new(ErrorCode::BenchFillsDisk, cause).with_help(help))
     }
 
-    /// Fails if a host has less than a quarter of the free space that it had at the start, whoever filled it.
+    /// Fails if a host has less than a quarter of the free space that it had at the start, whoever
+    /// filled it.
     pub(super) fn check_free_space(&self, snapshot: &ClusterSnapshot) -> Result<(), Problem> {
         for host in &snapshot.hosts {
             let free = host.usage.as_ref().and_then(|usage| usage.disk_free_bytes);

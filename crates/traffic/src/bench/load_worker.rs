@@ -1,4 +1,5 @@
-//! The process that generates a benchmark's load. It ends when its input is closed, so it never outlives `sdtd bench`.
+//! The process that generates a benchmark's load. It ends when its input is closed, so it never
+//! outlives `sdtd bench`.
 
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,18 +28,22 @@ use super::workload::PayloadPool;
 use crate::message_feeder::MessageFeeder;
 use crate::quantities::now_ms;
 
-/// How long a partition may be unavailable before the benchmark fails; enough for a leader election.
+/// How long a partition may be unavailable before the benchmark fails; enough for a leader
+/// election.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(60);
-/// The time in which the producer and the consumer find their partitions before the first message is due.
+/// The time in which the producer and the consumer find their partitions before the first message
+/// is due.
 const LEAD_TIME: Duration = Duration::from_secs(1);
 /// How long the consumer may go on after the last acknowledgement.
 const CATCH_UP_TIME: Duration = Duration::from_secs(10);
-/// The bytes that go to one partition before the next has its turn: large batches cost brokers less (KIP-794).
+/// The bytes that go to one partition before the next has its turn: large batches cost brokers less
+/// (KIP-794).
 const BYTES_PER_TURN: f64 = 500e3;
 /// The longest turn, so that a low rate reaches all partitions too.
 const SECONDS_PER_TURN: f64 = 0.1;
 
-/// Runs a benchmark worker: generates the load ordered on standard input, and prints JSON reports until that closes.
+/// Runs a benchmark worker: generates the load ordered on standard input, and prints JSON reports
+/// until that closes.
 pub async fn run_load_worker(drivers: &DriverRegistry, print_line: &dyn Fn(&str)) {
     let (sender, mut lines) = mpsc::unbounded_channel();
     std::thread::spawn(move || {
@@ -64,7 +69,6 @@ impl ReportOutput<'_> {
     }
 }
 
-/// Reads the setup, checks that all brokers answer, then runs and reports each ordered load step until the input ends.
 async fn serve_steps(
     drivers: &DriverRegistry,
     lines: &mut mpsc::UnboundedReceiver<String>,
@@ -80,6 +84,7 @@ async fn serve_steps(
             "the driver can't send messages",
         )
     })?;
+
     let dialer: Arc<dyn Dialer> = match setup.identity.clone() {
         Some(identity) => Arc::new(TlsDialer {
             inner: LocalMachine,
@@ -88,11 +93,14 @@ async fn serve_steps(
         None => Arc::new(LocalMachine),
     };
     let client = messaging.create_client(dialer, &setup.brokers);
+
+    // A worker is ready only once it has reached each broker.
     for broker in &setup.brokers {
         client
             .find_offsets(broker.id, &[], LogPosition::End)
             .await?;
     }
+
     let worker = LoadWorker {
         payloads: Arc::new(PayloadPool::generate(setup.workload.payload)),
         client,
@@ -101,6 +109,8 @@ async fn serve_steps(
     output.send(&WorkerReport::Ready);
     while let Some(line) = lines.recv().await {
         let step = parse_order(&line)?;
+
+        // Anything that arrives during a step, such as the end of the input, ends the worker.
         tokio::select! {
             result = worker.run_step(&step, output) => result?,
             _ = lines.recv() => break,
@@ -110,7 +120,6 @@ async fn serve_steps(
     Ok(())
 }
 
-/// Parses a line of JSON from `sdtd bench`.
 fn parse_order<T: DeserializeOwned>(line: &str) -> Result<T, Problem> {
     serde_json::from_str(line).map_err(|error| {
         Problem::new(
@@ -139,7 +148,8 @@ impl TrafficCounter {
         self.last_at = now;
     }
 
-    /// Returns the bytes and latencies that were counted since the last call, and resets the counts.
+    /// Returns the bytes and latencies that were counted since the last call, and resets the
+    /// counts.
     fn take_traffic_report(&mut self) -> TrafficReport {
         let latencies = self
             .latencies
@@ -161,7 +171,6 @@ impl TrafficCounter {
 struct SharedCounter(Mutex<TrafficCounter>);
 
 impl SharedCounter {
-    /// Creates an empty counter for a step whose first message is due at `start`.
     fn new(start: Instant) -> Self {
         Self(Mutex::new(TrafficCounter {
             start,
@@ -177,17 +186,18 @@ impl SharedCounter {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Counts the bytes of messages that were acknowledged just now, and their latencies from when each was due.
+    /// Counts messages that were acknowledged just now.
     fn record_acknowledged(&self, messages: &[QueuedMessage]) {
-        let (mut counter, now) = (self.lock(), Instant::now());
-        messages
-            .iter()
-            .for_each(|message| counter.record_message(&message.content, message.due, now));
+        let mut counter = self.lock();
+        let now = Instant::now();
+        for message in messages {
+            counter.record_message(&message.content, message.due, now);
+        }
     }
 }
 
 impl MessageSink for &SharedCounter {
-    /// Counts a read message's bytes, and its latency from the due time in its key, if it has one. Always continues.
+    /// A message's key is the time at which it was due, in microseconds since the start.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         if let Some(key) = message
             .content
@@ -202,7 +212,6 @@ impl MessageSink for &SharedCounter {
         ControlFlow::Continue(())
     }
 
-    /// Continues, since nothing is buffered.
     fn flush(&mut self) -> ControlFlow<()> {
         ControlFlow::Continue(())
     }
@@ -211,7 +220,6 @@ impl MessageSink for &SharedCounter {
     fn show_note(&mut self, _: &str) {}
 }
 
-/// Generates a benchmark's load in a worker process; has the brokers' client, the setup, and the values to send.
 struct LoadWorker {
     client: Arc<dyn MessageClient>,
     setup: WorkerSetup,
@@ -219,18 +227,23 @@ struct LoadWorker {
 }
 
 impl LoadWorker {
-    /// Writes the messages of a step, reads them back if the workload says so, and reports twice a second.
+    /// Writes the messages of a step, reads them back if the workload says so, and reports twice a
+    /// second.
     async fn run_step(&self, step: &WorkerStep, output: ReportOutput<'_>) -> Result<(), Problem> {
         let Self {
             client,
             setup,
             payloads,
         } = self;
-        let (start, start_ms, cpu_at_start) =
-            (Instant::now() + LEAD_TIME, now_ms(), own_cpu_seconds());
-        let (acknowledged, read_back) = (SharedCounter::new(start), SharedCounter::new(start));
+        let start = Instant::now() + LEAD_TIME;
+        let start_ms = now_ms();
+        let cpu_at_start = own_cpu_seconds();
+        let acknowledged = SharedCounter::new(start);
+        let read_back = SharedCounter::new(start);
+
         let (sender, input) = mpsc::channel(4);
-        let (thread_step, payloads) = (step.clone(), Arc::clone(payloads));
+        let thread_step = step.clone();
+        let payloads = Arc::clone(payloads);
         std::thread::spawn(move || generate_messages(&thread_step, &payloads, start, sender));
 
         let mut writing = std::pin::pin!(async {
@@ -244,10 +257,9 @@ impl LoadWorker {
                     acknowledged.record_acknowledged(messages)
                 })
                 .await?;
-            let (written, deadline) = (
-                acknowledged.lock().total_bytes,
-                Instant::now() + CATCH_UP_TIME,
-            );
+
+            let written = acknowledged.lock().total_bytes;
+            let deadline = Instant::now() + CATCH_UP_TIME;
             while setup.workload.is_read_back
                 && read_back.lock().total_bytes < written
                 && Instant::now() < deadline
@@ -256,6 +268,7 @@ impl LoadWorker {
             }
             Ok(())
         });
+
         let options = ConsumerOptions {
             topic: setup.topic.clone(),
             partitions: PartitionSelection::Given(step.partitions.clone()),
@@ -267,6 +280,7 @@ impl LoadWorker {
         };
         let mut sink = &read_back;
         let mut reading = client.consume(&options, &mut sink);
+
         loop {
             let end = tokio::select! {
                 result = &mut writing => Some(result),
@@ -286,7 +300,8 @@ impl LoadWorker {
     }
 }
 
-/// Feeds a step's messages from `start` on, evenly over its partitions, each with its due time as its key. It blocks.
+/// Feeds a step's messages from `start` on, evenly over its partitions, each with its due time as
+/// its key. It blocks.
 fn generate_messages(
     step: &WorkerStep,
     payloads: &PayloadPool,
@@ -300,12 +315,14 @@ fn generate_messages(
         .partitions
         .iter()
         .flat_map(|partition| std::iter::repeat_n(*partition, messages_per_turn));
+
     std::thread::sleep(start.saturating_duration_since(Instant::now()));
     let mut feeder = MessageFeeder::new(
         sender,
         step.bytes_per_s.map(|rate| rate / payloads.mean_size()),
     );
-    let (end, mut bytes) = (start + step.duration, 0);
+    let end = start + step.duration;
+    let mut bytes = 0;
     for (value, partition) in payloads.0.iter().cycle().zip(partitions.cycle()) {
         bytes += value.len() as u64;
         if bytes > step.max_bytes
@@ -314,6 +331,7 @@ fn generate_messages(
         {
             break;
         }
+
         let due = feeder.wait_until_due();
         let key = Bytes::copy_from_slice(&((due - start).as_micros() as u64).to_be_bytes());
         let content = MessageContent {

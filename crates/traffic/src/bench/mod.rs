@@ -1,9 +1,12 @@
 //! Measures the throughput and latency of a cluster, and names what limits it.
 //!
-//! 1. A [`LoadForecast`] says what the load means for each host, and refuses one that could fill a disk.
-//! 2. Copies of this program, the workers, run on hosts or on this machine. They connect to the brokers directly.
+//! 1. A [`LoadForecast`] says what the load means for each host, and refuses one that could fill a
+//!    disk.
+//! 2. Copies of this program, the workers, run on hosts or on this machine. They connect to the
+//!    brokers directly.
 //! 3. Each worker writes and reads partitions of its own, so latency needs no synchronized clocks.
-//! 4. Latency counts from when a message was due, so a stall counts for all messages that it delays.
+//! 4. Latency counts from when a message was due, so a stall counts for all messages that it
+//!    delays.
 //! 5. The [`BenchVerdict`] comes from the hosts' usage during the step with the highest load.
 
 mod bench_result;

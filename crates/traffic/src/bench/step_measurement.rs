@@ -83,7 +83,8 @@ impl StepMeasurement {
             && self.unread_messages() == 0
     }
 
-    /// Returns how many acknowledged messages were not read back in time; 0 if the workload reads nothing.
+    /// Returns how many acknowledged messages were not read back in time; 0 if the workload reads
+    /// nothing.
     #[must_use]
     pub fn unread_messages(&self) -> u64 {
         self.read_back.map_or(0, |read| {
@@ -92,7 +93,8 @@ impl StepMeasurement {
     }
 }
 
-/// The total bytes, the duration and the latencies that all workers reported of acknowledged, or of read, messages.
+/// The total bytes, the duration and the latencies that all workers reported of acknowledged, or of
+/// read, messages.
 pub(super) struct TrafficSum {
     bytes: u64,
     seconds: f64,
@@ -100,7 +102,6 @@ pub(super) struct TrafficSum {
 }
 
 impl Default for TrafficSum {
-    /// Returns the sum of no reports.
     fn default() -> Self {
         Self {
             bytes: 0,
@@ -111,7 +112,8 @@ impl Default for TrafficSum {
 }
 
 impl TrafficSum {
-    /// Adds the bytes and latencies of a worker's report, and extends the duration to its last message.
+    /// Adds the bytes and latencies of a worker's report, and extends the duration to its last
+    /// message.
     pub fn add_report(&mut self, report: &TrafficReport) {
         self.bytes += report.bytes;
         self.seconds = self.seconds.max(report.last_at_s);
@@ -120,7 +122,8 @@ impl TrafficSum {
         }
     }
 
-    /// Returns throughput and percentiles so far. The throughput is at most `wanted`, which few messages can exceed.
+    /// Returns throughput and percentiles so far. The throughput is at most `wanted`, which few
+    /// messages can exceed.
     pub fn to_measurement(&self, wanted: Option<f64>) -> TrafficMeasurement {
         let [p50, p95, p99, p999, max] = [0.5, 0.95, 0.99, 0.999, 1.0]
             .map(|quantile| self.latencies.value_at_quantile(quantile) as f64 / 1e3);
@@ -140,7 +143,8 @@ impl TrafficSum {
     }
 }
 
-/// Collects the workers' reports and the hosts' samples during a step of a benchmark into its measurement.
+/// Collects the workers' reports and the hosts' samples during a step of a benchmark into its
+/// measurement.
 #[derive(Default)]
 pub(super) struct StepRecorder {
     pub measurement: StepMeasurement,
@@ -151,7 +155,8 @@ pub(super) struct StepRecorder {
 }
 
 impl StepRecorder {
-    /// Adds a snapshot to the hosts' mean usage, and notes missing sources and lagging replicas of `topic`.
+    /// Adds a snapshot to the hosts' mean usage, and notes missing sources and lagging replicas of
+    /// `topic`.
     pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, topic: &str) {
         let measurement = &mut self.measurement;
         for host in &snapshot.hosts {
@@ -171,6 +176,7 @@ impl StepRecorder {
             mean.sent_bytes_per_s += (usage.sent_bytes_per_s - mean.sent_bytes_per_s) / *count;
             mean.temperature_c = usage.temperature_c;
         }
+
         let mut partitions = snapshot
             .topics
             .iter()
@@ -178,6 +184,7 @@ impl StepRecorder {
             .flat_map(|topic| &topic.partitions);
         measurement.had_lagging_replicas |= partitions
             .any(|partition| partition.info.in_sync.len() < partition.info.replicas.len());
+
         measurement.missing.extend(
             snapshot
                 .missing

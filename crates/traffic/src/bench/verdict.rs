@@ -1,4 +1,5 @@
-//! Names the resource that limits a cluster, by the utilization of each one (Brendan Gregg's USE method).
+//! Names the resource that limits a cluster, by the utilization of each one (Brendan Gregg's USE
+//! method).
 
 use serde::{Deserialize, Serialize};
 
@@ -10,14 +11,15 @@ use super::step_measurement::StepMeasurement;
 use super::workload::{PayloadPool, Workload};
 use crate::quantities::{format_percent, format_throughput};
 
-/// The mean utilization from which a resource counts as saturated. Replication works in rounds, with short pauses.
+/// The mean utilization from which a resource counts as saturated. Replication works in rounds,
+/// with short pauses.
 const SATURATED: f64 = 0.8;
 /// The cores from which a worker counts as saturated, since one thread does most of its work.
 const SATURATED_WORKER: f64 = 0.9;
 /// The temperature from which a Raspberry Pi lowers its clock.
 const THROTTLING_CELSIUS: f64 = 80.0;
 
-/// A kind of resource that can limit a benchmark: the load generator, a disk, a network link or the CPU.
+/// A kind of resource that can limit a benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Bottleneck {
@@ -43,7 +45,6 @@ impl Bottleneck {
         }
     }
 
-    /// Returns a sentence of advice for the user on how to raise this limit, such as a faster disk.
     fn describe_remedy(self) -> &'static str {
         match self {
             Self::Generator => {
@@ -70,7 +71,8 @@ struct ResourceUse<'a> {
 /// The resource that limited a benchmark and where, with an explanation, advice and reservations.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct BenchVerdict {
-    /// The saturated resource; `None` if the wanted rate was sustained, or nothing measured was saturated.
+    /// The saturated resource; `None` if the wanted rate was sustained, or nothing measured was
+    /// saturated.
     pub bottleneck: Option<Bottleneck>,
     /// The hosts on which it was saturated.
     pub hosts: Vec<String>,
@@ -83,8 +85,8 @@ pub struct BenchVerdict {
 }
 
 impl BenchVerdict {
-    /// Judges a step, with advice and warnings: the busiest resource is the limit if saturated, unless the rate held.
-    /// `step` is the one with the highest load.
+    /// Judges the step with the highest load. The busiest resource is the limit if it is saturated,
+    /// unless the wanted rate was sustained.
     pub(super) fn new(
         step: &StepMeasurement,
         workload: &Workload,
@@ -102,10 +104,9 @@ impl BenchVerdict {
             verdict.summary = "unknown: the run was too short to sample the hosts.".to_owned();
             return verdict;
         };
-        let (noun, percent) = (
-            busiest.resource.display_name(),
-            format_percent(busiest.utilization),
-        );
+
+        let noun = busiest.resource.display_name();
+        let percent = format_percent(busiest.utilization);
         let closest = format!(
             "The busiest resource was the {noun} of {} ({percent}).",
             busiest.place
@@ -135,14 +136,16 @@ impl BenchVerdict {
     }
 }
 
-/// Lists the utilization of the brokers' and the workers' hosts, and saturated workers if no host is saturated.
+/// Lists the utilization of the brokers' and the workers' hosts, and saturated workers if no host
+/// is saturated.
 fn list_resource_uses<'a>(
     step: &'a StepMeasurement,
     forecast: &LoadForecast,
 ) -> Vec<ResourceUse<'a>> {
     let mut uses = Vec::new();
     for (host, usage) in &step.hosts {
-        let (place, link) = (host.as_str(), usage.link_busy().unwrap_or(0.0));
+        let place = host.as_str();
+        let link = usage.link_busy().unwrap_or(0.0);
         if forecast.hosts.contains_key(host) {
             let resources = [
                 (Bottleneck::Cpu, usage.cpu),
@@ -166,6 +169,7 @@ fn list_resource_uses<'a>(
             });
         }
     }
+
     if uses.iter().any(|other| other.utilization >= SATURATED) {
         return uses;
     }
@@ -181,7 +185,8 @@ fn list_resource_uses<'a>(
     uses
 }
 
-/// Lists what would help against a bottleneck; compression only if it shrinks the workload's messages.
+/// Lists what would help against a bottleneck; compression only if it shrinks the workload's
+/// messages.
 fn list_advice(bottleneck: Bottleneck, workload: &Workload) -> Vec<String> {
     let mut advice = vec![bottleneck.describe_remedy().to_owned()];
     let ratio = PayloadPool::generate(workload.payload).compression_ratio();
@@ -200,7 +205,7 @@ fn list_advice(bottleneck: Bottleneck, workload: &Workload) -> Vec<String> {
     advice
 }
 
-/// Lists warnings on a step: silent hosts, lagging replicas or reads, a missed rate, heat, busy workers, cached data.
+/// Lists the reasons why a step's figures may not hold.
 fn list_warnings(
     step: &StepMeasurement,
     workload: &Workload,
@@ -226,6 +231,7 @@ fn list_warnings(
     if step.wanted_bytes_per_s.is_some() && !step.is_sustained() {
         warnings.push("The latencies include the wait behind the schedule, and leave out what was never sent.".to_owned());
     }
+
     let mut cached = Vec::new();
     for (name, host) in &forecast.hosts {
         let Some(HostUsage {
@@ -237,6 +243,7 @@ fn list_warnings(
         else {
             continue;
         };
+
         if let Some(temperature) =
             temperature_c.filter(|temperature| *temperature >= THROTTLING_CELSIUS)
         {
@@ -261,6 +268,7 @@ fn list_warnings(
             cached.push(name.as_str());
         }
     }
+
     if !cached.is_empty() {
         warnings.push(format!(
             "Most data stayed in the memory of {}; a longer `--for` tests the disks too.",

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, bail, ensure};
 use futures_util::future::join_all;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
+use tracing::debug;
 
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{
@@ -25,10 +26,11 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 /// When a host ends a worker at the latest. A worker ends by itself when its connection does.
 const WORKER_LIFETIME: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// Where the load of a benchmark is generated: on hosts that sdtd chooses, on this machine, or on given hosts.
+/// Where the load of a benchmark is generated.
 #[derive(Debug, Clone)]
 pub enum LoadPlacement {
-    /// On up to three hosts that can run this program, preferably without a broker; else on this machine.
+    /// On up to three hosts that can run this program, preferably without a broker; else on this
+    /// machine.
     Automatic,
     /// On this machine.
     ThisMachine,
@@ -43,7 +45,8 @@ pub(super) struct WorkerProcess {
 }
 
 impl WorkerProcess {
-    /// Runs a script that ends in a worker, sends the setup, and waits until the worker has reached all brokers.
+    /// Runs a script that ends in a worker, sends the setup, and waits until the worker has reached
+    /// all brokers.
     async fn start(
         shell: &ShellHost,
         host: Option<HostName>,
@@ -57,7 +60,9 @@ impl WorkerProcess {
                 .await?,
         };
         // If this fails, the script has ended, and its last line says why.
-        let _ = worker.send_order(setup).await;
+        if let Err(error) = worker.send_order(setup).await {
+            debug!(%error, "could not send its setup to the worker");
+        }
         worker.read_report().await?;
         Ok(worker)
     }
@@ -70,7 +75,8 @@ impl WorkerProcess {
             .await?)
     }
 
-    /// Waits for the next report; fails if the worker reports a failure, ends, or is silent for a minute.
+    /// Waits for the next report; fails if the worker reports a failure, ends, or is silent for a
+    /// minute.
     pub async fn read_report(&mut self) -> Result<WorkerReport> {
         let mut last_line = "the worker has ended".to_owned();
         while let Some(line) = tokio::time::timeout(REPORT_TIMEOUT, self.script.read_line())
@@ -95,7 +101,7 @@ impl WorkerProcess {
     }
 }
 
-/// The session, facts and setup with which workers are started, and a function that shows notes to the user.
+/// Starts the workers of one benchmark.
 pub(super) struct WorkerLauncher<'a> {
     pub session: &'a Session,
     pub facts: &'a Facts,
@@ -104,7 +110,7 @@ pub(super) struct WorkerLauncher<'a> {
 }
 
 impl WorkerLauncher<'_> {
-    /// Starts the load generators, and copies sdtd to their hosts; only automatic placement falls back to this machine.
+    /// Starts the workers. Only automatic placement falls back to this machine.
     pub async fn start_workers(&self, placement: &LoadPlacement) -> Result<Vec<WorkerProcess>> {
         let program = std::env::current_exe()?;
         let hosts = match placement {
@@ -112,6 +118,7 @@ impl WorkerLauncher<'_> {
             LoadPlacement::ThisMachine => Vec::new(),
             LoadPlacement::Hosts(hosts) => hosts.iter().collect(),
         };
+
         let mut workers = Vec::new();
         if !hosts.is_empty() {
             let names: Vec<&str> = hosts.iter().map(|host| host.as_str()).collect();
@@ -125,6 +132,7 @@ impl WorkerLauncher<'_> {
                 sha256: &sha256,
                 size: program.metadata()?.len(),
             };
+
             let started = join_all(hosts.iter().map(|host| self.start_on_host(host, upload))).await;
             for (host, worker) in hosts.iter().zip(started) {
                 match worker.with_context(|| format!("{host} can't generate the load")) {
@@ -135,6 +143,7 @@ impl WorkerLauncher<'_> {
                 }
             }
         }
+
         if workers.is_empty() {
             let shell = ShellHost {
                 channel: CommandChannel::Local(LocalMachine),
@@ -150,7 +159,8 @@ impl WorkerLauncher<'_> {
         Ok(workers)
     }
 
-    /// Chooses up to three hosts that can run a worker, most cores first; hosts with brokers only if no other can.
+    /// Chooses up to three hosts that can run a worker, most cores first; hosts with brokers only
+    /// if no other can.
     fn choose_worker_hosts(&self) -> Vec<&HostName> {
         let suitable = self
             .facts
@@ -167,12 +177,14 @@ impl WorkerLauncher<'_> {
         } else {
             without
         };
+
         hosts.sort_by_key(|host| std::cmp::Reverse(self.facts[*host].cpus));
         hosts.truncate(MAX_WORKERS);
         hosts
     }
 
-    /// Returns the connection to a host; fails unless it is a deployed SSH host with this program's architecture.
+    /// Returns the connection to a host; fails unless it is a deployed SSH host with this program's
+    /// architecture.
     fn require_worker_host(&self, host: &HostName) -> Result<&ShellHost> {
         let (Some(RemoteHost::Shell(shell)), Some(facts)) =
             (self.session.connected_hosts.get(host), self.facts.get(host))
@@ -189,7 +201,8 @@ impl WorkerLauncher<'_> {
         Ok(shell)
     }
 
-    /// Copies this program into sdtd's folder on a host unless it is there, and starts it as a worker, as `nobody`.
+    /// Copies this program into sdtd's folder on a host unless it is there, and starts it as a
+    /// worker, as `nobody`.
     async fn start_on_host(
         &self,
         host: &HostName,
@@ -203,6 +216,7 @@ impl WorkerLauncher<'_> {
                 .all(|disk| disk.free_mb << 20 > 2 * upload.size),
             "its disk is almost full"
         );
+
         let paths = self
             .session
             .host_state_paths()
@@ -213,6 +227,7 @@ impl WorkerLauncher<'_> {
             ..paths
         };
         shell.upload_package(&paths, upload, &|_| {}).await?;
+
         let script = format!(
             "program={} sum={}\n{}",
             quote(&paths.package_path(upload.sha256)),

@@ -1,4 +1,5 @@
-//! The lines of JSON between `sdtd bench` and its workers. Both sides are the same build, so there are no versions.
+//! The lines of JSON between `sdtd bench` and its workers. Both sides are the same build, so there
+//! are no versions.
 
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use sdtd_security::ClientIdentity;
 
 use super::workload::Workload;
 
-/// The first line to a worker: the driver, the brokers, the TLS identity, the topic and the workload.
+/// The first line to a worker.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct WorkerSetup {
     /// The name of the service's driver.
@@ -32,7 +33,8 @@ pub(super) struct WorkerStep {
     pub max_bytes: u64,
 }
 
-/// The bytes and latencies of the messages that a worker had acknowledged, or read back, since its last report.
+/// The bytes and latencies of the messages that a worker had acknowledged, or read back, since its
+/// last report.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct TrafficReport {
     /// The bytes of their values.
@@ -43,12 +45,13 @@ pub(super) struct TrafficReport {
     pub last_at_s: f64,
 }
 
-/// A line from a worker to `sdtd bench`: it is ready, has made progress, has finished a step, or has failed.
+/// A line from a worker to `sdtd bench`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum WorkerReport {
     /// It runs and reaches all brokers.
     Ready,
-    /// Its traffic since the last report, and the mean number of cores that it has used in this step.
+    /// Its traffic since the last report, and the mean number of cores that it has used in this
+    /// step.
     Progress {
         acknowledged: TrafficReport,
         read_back: TrafficReport,

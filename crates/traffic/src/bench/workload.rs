@@ -7,7 +7,8 @@ use sdtd_driver::messaging::BatchCompression;
 
 use crate::samples::SampleKind;
 
-/// The bytes of different values that a worker sends in turn; far more than a compressor looks back.
+/// The bytes of different values that a worker sends in turn; far more than a compressor looks
+/// back.
 const POOL_BYTES: usize = 1 << 20;
 
 /// The content of a benchmark's messages: random bytes of one size, or a kind of sample.
@@ -26,7 +27,9 @@ pub(super) struct PayloadPool(pub Vec<Bytes>);
 impl PayloadPool {
     /// Generates about 1 MiB of message values of this kind, from a fixed random seed.
     pub fn generate(kind: PayloadKind) -> Self {
-        let (mut random, mut values, mut bytes) = (fastrand::Rng::with_seed(1), Vec::new(), 0);
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut values = Vec::new();
+        let mut bytes = 0;
         while bytes < POOL_BYTES {
             let value: Bytes = match kind {
                 PayloadKind::RandomBytes(size) => (0..size).map(|_| random.u8(..)).collect(),
@@ -52,7 +55,8 @@ impl PayloadPool {
     }
 }
 
-/// The rate, content, replication and compression of a benchmark. Only results of equal workloads are compared.
+/// The rate, content, replication and compression of a benchmark. Only results of equal workloads
+/// are compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Workload {
     /// The bytes of values per second; `None` to search for the highest sustainable rate.
