@@ -1,4 +1,9 @@
-//! Checks that the names in a `service.yaml` exist, that its keys fit together, and that all files are used.
+//! Checks that the names in a `service.yaml` exist, that its keys fit together, and that all files
+//! are used.
+//!
+//! Most rules match on an entry's field, such as `RoleSpec.ports`: the descriptor's type and key.
+//! The compiler does not check these texts; a new rule needs a line in
+//! `tests/fixtures/authoring/mistakes.txt`.
 
 use regex_lite::Regex;
 use serde_json::Value as Json;
@@ -14,7 +19,8 @@ use sdtd_plan::host_paths::is_hook_path;
 use super::descriptor_shape::{DescriptorEntry, suggest_name};
 use super::folder_check::{BuiltInNames, FolderCheck, span_in_line};
 
-/// Converts the reason why a descriptor can't be loaded into an error at the key or line that it names.
+/// Converts the reason why a descriptor can't be loaded into an error at the key or line that it
+/// names.
 pub(super) fn locate_load_error(
     error: &CatalogError,
     entries: &[DescriptorEntry<'_>],
@@ -30,6 +36,7 @@ pub(super) fn locate_load_error(
             error.to_string(),
         );
     };
+
     let entry = entries
         .iter()
         .find(|entry| !key_path.is_empty() && &entry.path == key_path);
@@ -41,6 +48,7 @@ pub(super) fn locate_load_error(
         || span_in_line(text, line.unwrap_or(1), ""),
         |entry| entry.key_span,
     );
+
     let cause = message
         .lines()
         .next()
@@ -50,7 +58,8 @@ pub(super) fn locate_load_error(
         .with_help("docs/catalog.md describes all keys")
 }
 
-/// Reports references in `service.yaml` to unknown ports, roles, files and such, and malformed or contradictory values.
+/// Reports references in `service.yaml` to unknown ports, roles, files and such, and malformed or
+/// contradictory values.
 pub(super) fn check_descriptor(check: &mut FolderCheck<'_>, built_in: &BuiltInNames) {
     for entry in check.entries {
         let mut findings = find_mistakes_in_map(check, entry);
@@ -68,7 +77,8 @@ pub(super) fn check_descriptor(check: &mut FolderCheck<'_>, built_in: &BuiltInNa
     }
 }
 
-/// Returns the kind of thing that a value refers to, such as `port`, and the valid names; `None` if it refers to none.
+/// Returns the kind of thing that a value refers to, such as `port`, and the valid names; `None` if
+/// it refers to none.
 fn allowed_names<'a>(
     check: &FolderCheck<'a>,
     entry: &DescriptorEntry<'_>,
@@ -77,6 +87,7 @@ fn allowed_names<'a>(
     let files = check.folder.text_files().map(|(path, _)| path);
     let roles = descriptor.roles.keys().map(|role| role.as_str());
     let own_role = entry.path.split('.').nth(1).unwrap_or_default();
+
     Some(match entry.field.as_str() {
         "Probe.tcp"
         | "Probe.http.port"
@@ -189,7 +200,8 @@ fn versions_and_lines(descriptor: &ServiceDescriptor) -> Vec<&str> {
         .collect()
 }
 
-/// Returns the role that a value is about: that of an `any_of_role` around it, or the one it is in; else all roles.
+/// Returns the role that a value is about: that of an `any_of_role` around it, or the one it is in;
+/// else all roles.
 fn roles_of_entry<'a>(check: &FolderCheck<'a>, entry: &DescriptorEntry<'_>) -> Vec<&'a RoleSpec> {
     let name = match entry.path.rsplit_once(".any_of_role.probe") {
         Some((probe, _)) => check
@@ -207,7 +219,8 @@ fn roles_of_entry<'a>(check: &FolderCheck<'a>, entry: &DescriptorEntry<'_>) -> V
     }
 }
 
-/// Returns cause and help if a value of `service.yaml` is malformed, reserved, or needs or conflicts with another key.
+/// Returns cause and help if a value of `service.yaml` is malformed, reserved, or needs or
+/// conflicts with another key.
 fn find_mistake_in_value(
     check: &FolderCheck<'_>,
     entry: &DescriptorEntry<'_>,
@@ -321,7 +334,8 @@ fn find_mistake_in_value(
     Some((format!("`{text}` {cause}"), help))
 }
 
-/// Whether a role of another service in the catalog already uses this name for its option of `sdtd scale`.
+/// Whether a role of another service in the catalog already uses this name for its option of
+/// `sdtd scale`.
 fn is_option_of_other_service(check: &FolderCheck<'_>, option: &str) -> bool {
     let others = check.catalog.iter().filter(|(name, _)| *name != check.name);
     let mut roles = others.flat_map(|(_, folder)| folder.descriptor.roles.values());
@@ -332,7 +346,8 @@ fn is_option_of_other_service(check: &FolderCheck<'_>, option: &str) -> bool {
     })
 }
 
-/// Returns the errors of a list or map as a whole: unknown names among its keys, and parts that contradict each other.
+/// Returns the errors of a list or map as a whole: unknown names among its keys, and parts that
+/// contradict each other.
 fn find_mistakes_in_map(check: &FolderCheck<'_>, entry: &DescriptorEntry<'_>) -> Vec<Finding> {
     let descriptor = &check.folder.descriptor;
     let mut findings = Vec::new();
@@ -357,6 +372,7 @@ fn find_mistakes_in_map(check: &FolderCheck<'_>, entry: &DescriptorEntry<'_>) ->
             findings.extend(unknown_name_error(noun, &item.key, &known, item.key_span));
         }
     }
+
     let keys: Vec<&str> = entry.path.split('.').collect();
     let mistake = match keys[..] {
         ["versions"] if descriptor.versions.is_empty() => Some((
@@ -400,7 +416,8 @@ fn find_mistakes_in_map(check: &FolderCheck<'_>, entry: &DescriptorEntry<'_>) ->
     findings
 }
 
-/// Returns the cause and the help if a setting has a reserved name, or a default that it does not allow.
+/// Returns the cause and the help if a setting has a reserved name, or a default that it does not
+/// allow.
 fn find_mistake_in_setting(
     name: &str,
     setting: &SettingSpec,
@@ -411,6 +428,7 @@ fn find_mistake_in_setting(
             "rename the setting",
         ));
     }
+
     let is_allowed = match (setting.kind, setting.default.as_ref()?) {
         (SettingKind::Integer, value) => value.is_i64(),
         (SettingKind::Boolean, value) => value.is_boolean(),
@@ -426,7 +444,7 @@ fn find_mistake_in_setting(
     ))
 }
 
-/// Returns cause and help if a role's part at `keys` is wrong: default count, command path, duplicate port or file.
+/// Returns the cause and the help if the part of a role at `keys` is wrong.
 fn find_mistake_in_role(role: &RoleSpec, keys: &[&str]) -> Option<(&'static str, &'static str)> {
     match (keys, &role.count) {
         (
@@ -494,13 +512,12 @@ fn unknown_name_error(noun: &str, name: &str, known: &[&str], span: SourceSpan) 
     })
 }
 
-/// Creates an error about a value of `service.yaml`.
 fn value_error(span: SourceSpan, cause: impl Into<String>, help: &str) -> Finding {
     Finding::error(ErrorCode::DescriptorKeyInvalid, span, cause).with_help(help)
 }
 
-/// Warns of a service's files that neither its descriptor nor another file mentions, except cases, packages and docs.
-/// Hidden files are left out too.
+/// Warns of files that neither the descriptor nor another file mentions. Cases, packages, documents
+/// and hidden files need no mention.
 pub(super) fn report_unused_files(check: &mut FolderCheck<'_>) {
     let folder = check.folder;
     let mut exempt = vec![DESCRIPTOR_FILE, TOPIC_KEYS_FILE, "cases/", "packages/", "."];
@@ -516,10 +533,12 @@ pub(super) fn report_unused_files(check: &mut FolderCheck<'_>) {
             exempt.extend(path.split('{').next());
         }
     }
+
     let mut files: Vec<(&str, &str)> = folder.text_files().collect();
     files.retain(|(path, _)| {
         !path.ends_with(".md") && !exempt.iter().any(|prefix| path.starts_with(prefix))
     });
+
     for (path, _) in &files {
         let name = path.rsplit('/').next().unwrap_or(path);
         let is_in_descriptor = check

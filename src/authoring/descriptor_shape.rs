@@ -1,5 +1,5 @@
-//! Compares a `service.yaml` with the schema of the descriptor's types. Unlike the parser that loads it, this finds all
-//! mistakes at once, and tells the position and the meaning of each value.
+//! Compares a `service.yaml` with the schema of the descriptor's types. Unlike the parser that
+//! loads it, this finds all mistakes at once, and tells the position and the meaning of each value.
 
 use serde_json::Value as Json;
 
@@ -12,10 +12,11 @@ use sdtd_model::error_code::ErrorCode;
 /// Texts that tools for YAML 1.1 read as `true` or `false`, unless they are in quotes.
 const YAML_1_1_BOOLEANS: [&str; 6] = ["yes", "no", "on", "off", "y", "n"];
 
-/// A value in a `service.yaml`, with its key path, its position, and its field's name and description in the schema.
+/// A value in a `service.yaml`, with what the schema says about it.
 #[derive(Debug, Clone)]
 pub struct DescriptorEntry<'a> {
-    /// The type and key in the reference, such as `Probe.http.port`. Items of a list or map have that of the whole.
+    /// The type and key in the reference, such as `Probe.http.port`. Items of a list or map have
+    /// that of the whole.
     pub field: String,
     /// The text of the reference about the key.
     pub description: String,
@@ -39,7 +40,8 @@ impl<'a> DescriptorEntry<'a> {
         }
     }
 
-    /// Returns the entry for a child of this list or map: `key` is appended to the path, and the schema field is kept.
+    /// Returns the entry for a child of this list or map: `key` is appended to the path, and the
+    /// schema field is kept.
     fn inner_entry(&self, key: &str, key_span: SourceSpan, node: &'a YamlNode) -> Self {
         let path = format!("{}.{key}", self.path)
             .trim_start_matches('.')
@@ -53,7 +55,8 @@ impl<'a> DescriptorEntry<'a> {
     }
 }
 
-/// All values of a `service.yaml`, and the errors about unknown keys, missing keys and values of the wrong type.
+/// All values of a `service.yaml`, and the errors about unknown keys, missing keys and values of
+/// the wrong type.
 #[derive(Debug, Default)]
 pub struct DescriptorShape<'a> {
     /// The values in the order of the file, each before those inside it.
@@ -84,7 +87,7 @@ impl<'a> DescriptorShape<'a> {
     }
 }
 
-/// A check of a `service.yaml` against its schema, which collects values, unknown or missing keys, and wrong types.
+/// Walks a `service.yaml` and its schema side by side.
 struct SchemaWalker<'a, 's> {
     /// The schemas of all types, by name.
     types: &'s Json,
@@ -98,8 +101,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         self.check_value(entry, schema, &entry.field);
     }
 
-    /// Checks a value and all inside it against a schema; reports wrong types and keys, and unquoted words like `yes`.
-    /// `owner` begins the fields of its keys, such as `Probe.http`.
+    /// `owner` begins the fields of the value's keys, such as `Probe.http`.
     fn check_value(&mut self, entry: &DescriptorEntry<'a>, schema: &'s Json, owner: &str) {
         if let Some(name) = referenced_type(schema) {
             if let Some(listed) = self.shape.entries.last_mut() {
@@ -117,9 +119,11 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         if let Some(variants) = schema["oneOf"].as_array() {
             return self.check_variant(entry, variants, owner);
         }
+
         if !has_allowed_type(entry, schema) {
             return self.report_wrong_value(entry, format!("write {}", describe_type(schema)));
         }
+
         match &entry.node.value {
             YamlValue::Map(_) if schema["properties"].is_object() => {
                 self.check_keys(entry, schema, owner)
@@ -186,6 +190,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
             };
             self.visit_entry(&inner, value_schema);
         }
+
         // An unknown key is often the missing one, misspelled.
         let required = schema["required"].as_array().filter(|_| !has_unknown_key);
         for key in required.into_iter().flatten().filter_map(Json::as_str) {
@@ -202,7 +207,8 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         }
     }
 
-    /// Checks a value against the enum variant that its word or single key names; reports an error if it names none.
+    /// Checks a value against the enum variant that its word or single key names; reports an error
+    /// if it names none.
     fn check_variant(&mut self, entry: &DescriptorEntry<'a>, variants: &'s [Json], owner: &str) {
         let names: Vec<&str> = variants.iter().map(variant_name).collect();
         let written = match (entry.text(), entry.node.entries()) {
@@ -215,6 +221,7 @@ impl<'a, 's> SchemaWalker<'a, 's> {
                 );
             }
         };
+
         match variants
             .iter()
             .find(|variant| variant_name(variant) == written)
@@ -236,7 +243,6 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         }
     }
 
-    /// Adds the error `VALUE is not allowed here` at an entry's position, with this help.
     fn report_wrong_value(&mut self, entry: &DescriptorEntry<'_>, help: String) {
         let (span, value) = match entry.text() {
             Some(text) => (entry.node.span, quote_for_message(text)),
@@ -245,7 +251,6 @@ impl<'a, 's> SchemaWalker<'a, 's> {
         self.report_error(span, format!("{value} is not allowed here"), help);
     }
 
-    /// Adds an error about a key or value at this position.
     fn report_error(&mut self, span: SourceSpan, cause: String, help: String) {
         self.shape
             .findings

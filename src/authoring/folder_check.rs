@@ -11,7 +11,8 @@ use sdtd_model::id::ServiceName;
 
 use super::descriptor_shape::DescriptorEntry;
 
-/// What sdtd itself has, which a descriptor may use or must avoid: its drivers and the options of `sdtd scale`.
+/// What sdtd itself has, which a descriptor may use or must avoid: its drivers and the options of
+/// `sdtd scale`.
 pub struct BuiltInNames {
     /// The drivers.
     pub drivers: DriverRegistry,
@@ -40,12 +41,14 @@ impl<'a> FolderCheck<'a> {
             .push(finding);
     }
 
-    /// Returns the value of `service.yaml` at a path such as `roles.server.run`; `None` if it is not written.
+    /// Returns the value of `service.yaml` at a path such as `roles.server.run`; `None` if it is
+    /// not written.
     pub(super) fn entry_at(&self, path: &str) -> Option<&'a DescriptorEntry<'a>> {
         self.entries.iter().find(|entry| entry.path == path)
     }
 
-    /// Returns the position of a key of `service.yaml`, by its path; the first line if it is not written.
+    /// Returns the position of a key of `service.yaml`, by its path; the first line if it is not
+    /// written.
     pub(super) fn key_span(&self, path: &str) -> SourceSpan {
         self.entry_at(path).map_or_else(
             || self.line_span(DESCRIPTOR_FILE, 1),
@@ -68,8 +71,8 @@ impl<'a> FolderCheck<'a> {
 
     /// Returns the findings of each file that has any, with its path below `dir`.
     pub(super) fn into_findings(self, dir: &Path) -> Vec<Findings> {
-        let files = self.findings.into_iter();
-        files
+        self.findings
+            .into_iter()
             .map(|(file, findings)| {
                 Findings::new(
                     &dir.join(&file),
@@ -81,8 +84,8 @@ impl<'a> FolderCheck<'a> {
     }
 }
 
-/// Returns the position of `part` in a line of a text; the whole line if `part` is empty or not there.
-/// Lines count from 1, and one behind the end means the last.
+/// Returns the position of `part` in a line of a text; the whole line if `part` is empty or not
+/// there. Lines count from 1, and one behind the end means the last.
 pub(super) fn span_in_line(text: &str, line: usize, part: &str) -> SourceSpan {
     let line = line.min(text.lines().count()).max(1);
     let line_start: usize = text
@@ -91,6 +94,7 @@ pub(super) fn span_in_line(text: &str, line: usize, part: &str) -> SourceSpan {
         .map(str::len)
         .sum();
     let whole = text[line_start..].lines().next().unwrap_or_default();
+
     let part = if !part.is_empty() && whole.contains(part) {
         part
     } else {
@@ -106,7 +110,8 @@ pub(super) fn span_in_line(text: &str, line: usize, part: &str) -> SourceSpan {
     }
 }
 
-/// Returns the position of the first `part` in a text that is not the beginning of a longer word; else the first line.
+/// Returns the position of the first `part` in a text that is not the beginning of a longer word;
+/// else the first line.
 pub(super) fn span_of_text(text: &str, part: &str) -> SourceSpan {
     let mut ends = text
         .match_indices(part)

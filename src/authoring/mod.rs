@@ -4,7 +4,8 @@
 //!
 //! 1. `descriptor_shape`: the keys and values of `service.yaml`, against the schema of its types.
 //! 2. `descriptor_rules`, `template_checks`, `script_checks`: the names in it, and the other files.
-//! 3. `service_case`: each inventory in `cases/` is planned, and the files that hosts would get are examined.
+//! 3. `service_case`: each inventory in `cases/` is planned, and the files that hosts would get are
+//!    examined.
 //!
 //! `docs/extend/test-your-service.md` describes them for users.
 
@@ -44,12 +45,11 @@ pub fn find_service_folders(dir: &Path) -> Vec<PathBuf> {
     folders
 }
 
-/// Checks a service's descriptor, templates, hooks and test cases; returns the errors and warnings by file, as `Ok`.
-/// Later rounds are skipped after an error.
-/// `catalog` has the services that it may need.
+/// Checks a service's folder, and returns the errors and warnings by file. `catalog` has the
+/// services that it may need.
 ///
 /// # Errors
-/// When its `service.yaml` can't be read.
+/// Only if its `service.yaml` can't be read. Mistakes in the folder are findings, not errors.
 pub fn check_service_folder(
     dir: &Path,
     catalog: &Catalog,

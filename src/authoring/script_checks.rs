@@ -1,7 +1,10 @@
-//! Checks hooks and other shell scripts without running them: by the shell's parser, and by ShellCheck if it is there.
+//! Checks hooks and other shell scripts without running them: by the shell's parser, and by
+//! ShellCheck if it is there.
 
 use std::io::{Seek, Write};
 use std::process::{Command, Output};
+
+use tracing::debug;
 
 use sdtd_catalog::hook_environment::{HOOK_VARIABLES, members_variable, port_variable};
 use sdtd_inventory::Finding;
@@ -11,7 +14,8 @@ use sdtd_plan::host_paths::is_hook_path;
 use super::descriptor_shape::suggest_name;
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};
 
-/// Reports hook scripts that lack a `#!` line, have shell errors, or use `SDTD_*` variables that hooks don't get.
+/// Reports hook scripts that lack a `#!` line, have shell errors, or use `SDTD_*` variables that
+/// hooks don't get.
 pub(super) fn check_hooks(check: &mut FolderCheck<'_>) {
     let mut variables: Vec<String> = HOOK_VARIABLES
         .iter()
@@ -23,6 +27,7 @@ pub(super) fn check_hooks(check: &mut FolderCheck<'_>) {
         variables.extend(role.ports.keys().map(|port| port_variable(port)));
     }
     let variables: Vec<&str> = variables.iter().map(String::as_str).collect();
+
     for (path, text) in check
         .folder
         .text_files()
@@ -37,6 +42,7 @@ pub(super) fn check_hooks(check: &mut FolderCheck<'_>) {
             );
             findings.push(finding.with_help("begin it with the line `#!/bin/sh`"));
         }
+
         let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
         for name in words.filter(|word| word.starts_with("SDTD_") && !variables.contains(word)) {
             let finding = Finding::error(
@@ -52,8 +58,8 @@ pub(super) fn check_hooks(check: &mut FolderCheck<'_>) {
     }
 }
 
-/// Runs `sh -n` or `bash -n` on a script and returns its error, else ShellCheck's warnings; none for other texts.
-/// Windows line endings are an error too.
+/// Returns a script's syntax error, or else ShellCheck's warnings. Only scripts for `sh` and `bash`
+/// are checked, and only as far as this machine has the programs.
 pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
     let interpreter = script
         .lines()
@@ -66,6 +72,7 @@ pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
     else {
         return Vec::new();
     };
+
     if script.contains("\r\n") {
         let finding = Finding::error(
             ErrorCode::ScriptInvalid,
@@ -74,6 +81,7 @@ pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
         );
         return vec![finding.with_help("save it with Unix line endings")];
     }
+
     if let Ok(output) = run_with_input(shell, &["-n"], script)
         && !output.status.success()
     {
@@ -97,7 +105,12 @@ pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
             finding.with_help(format!("`{shell}` can't parse the script up to this line")),
         ];
     }
-    // SC2154 is about variables without a value, which hooks often get from a file that they read.
+    run_shellcheck(script)
+}
+
+fn run_shellcheck(script: &str) -> Vec<Finding> {
+    // SC2154 is about variables without a value, which hooks often get from a file that they
+    // read.
     let options = [
         "--format=gcc",
         "--severity=warning",
@@ -107,6 +120,7 @@ pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
     let Ok(output) = run_with_input("shellcheck", &options, script) else {
         return Vec::new();
     };
+
     let mut findings = Vec::new();
     for message in String::from_utf8_lossy(&output.stdout).lines() {
         if let [_, line, _, _, cause] = message.splitn(5, ':').collect::<Vec<_>>()[..] {
@@ -125,10 +139,13 @@ pub(super) fn find_shell_mistakes(script: &str) -> Vec<Finding> {
     findings
 }
 
-/// Runs a program of this machine with a text as its standard input, and returns its exit status and output.
 fn run_with_input(program: &str, arguments: &[&str], input: &str) -> std::io::Result<Output> {
     let mut file = tempfile::tempfile()?;
     file.write_all(input.as_bytes())?;
     file.rewind()?;
-    Command::new(program).args(arguments).stdin(file).output()
+    Command::new(program)
+        .args(arguments)
+        .stdin(file)
+        .output()
+        .inspect_err(|error| debug!(program, %error, "could not run a checker of scripts"))
 }

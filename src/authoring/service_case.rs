@@ -1,4 +1,5 @@
-//! The test cases of a service, in `cases/*.yaml`: inventories that must plan, and lines that files must have.
+//! The test cases of a service, in `cases/*.yaml`: inventories that must plan, and lines that files
+//! must have.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -22,7 +23,8 @@ use super::folder_check::{FolderCheck, span_in_line, span_of_text};
 use super::script_checks::find_shell_mistakes;
 use super::template_checks::report_render_error;
 
-/// A test case of a service: an inventory, one of its hosts, and lines that the files of that host must have.
+/// A test case of a service: an inventory, one of its hosts, and lines that the files of that host
+/// must have.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceCase {
@@ -43,7 +45,8 @@ pub struct ServiceCase {
 /// The rendered configuration files of each instance.
 type FilesByInstance = Vec<(InstanceId, Vec<DesiredFile>)>;
 
-/// Plans each test case in `cases/` and reports its mistakes; without errors, warns of roles that no case covers.
+/// Plans each test case in `cases/` and reports its mistakes; without errors, warns of roles that
+/// no case covers.
 pub(super) fn check_cases(check: &mut FolderCheck<'_>, dir: &Path) {
     let mut tested_roles = BTreeSet::new();
     for (path, text) in check.folder.text_files() {
@@ -52,6 +55,7 @@ pub(super) fn check_cases(check: &mut FolderCheck<'_>, dir: &Path) {
             tested_roles.extend(case_check.run(dir).unwrap_or_default());
         }
     }
+
     if check.has_errors() {
         return;
     }
@@ -77,7 +81,7 @@ pub(super) fn check_cases(check: &mut FolderCheck<'_>, dir: &Path) {
     }
 }
 
-/// The check of one test case of a service: the case's path and text, and the folder check that gets its findings.
+/// The check of one test case.
 struct CaseCheck<'a, 'f> {
     check: &'a mut FolderCheck<'f>,
     path: &'a str,
@@ -85,8 +89,7 @@ struct CaseCheck<'a, 'f> {
 }
 
 impl CaseCheck<'_, '_> {
-    /// Plans the case, reports missing lines, exposed secrets and script errors, and returns the service's roles in it.
-    /// Returns `None` without a plan.
+    /// Returns the service's roles that the case has; `None` if it can't be planned.
     fn run(&mut self, dir: &Path) -> Option<Vec<RoleName>> {
         let (case, cluster) = self.read_case(dir)?;
         let mut facts = assumed_facts(&cluster);
@@ -94,10 +97,14 @@ impl CaseCheck<'_, '_> {
             facts.memory_mb = case.memory.get(host).copied().unwrap_or(facts.memory_mb);
         }
         let input = PlanInput::of_facts(&cluster, self.check.catalog, &facts);
-        let mut instances = self
-            .plan_files(input)
-            .map_err(|error| self.report_plan_error(error))
-            .ok()?;
+        let mut instances = match self.plan_files(input) {
+            Ok(instances) => instances,
+            Err(error) => {
+                self.report_plan_error(error);
+                return None;
+            }
+        };
+
         self.check_expected_lines(&case, &instances);
         instances.retain(|(id, _)| &id.service == self.check.name);
         let secrets = secrets_to_mask(input);
@@ -112,7 +119,8 @@ impl CaseCheck<'_, '_> {
         Some(instances.into_iter().map(|(id, _)| id.role).collect())
     }
 
-    /// Parses the case and checks its inventory; reports the errors and returns `None` if one of them is wrong.
+    /// Parses the case and checks its inventory; reports the errors and returns `None` if one of
+    /// them is wrong.
     fn read_case(&mut self, dir: &Path) -> Option<(ServiceCase, Cluster)> {
         let case: ServiceCase = match serde_yaml::from_str(self.text) {
             Ok(case) => case,
@@ -126,10 +134,12 @@ impl CaseCheck<'_, '_> {
                     span,
                     error.without_snippet().to_string(),
                 );
-                self.check.report(self.path, finding.with_help("a case has `about`, `host` and `inventory: |`, and may have `memory` and `expect`"));
+                let help = "a case has `about`, `host` and `inventory: |`, and may have `memory` and `expect`";
+                self.check.report(self.path, finding.with_help(help));
                 return None;
             }
         };
+
         let variables = InventoryVariables::from([("HOME".to_owned(), "/home/user".to_owned())]);
         let context = ReadContext {
             catalog: self.check.catalog,
@@ -146,6 +156,7 @@ impl CaseCheck<'_, '_> {
                 "name one of its hosts".to_owned(),
             ),
             Err(findings) => {
+                // Their lines count from the inventory's beginning, not from the file's.
                 let key_line = span_of_text(self.text, "inventory:").line;
                 for finding in findings {
                     let part = case.inventory.get(finding.span.start..finding.span.end);
@@ -168,21 +179,35 @@ impl CaseCheck<'_, '_> {
         None
     }
 
-    /// Plans a first deploy and returns the rendered files of all instances; reports a package folder without files.
+    /// Plans a first deploy and returns the rendered files of all instances; reports a package
+    /// folder without files.
     fn plan_files(&mut self, input: PlanInput<'_>) -> Result<FilesByInstance, PlanError> {
         let service = input.cluster.services.get(self.check.name);
         if let Some(service) = service.filter(|_| self.check.folder.descriptor.package.is_some()) {
             let request = package_request(input.catalog, service, CpuArchitecture::Aarch64)?;
-            if request.sources.iter().any(|source| matches!(source, PackageSource::Files { texts, others } if texts.is_empty() && others.is_empty())) {
-                let finding = Finding::error(ErrorCode::DescriptorNameUnknown, self.check.key_span("package.sources"), "the folder of the package is missing or empty");
-                self.check.report(DESCRIPTOR_FILE, finding.with_help("`path` names a folder beside service.yaml"));
+            let has_empty_folder = request.sources.iter().any(|source| match source {
+                PackageSource::Files { texts, others } => texts.is_empty() && others.is_empty(),
+                _ => false,
+            });
+            if has_empty_folder {
+                let finding = Finding::error(
+                    ErrorCode::DescriptorNameUnknown,
+                    self.check.key_span("package.sources"),
+                    "the folder of the package is missing or empty",
+                );
+                self.check.report(
+                    DESCRIPTOR_FILE,
+                    finding.with_help("`path` names a folder beside service.yaml"),
+                );
             }
         }
+
         plan(input)?;
         rendered_files(input)
     }
 
-    /// Reports why the case can't be planned: at the template that is wrong, or else at its inventory.
+    /// Reports why the case can't be planned: at the template that is wrong, or else at its
+    /// inventory.
     fn report_plan_error(&mut self, error: PlanError) {
         match error {
             PlanError::Render(error) => report_render_error(self.check, &error, self.path),
@@ -200,7 +225,8 @@ impl CaseCheck<'_, '_> {
         }
     }
 
-    /// Reports each file or line that the test case expects on its host, but that the rendered files lack.
+    /// Reports each file or line that the test case expects on its host, but that the rendered
+    /// files lack.
     fn check_expected_lines(&mut self, case: &ServiceCase, instances: &FilesByInstance) {
         let on_host = instances.iter().filter(|(id, _)| id.host == case.host);
         let files: Vec<&DesiredFile> = on_host.flat_map(|(_, files)| files).collect();
@@ -217,6 +243,7 @@ impl CaseCheck<'_, '_> {
                 );
                 continue;
             };
+
             let lines: Vec<&str> = file.text.lines().map(str::trim).collect();
             for missing in expected_lines
                 .iter()
@@ -235,7 +262,8 @@ impl CaseCheck<'_, '_> {
         }
     }
 
-    /// Reports a file that contains one of these secrets although every user of its host can read it.
+    /// Reports a file that contains one of these secrets although every user of its host can read
+    /// it.
     fn check_secrets(&mut self, id: &InstanceId, file: &DesiredFile, secrets: &[String]) {
         let is_public = file.mode.ends_with(['4', '5', '6', '7']);
         if !is_public
@@ -245,6 +273,7 @@ impl CaseCheck<'_, '_> {
         {
             return;
         }
+
         let role_files = &self.check.folder.descriptor.roles[&id.role].files;
         let (key, help) = match role_files
             .iter()
@@ -256,6 +285,7 @@ impl CaseCheck<'_, '_> {
                 "write the secret into a file with `mode: \"0600\"`, and let the program or a start script read that",
             ),
         };
+
         let cause = format!(
             "{} contains a secret, and every user of the host can read it",
             file.path
@@ -267,13 +297,15 @@ impl CaseCheck<'_, '_> {
         );
     }
 
-    /// Reports syntax errors and ShellCheck's warnings of a rendered sh or bash script, at their template lines.
+    /// Reports syntax errors and ShellCheck's warnings of a rendered sh or bash script, at their
+    /// template lines.
     fn check_script(&mut self, file: &DesiredFile) {
         let Some(template) = &file.template else {
             return;
         };
         let source = self.check.folder.text_file(template).unwrap_or_default();
         for finding in find_shell_mistakes(&file.text) {
+            // Rendering moves lines, so take the template's nearest line with the same text.
             let rendered = &file.text[finding.span.start..finding.span.end];
             let same_lines = (1..)
                 .zip(source.lines())
@@ -288,7 +320,7 @@ impl CaseCheck<'_, '_> {
         }
     }
 
-    /// Adds an error with cause and help at the first place where the test case's file has this text, else at line 1.
+    /// Reports an error at the first place where the case's file has this text, else at line 1.
     fn report_at(&mut self, text: &str, cause: String, help: String) {
         let finding = Finding::error(
             ErrorCode::ServiceCaseFailed,

@@ -7,14 +7,15 @@ use serde::Serialize;
 
 use sdtd_model::id::ServiceName;
 
-/// The name, package, command, port and need for a data folder from which `sdtd service new` writes a service.
+/// The answers from which `sdtd service new` writes a service.
 #[derive(Debug, Serialize)]
 pub struct ServiceSkeleton {
     /// The service's name.
     pub name: ServiceName,
     /// The Debian package with its program.
     pub package: String,
-    /// The command and its arguments; empty for a sample web server in Python, which the folder then has.
+    /// The command and its arguments; empty for a sample web server in Python, which the folder
+    /// then has.
     pub command: Vec<String>,
     /// The port for clients.
     pub port: u16,
@@ -23,10 +24,11 @@ pub struct ServiceSkeleton {
 }
 
 impl ServiceSkeleton {
-    /// Returns the paths and texts of a descriptor, a test case and, without a command, a sample server with settings.
+    /// Returns the paths and texts of a descriptor, a test case and, without a command, a sample
+    /// server with settings.
     ///
     /// # Errors
-    /// When a built-in template is wrong.
+    /// The engine's error if a built-in template is wrong, which is a defect of sdtd.
     pub fn render_files(&self) -> Result<Vec<(&'static str, String)>, minijinja::Error> {
         let mut templates = vec![
             ("service.yaml", include_str!("skeleton/service.yaml")),
@@ -42,6 +44,7 @@ impl ServiceSkeleton {
                 include_str!("skeleton/settings.json.j2"),
             ));
         }
+
         // The results are templates too, so these have other delimiters.
         let mut engine = Environment::new();
         engine.set_auto_escape_callback(|_| AutoEscape::None);
@@ -53,9 +56,10 @@ impl ServiceSkeleton {
                 .trim_blocks(true)
                 .build()?,
         );
+
         let values = Value::from(Serde(self));
-        let files = templates.into_iter();
-        files
+        templates
+            .into_iter()
             .map(|(path, text)| Ok((path, engine.render_str(text, &values)?)))
             .collect()
     }

@@ -1,4 +1,5 @@
-//! Checks templates without rendering them, so that mistakes are also found in branches that no case reaches.
+//! Checks templates without rendering them, so that mistakes are also found in branches that no
+//! case reaches.
 
 use serde_json::Value as Json;
 
@@ -10,7 +11,8 @@ use sdtd_model::error_code::ErrorCode;
 use super::descriptor_shape::{property_names, referenced_type, suggest_name};
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};
 
-/// Reports syntax errors and unknown values in a service's templates, and `{{` in role keys that take plain text.
+/// Reports syntax errors and unknown values in a service's templates, and `{{` in role keys that
+/// take plain text.
 pub(super) fn check_templates(check: &mut FolderCheck<'_>) {
     let schema = template_value_schema();
     let role_files = check
@@ -26,6 +28,7 @@ pub(super) fn check_templates(check: &mut FolderCheck<'_>) {
             }
         }
     }
+
     for entry in check
         .entries
         .iter()
@@ -44,12 +47,15 @@ pub(super) fn check_templates(check: &mut FolderCheck<'_>) {
                 span,
                 "this value is not a template",
             );
-            check.report(DESCRIPTOR_FILE, finding.with_help("write a fixed text; a probe that needs settings can be a hook that reads a file"));
+            let help =
+                "write a fixed text; a probe that needs settings can be a hook that reads a file";
+            check.report(DESCRIPTOR_FILE, finding.with_help(help));
         }
     }
 }
 
-/// Returns a template's syntax error, or its unknown keys such as `host.nmae`. Top-level names are not checked.
+/// Returns a template's syntax error, or its unknown keys such as `host.nmae`. Top-level names are
+/// not checked.
 fn find_template_mistakes(check: &FolderCheck<'_>, text: &str, schema: &Json) -> Vec<Finding> {
     let values = match TemplateRenderer::new().list_used_values(text) {
         Ok(values) => values,
@@ -59,16 +65,16 @@ fn find_template_mistakes(check: &FolderCheck<'_>, text: &str, schema: &Json) ->
                 span_in_line(text, error.line, ""),
                 error.cause,
             );
-            return vec![finding.with_help("correct the syntax; put text that only looks like a template between `{% raw %}` and `{% endraw %}`")];
+            let help = "correct the syntax; put text that only looks like a template between `{% raw %}` and `{% endraw %}`";
+            return vec![finding.with_help(help)];
         }
     };
+
     let mut findings = Vec::new();
     for value in &values {
         for (dot, _) in value.match_indices('.') {
-            let (parent, key) = (
-                &value[..dot],
-                value[dot + 1..].split('.').next().unwrap_or_default(),
-            );
+            let parent = &value[..dot];
+            let key = value[dot + 1..].split('.').next().unwrap_or_default();
             if let Some(known) = keys_of_value(check, parent, schema)
                 && !known.contains(&key)
             {
@@ -85,7 +91,8 @@ fn find_template_mistakes(check: &FolderCheck<'_>, text: &str, schema: &Json) ->
     findings
 }
 
-/// Returns the keys that a template value such as `host` can have; `None` if they are not known in advance.
+/// Returns the keys that a template value such as `host` can have; `None` if they are not known in
+/// advance.
 fn keys_of_value<'a>(
     check: &FolderCheck<'a>,
     value: &str,
@@ -96,6 +103,7 @@ fn keys_of_value<'a>(
         let ports = descriptor.roles.values().flat_map(|role| role.ports.keys());
         return Some(ports.map(String::as_str).collect());
     }
+
     let mut keys = property_names(&schema["$defs"][referenced_type(&schema["properties"][value])?]);
     if value == "service" {
         keys.extend(descriptor.settings.keys().map(String::as_str));
@@ -103,7 +111,8 @@ fn keys_of_value<'a>(
     Some(keys)
 }
 
-/// Reports a rendering error at its place in a template or in `service.yaml`, or else in the file `case`.
+/// Reports a rendering error at its place in a template or in `service.yaml`, or else in the file
+/// `case`.
 pub(super) fn report_render_error(check: &mut FolderCheck<'_>, error: &RenderError, case: &str) {
     let file = error
         .template
@@ -115,6 +124,7 @@ pub(super) fn report_render_error(check: &mut FolderCheck<'_>, error: &RenderErr
             None => (case, check.line_span(case, 1), error.to_string()),
         },
     };
+
     let finding =
         Finding::error(ErrorCode::TemplateInvalid, span, cause).with_label(format!("with {case}"));
     check.report(
@@ -123,7 +133,8 @@ pub(super) fn report_render_error(check: &mut FolderCheck<'_>, error: &RenderErr
     );
 }
 
-/// Returns the position of the text in `service.yaml` that could not be rendered; `None` if it is not there.
+/// Returns the position of the text in `service.yaml` that could not be rendered; `None` if it is
+/// not there.
 fn span_in_descriptor(check: &FolderCheck<'_>, error: &RenderError) -> Option<SourceSpan> {
     // A line of a shared template may also occur in `service.yaml` by chance.
     if error.template.starts_with("_lib/") {

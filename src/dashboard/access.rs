@@ -1,9 +1,11 @@
 //! Decides whether a request may be answered. The rules, in order:
 //!
 //! 1. `Host` names this server, which stops DNS rebinding.
-//! 2. `Origin`, if present, is this server. A POST must have it, and a header that forms of other sites can't set.
+//! 2. `Origin`, if present, is this server. A POST must have it, and a header that forms of other
+//!    sites can't set.
 //! 3. The request has the session cookie, which a one-time token buys, or the password (RFC 7617).
-//!    Browsers send cookies to all ports of a host, so a POST with the cookie also needs the script's secret.
+//!    Browsers send cookies to all ports of a host, so a POST with the cookie also needs the
+//!    script's secret.
 //! 4. The options allow what the route does.
 
 use std::net::{IpAddr, SocketAddr};
@@ -18,7 +20,7 @@ use sha2::{Digest, Sha256};
 /// The header that the page's script adds to each POST.
 const SCRIPT_HEADER: &str = "x-sdtd-request";
 
-/// Where a dashboard runs: on the operator's machine, or on a host of the cluster with a token for its peers.
+/// Where a dashboard runs.
 pub enum DashboardPlace {
     /// On the operator's machine, with SSH to the hosts.
     Operator,
@@ -29,7 +31,7 @@ pub enum DashboardPlace {
     },
 }
 
-/// A dashboard's place, address, host names and password, and whether it allows actions and shows messages.
+/// Who may reach a dashboard, and what it offers.
 pub struct AccessOptions {
     /// Where the dashboard runs.
     pub place: DashboardPlace,
@@ -45,7 +47,7 @@ pub struct AccessOptions {
     pub shows_messages: bool,
 }
 
-/// What a route gives access to: nothing of the cluster, its state, logs, the peer report, messages, or actions.
+/// What a route gives access to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Permission {
     /// Nothing of the cluster: scripts, styles, and the login.
@@ -54,7 +56,8 @@ pub(super) enum Permission {
     Read,
     /// The logs of instances and of runs, which only the operator's machine can read.
     Logs,
-    /// The report for the dashboards on other hosts. Only their token gives access to it, and to nothing else.
+    /// The report for the dashboards on other hosts. Only their token gives access to it, and to
+    /// nothing else.
     Peer,
     /// The contents of messages.
     Messages,
@@ -65,7 +68,7 @@ pub(super) enum Permission {
 /// The HTTP status and the message with which a request is refused.
 pub(super) type HttpRefusal = (StatusCode, &'static str);
 
-/// Decides whether a dashboard request is allowed, by its host name, origin, login and permission; holds the secrets.
+/// Applies the rules of this module to requests, and holds the secrets for that.
 pub struct AccessGuard {
     /// What the command line allows.
     pub(super) options: AccessOptions,
@@ -98,7 +101,8 @@ impl AccessGuard {
         format!("http://{}/#token={token}", self.options.address)
     }
 
-    /// Whether browsers log in by a one-time link: only if the dashboard runs on the operator's machine, on loopback.
+    /// Whether browsers log in by a one-time link: only if the dashboard runs on the operator's
+    /// machine, on loopback.
     #[must_use]
     pub fn uses_login_link(&self) -> bool {
         self.options.address.ip().is_loopback()
@@ -113,7 +117,8 @@ impl AccessGuard {
             .unwrap_or_else(PoisonError::into_inner) = names;
     }
 
-    /// Uses up the one-time token and makes a new one; returns the session's `Set-Cookie` value, `None` if it is wrong.
+    /// Uses up the one-time token and makes a new one; returns the session's `Set-Cookie` value,
+    /// `None` if it is wrong.
     pub(super) fn redeem_token(&self, given: &str) -> Option<String> {
         let mut token = self.token.lock().unwrap_or_else(PoisonError::into_inner);
         is_same_secret(given, &token).then(|| {
@@ -126,7 +131,8 @@ impl AccessGuard {
         })
     }
 
-    /// Whether this dashboard offers routes with this permission at all, given its options and where it runs.
+    /// Whether this dashboard offers routes with this permission at all, given its options and
+    /// where it runs.
     pub(super) fn allows_permission(&self, permission: Permission) -> bool {
         match permission {
             Permission::Anonymous | Permission::Read => true,
@@ -137,7 +143,7 @@ impl AccessGuard {
         }
     }
 
-    /// Refuses a request if its `Host`, `Origin` or login is wrong, or if the options do not allow this permission.
+    /// Checks a request against the four rules of this module, in their order.
     pub(super) fn check_request(
         &self,
         method: &Method,
@@ -154,6 +160,7 @@ impl AccessGuard {
                 "This is not a name of the dashboard. `--name` adds one, or `names:` in the inventory.",
             ));
         }
+
         let is_own_origin = headers.get(ORIGIN).map(|origin| {
             ["http", "https"]
                 .iter()
@@ -166,6 +173,7 @@ impl AccessGuard {
                 "Only the dashboard's own pages may send this request.",
             ));
         }
+
         let is_authenticated = match permission {
             Permission::Anonymous => true,
             Permission::Peer => self.has_peer_token(headers),
@@ -177,14 +185,15 @@ impl AccessGuard {
                 "Open the link that `sdtd dashboard` printed last.",
             ));
         }
+
         match self.allows_permission(permission) {
             true => Ok(()),
             false => Err((StatusCode::FORBIDDEN, "This dashboard does not allow that.")),
         }
     }
 
-    /// Whether a `Host` header is `localhost`, a known name, or an IP address (only loopback with login links).
-    /// Any port is accepted, for tunnels and proxies.
+    /// Whether a `Host` header is `localhost`, a known name, or an IP address (only loopback with
+    /// login links). Any port is accepted, for tunnels and proxies.
     fn is_own_host(&self, header: &str) -> bool {
         let Ok(authority) = header.parse::<Authority>() else {
             return false;
@@ -195,6 +204,7 @@ impl AccessGuard {
             .cluster_names
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
+
         // Nobody can rebind an address, so a server that others may reach accepts all.
         name == "localhost"
             || address.is_ok_and(|address| address.is_loopback() || !self.uses_login_link())
@@ -206,17 +216,22 @@ impl AccessGuard {
                 .any(|known| known.eq_ignore_ascii_case(&name))
     }
 
-    /// Whether a request has the password, or the session cookie and, unless it only reads, the script's secret.
+    /// Whether a request has the password, or the session cookie and, unless it only reads, the
+    /// script's secret.
     fn is_authenticated(&self, method: &Method, headers: &HeaderMap) -> bool {
-        let password = find_basic_password(headers).zip(self.options.password.as_ref());
+        if let Some(password) = &self.options.password
+            && find_basic_password(headers).is_some_and(|given| is_same_secret(&given, password))
+        {
+            return true;
+        }
+
         let cookie = find_cookie(headers, &self.cookie_name()).unwrap_or_default();
         let script_secret = headers
             .get(SCRIPT_HEADER)
-            .and_then(|value| value.to_str().ok());
-        password.is_some_and(|(given, password)| is_same_secret(&given, password))
-            || is_same_secret(cookie, &self.session)
-                && (method.is_safe()
-                    || is_same_secret(script_secret.unwrap_or_default(), &self.script_secret))
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default();
+        is_same_secret(cookie, &self.session)
+            && (method.is_safe() || is_same_secret(script_secret, &self.script_secret))
     }
 
     /// Whether a request has the token of the dashboards on the hosts (RFC 6750).
@@ -230,7 +245,8 @@ impl AccessGuard {
         is_same_secret(header.unwrap_or_default(), &format!("Bearer {peer_token}"))
     }
 
-    /// Returns the name of the session cookie. It has the port, since all ports of a host share their cookies.
+    /// Returns the name of the session cookie. It has the port, since all ports of a host share
+    /// their cookies.
     fn cookie_name(&self) -> String {
         format!("sdtd-session-{}", self.options.address.port())
     }
@@ -258,7 +274,8 @@ fn generate_secret() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
-/// Whether two secrets are equal. It compares their hashes, so its duration tells nothing about them.
+/// Whether two secrets are equal. It compares their hashes, so its duration tells nothing about
+/// them.
 fn is_same_secret(given: &str, expected: &str) -> bool {
     Sha256::digest(given) == Sha256::digest(expected)
 }

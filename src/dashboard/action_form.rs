@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster_state::ClusterState;
 
-/// The actions that the page offers: start, restart, scale, rebalance, change replicas, replace a host, run a drill.
+/// The actions that the page offers.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum ActionKind {
@@ -17,7 +17,7 @@ enum ActionKind {
     Drill,
 }
 
-/// The fields of an action's form: its kind, its target, a number of members or replicas, and a replacement host.
+/// The fields of an action's form.
 #[derive(Debug, Deserialize)]
 pub(super) struct ActionForm {
     kind: ActionKind,
@@ -32,7 +32,7 @@ pub(super) struct ActionForm {
     replacement: String,
 }
 
-/// The names that the forms of actions offer: services and instances, scalable roles, topics, hosts and drills.
+/// The names that the forms of actions offer.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct ActionChoices {
     /// The services, followed by the instances.
@@ -45,11 +45,12 @@ pub(super) struct ActionChoices {
 }
 
 impl ActionChoices {
-    /// Lists the services, instances, roles, topics, hosts and drills that actions may name; none before connecting.
+    /// Lists the names that the cluster has; none before it is connected.
     pub fn from_cluster_state(state: &ClusterState) -> Self {
         let Some(connection) = &state.connection else {
             return Self::default();
         };
+
         let services = connection
             .diagram
             .services
@@ -66,6 +67,7 @@ impl ActionChoices {
             .topics
             .iter()
             .filter(|topic| !topic.is_internal);
+
         Self {
             selections: services.chain(instances).collect(),
             roles: connection.scalable_roles.clone(),
@@ -86,7 +88,8 @@ impl ActionChoices {
 }
 
 impl ActionForm {
-    /// Returns the sdtd arguments that run this action; `None` if a name is not in `choices`, or looks like an option.
+    /// Returns the sdtd arguments that run this action; `None` if a name is not in `choices`, or
+    /// looks like an option.
     pub fn to_arguments(&self, choices: &ActionChoices) -> Option<Vec<String>> {
         let Self {
             target,
@@ -124,6 +127,7 @@ impl ActionForm {
                 format!("drill run {target}"),
             ),
         };
+
         // Any client can create a topic whose name looks like an option, such as `--yes`.
         let is_plain_word = !target.starts_with('-') && !target.contains(' ');
         (is_known && is_plain_word).then(|| line.split(' ').map(str::to_owned).collect())

@@ -30,7 +30,8 @@ pub(super) fn join_web_files(paths: &[&str]) -> String {
     texts.join("\n")
 }
 
-/// Returns a short hash of the embedded scripts and styles, which versions their URLs so that browsers may cache them.
+/// Returns a short hash of the embedded scripts and styles, which versions their URLs so that
+/// browsers may cache them.
 pub(super) fn compute_assets_version() -> String {
     sha256_hex(&(join_web_files(SCRIPTS) + &join_web_files(STYLES)))[..12].to_owned()
 }

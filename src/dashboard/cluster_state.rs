@@ -1,8 +1,11 @@
-//! Turns the collector's snapshots into the state that pages show: alerts with their causes, charts, and runs.
+//! Turns the collector's snapshots into the state that pages show: alerts with their causes,
+//! charts, and runs.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+
+use tracing::trace;
 
 use sdtd_drill::drill_spec::DrillSpec;
 use sdtd_driver::messaging::MessageClient;
@@ -22,11 +25,12 @@ use super::peers::PeerDashboards;
 
 /// The number of runs that are listed.
 const RUN_COUNT: usize = 50;
-/// The seconds after which a condition that also occurs in normal work is shown, such as a new topic without a leader.
+/// The seconds after which a condition that also occurs in normal work is shown, such as a new
+/// topic without a leader.
 const SETTLING_S: u64 = 6;
 
-/// A dashboard's connections to a cluster for samples, probes and messages, with diagram, scalable roles and drills.
-/// It has everything about the cluster that only a run of sdtd changes.
+/// A dashboard's connections to a cluster, and everything about the cluster that only a run of sdtd
+/// changes.
 pub struct ClusterConnection {
     /// The collector. It samples all brokers, and all hosts or only the one on which it runs.
     pub collector: Collector,
@@ -38,7 +42,8 @@ pub struct ClusterConnection {
     pub client: Option<Arc<dyn MessageClient>>,
     /// The hosts whose facts could not be read.
     pub absent_hosts: Vec<HostName>,
-    /// The memory that was planned for the instances of each host that the collector samples, in MiB.
+    /// The memory that was planned for the instances of each host that the collector samples, in
+    /// MiB.
     pub planned_memory_mb: BTreeMap<HostName, u64>,
     /// The services, hosts and connections.
     pub diagram: Diagram,
@@ -48,7 +53,7 @@ pub struct ClusterConnection {
     pub drills: Vec<DrillSpec>,
 }
 
-/// The cluster at one moment, as pages show it: connection, snapshot, alerts, diagnoses, planned memory and runs.
+/// The cluster at one moment, as pages show it.
 #[derive(Default)]
 pub(super) struct ClusterState {
     /// `None` until the hosts have been asked for the first time.
@@ -66,7 +71,8 @@ pub(super) struct ClusterState {
     pub runs: Vec<PastRun>,
 }
 
-/// Builds the states that pages show, and remembers alerts, diagnoses and summaries of runs from one to the next.
+/// Builds the states that pages show, and remembers alerts, diagnoses and summaries of runs from
+/// one to the next.
 #[derive(Default)]
 pub(super) struct StateBuilder {
     /// Whether diagnoses have lines of logs.
@@ -79,8 +85,8 @@ pub(super) struct StateBuilder {
 }
 
 impl StateBuilder {
-    /// Takes a snapshot, adds it to the timeline, starts to diagnose down instances, and returns the state for pages.
-    /// The state has only the alerts that have lasted long enough. It waits for no host.
+    /// Takes a snapshot, adds it to the timeline, and returns the state for pages. It waits for no
+    /// host.
     pub fn build_state(
         &mut self,
         connection: &Arc<ClusterConnection>,
@@ -94,6 +100,8 @@ impl StateBuilder {
         let now = sdtd_model::unix_time_seconds();
         timeline.add_snapshot(&snapshot, now);
         self.tracker.add_snapshot(&snapshot, now);
+
+        // An outage is shown at once, and so are its effects. Other alerts must have lasted.
         let mut alerts = self.tracker.current_alerts().to_vec();
         let has_outage = alerts.iter().any(|alert| alert.kind.is_outage());
         alerts.retain(|alert| {
@@ -107,6 +115,7 @@ impl StateBuilder {
             };
             alert.has_lasted(delay_s, now)
         });
+
         let runs = self.runs.values().rev().filter_map(|(_, run)| run.clone());
         let runs = runs.collect();
         let own_diagnoses = self.collect_diagnoses(connection, &alerts);
@@ -116,6 +125,7 @@ impl StateBuilder {
             diagnoses.extend(report.diagnoses);
             planned_memory_mb.extend(report.planned_memory_mb);
         }
+
         ClusterState {
             planned_memory_mb,
             runs,
@@ -127,15 +137,14 @@ impl StateBuilder {
         }
     }
 
-    /// Keeps summaries of the 50 newest runs in a state folder, reading only the logs whose length has changed.
+    /// Keeps summaries of the 50 newest runs in a state folder, reading only the logs whose length
+    /// has changed.
     pub fn refresh_runs(&mut self, state_folder: &Path) {
         let mut previous = std::mem::take(&mut self.runs);
-        for log in list_logs(state_folder)
-            .unwrap_or_default()
-            .into_iter()
-            .rev()
-            .take(RUN_COUNT)
-        {
+        let logs = list_logs(state_folder)
+            .inspect_err(|error| trace!(%error, "could not list the logs of runs"))
+            .unwrap_or_default();
+        for log in logs.into_iter().rev().take(RUN_COUNT) {
             let length = log.metadata().map_or(0, |metadata| metadata.len());
             let known = previous.remove(&log).filter(|(known, _)| *known == length);
             let summary = known.unwrap_or_else(|| (length, summarize_run(log.clone())));
@@ -143,7 +152,8 @@ impl StateBuilder {
         }
     }
 
-    /// Starts to diagnose newly down instances, forgets recovered ones, and returns the answers so far by alert key.
+    /// Starts to diagnose newly down instances, forgets recovered ones, and returns the answers so
+    /// far by alert key.
     fn collect_diagnoses(
         &mut self,
         connection: &ClusterConnection,
@@ -159,6 +169,7 @@ impl StateBuilder {
                 .entry(alert.key())
                 .or_insert_with(|| start_diagnosis(&connection.prober, &alert.subject));
         }
+
         let mut diagnoses = BTreeMap::new();
         for (key, cell) in &self.diagnoses {
             let mut diagnosis = cell.get().cloned().unwrap_or_default();
@@ -171,7 +182,8 @@ impl StateBuilder {
     }
 }
 
-/// Starts a task that asks why an instance is down, and returns the cell for its answer, in which secrets are masked.
+/// Starts a task that asks why an instance is down, and returns the cell for its answer, in which
+/// secrets are masked.
 fn start_diagnosis(prober: &Prober, instance: &str) -> Arc<OnceLock<ExitDiagnosis>> {
     let cell = Arc::new(OnceLock::new());
     let instance = prober
@@ -180,13 +192,13 @@ fn start_diagnosis(prober: &Prober, instance: &str) -> Arc<OnceLock<ExitDiagnosi
         .iter()
         .find(|member| member.id.to_string() == instance);
     if let Some(instance) = instance.cloned() {
-        let (prober, cell) = (prober.clone(), Arc::clone(&cell));
+        let prober = prober.clone();
+        let cell = Arc::clone(&cell);
         tokio::spawn(async move {
             let mut diagnosis = diagnose_exit(&prober, &instance).await;
-            diagnosis
-                .log
-                .iter_mut()
-                .for_each(|line| *line = SecretMask::default().mask_text(line));
+            for line in &mut diagnosis.log {
+                *line = SecretMask::default().mask_text(line);
+            }
             cell.set(diagnosis)
         });
     }

@@ -35,8 +35,8 @@ pub(super) struct LogQuery {
     contains: String,
 }
 
-/// Fetches the selected instances' logs, and answers with their last lines that contain the query's text, as HTML.
-/// It takes 3 seconds at most, whichever host is dead.
+/// Fetches the selected instances' logs, and answers with their last lines that contain the query's
+/// text, as HTML. It takes 3 seconds at most, whichever host is dead.
 pub(super) async fn send_log_lines(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<LogQuery>,
@@ -51,12 +51,14 @@ pub(super) async fn send_log_lines(
         let instances: Vec<&InstanceView> = members
             .filter(|member| selection.includes(member))
             .collect();
+
         let count = (LINE_BUDGET / instances.len().max(1)).max(5);
         let reads = instances
             .iter()
             .map(|instance| read_log_values(&connection.prober, instance, &query.contains, count));
         logs = join_all(reads).await;
     }
+
     let values =
         context! { logs, searched => (!query.contains.is_empty()).then_some(SEARCHED_LINES) };
     Html(render_template(
@@ -66,8 +68,8 @@ pub(super) async fn send_log_lines(
     ))
 }
 
-/// Fetches an instance's log; returns template values: its last `count` lines with `contains`, masked, or the error.
-/// A search ignores case, and reads only the last 500 lines.
+/// Returns the last `count` lines of an instance's log that contain a text, in any case; or the
+/// error.
 async fn read_log_values(
     prober: &Prober,
     instance: &InstanceView,
@@ -90,8 +92,10 @@ async fn read_log_values(
                 .lines()
                 .filter(|line| line.to_lowercase().contains(&wanted))
                 .collect();
-            let shown = found[found.len().saturating_sub(count)..].iter();
-            context! { id, lines => Value::from_iter(shown.map(|line| format!("{:.2000}", remove_control_characters(line)))) }
+            let shown = found[found.len().saturating_sub(count)..]
+                .iter()
+                .map(|line| format!("{:.2000}", remove_control_characters(line)));
+            context! { id, lines => Value::from_iter(shown) }
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Searches and follows the messages of a topic for the page `messages`.
 //!
 //! 1. Messages are hostile text: they are escaped, cut after 2 kB, and never parsed for display.
-//! 2. A search keeps only its hits, and ends after 100 of them; it says where it stopped, and can go on from there.
+//! 2. A search keeps only its hits, and ends after 100 of them; it says where it stopped, and can
+//!    go on from there.
 //! 3. It ends when the browser stops listening.
 
 use std::collections::BTreeMap;
@@ -41,8 +42,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a partition may be unavailable before it is reported as missing.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The form of a message search: topic, conditions on key, text and field, start, follow, and where to resume.
-/// Empty fields set no condition.
+/// The form of a search. An empty field sets no condition.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct SearchQuery {
@@ -61,7 +61,6 @@ pub(super) struct SearchQuery {
 }
 
 impl SearchQuery {
-    /// Returns the message filter for the form's key, text and field; fails with a text if the field is malformed.
     fn to_filter(&self) -> Result<MessageFilter, String> {
         let [key, contains, field] = [&self.key, &self.contains, &self.field]
             .map(|text| (!text.is_empty()).then(|| text.clone()));
@@ -76,7 +75,8 @@ impl SearchQuery {
         })
     }
 
-    /// Parses `from`; if it is empty, returns the topic's start for a filtered search without follow, else the last 10.
+    /// Parses `from`; if it is empty, returns the topic's start for a filtered search without
+    /// follow, else the last 10.
     fn start_position(&self) -> Result<LogPosition, String> {
         let is_search = [&self.key, &self.contains, &self.field]
             .iter()
@@ -110,8 +110,8 @@ struct SearchSink {
 }
 
 impl SearchSink {
-    /// Consumes the topic from the query's start or resume offsets, and sends matching messages to the browser.
-    /// It ends at the topic's end unless it follows, at the limit of hits, or with an error text.
+    /// Reads the topic, and sends the hits to the browser. It ends at the topic's end unless it
+    /// follows, or at the limit of hits.
     async fn search_topic(&mut self, client: &dyn MessageClient) -> Result<(), String> {
         self.filter = self.query.to_filter()?;
         let topics = client
@@ -120,6 +120,7 @@ impl SearchSink {
             .map_err(|problem| problem.cause)?;
         let topic = topics.iter().find(|topic| topic.name == self.query.topic);
         let topic = topic.ok_or_else(|| format!("there is no topic `{}`", self.query.topic))?;
+
         let pairs = self
             .query
             .resume
@@ -132,6 +133,7 @@ impl SearchSink {
             .partitions
             .iter()
             .map(|partition| (partition.index, self.offsets.get(&partition.index).copied()));
+
         let options = ConsumerOptions {
             topic: topic.name.clone(),
             partitions: PartitionSelection::Resumed(partitions.collect()),
@@ -149,13 +151,15 @@ impl SearchSink {
         !self.query.follow && self.found >= HIT_LIMIT
     }
 
-    /// Takes the unsent hits, and renders them with the progress as a server-sent event; the last one with `ending`.
+    /// Takes the unsent hits, and renders them with the progress as a server-sent event; the last
+    /// one with `ending`.
     fn take_report(&mut self, ending: Option<&'static str>) -> Event {
         let offsets: Vec<String> = self
             .offsets
             .iter()
             .map(|(partition, offset)| format!("{partition}:{offset}"))
             .collect();
+
         let values = context! {
             ending,
             topic => self.query.topic.clone(),
@@ -169,6 +173,7 @@ impl SearchSink {
             note => self.note.clone(),
             resume => offsets.join(","),
         };
+
         self.reported_at = Instant::now();
         let html = render_template("search-report.html", self.language, values);
         Event::default()
@@ -178,8 +183,8 @@ impl SearchSink {
 }
 
 impl MessageSink for SearchSink {
-    /// Counts a message, notes its offset, and queues it if it matches; returns `Break` at 100 hits, unless following.
-    /// At most 100 hits are queued.
+    /// A followed topic can have more hits between two reports than are shown. They are counted as
+    /// skipped.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.query.read += 1;
         self.offsets.insert(message.partition, message.offset + 1);
@@ -199,7 +204,8 @@ impl MessageSink for SearchSink {
         }
     }
 
-    /// Sends new hits and progress to the browser, at most twice a second; returns `Break` if the browser is gone.
+    /// Sends a report if one is due and the browser has room for it; else the hits wait for the
+    /// next one. Returns `Break` if the browser is gone.
     fn flush(&mut self) -> ControlFlow<()> {
         if self.reported_at.elapsed() >= REPORT_INTERVAL && self.events.capacity() > 0 {
             let report = self.take_report(None);
@@ -212,13 +218,11 @@ impl MessageSink for SearchSink {
         }
     }
 
-    /// Keeps the note for the next report.
     fn show_note(&mut self, text: &str) {
         text.clone_into(&mut self.note);
     }
 }
 
-/// Returns template values for a message: position, time, size, and its key, value and headers, cut and escaped.
 fn message_values(message: &StoredMessage) -> Value {
     let content = &message.content;
     let headers = content.headers.iter().take(10).map(|(name, value)| {
@@ -240,7 +244,8 @@ fn message_values(message: &StoredMessage) -> Value {
     }
 }
 
-/// Returns the first `limit` bytes as text, with escapes for control characters and invalid UTF-8, and `…` if cut.
+/// Returns the first `limit` bytes as text, with escapes for control characters and invalid UTF-8,
+/// and `…` if cut.
 fn escape_beginning(bytes: &[u8], limit: usize) -> String {
     let mut text = String::new();
     write_escaped(&bytes[..bytes.len().min(limit)], &mut text);
@@ -254,7 +259,8 @@ fn find_client(dashboard: &Dashboard) -> Result<Arc<dyn MessageClient>, String> 
     client.ok_or_else(|| "no service with topics is connected".to_owned())
 }
 
-/// Starts a message search, and streams its hits, progress or error as server-sent events; at most four run at once.
+/// Starts a message search, and streams its hits, progress or error as server-sent events; at most
+/// four run at once.
 pub(super) async fn stream_search(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<SearchQuery>,
@@ -281,6 +287,7 @@ pub(super) async fn stream_search(
         note: String::new(),
         reported_at: Instant::now(),
     };
+
     tokio::spawn(async move {
         let result = match (
             dashboard.search_slots.try_acquire(),
@@ -290,6 +297,7 @@ pub(super) async fn stream_search(
             (Err(_), _) => Err("too many searches run in other tabs".to_owned()),
             (_, Err(cause)) => Err(cause),
         };
+
         let ending = match result {
             Ok(()) if sink.is_page_full() => "limit",
             Ok(()) => "complete",
@@ -301,6 +309,7 @@ pub(super) async fn stream_search(
         let report = sink.take_report(Some(ending));
         let _ = sink.events.send(Ok(report)).await;
     });
+
     let reports = futures_util::stream::poll_fn(move |context| receiver.poll_recv(context));
     Sse::new(reports)
         .keep_alive(KeepAlive::default())
@@ -319,22 +328,20 @@ pub(super) struct MessageAddress {
 struct FirstMessageSink(Option<StoredMessage>);
 
 impl MessageSink for FirstMessageSink {
-    /// Keeps the message, and ends the consumer.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.0 = Some(message.clone());
         ControlFlow::Break(())
     }
 
-    /// Does nothing.
     fn flush(&mut self) -> ControlFlow<()> {
         ControlFlow::Continue(())
     }
 
-    /// Ignores the note.
     fn show_note(&mut self, _: &str) {}
 }
 
-/// Reads the message at a topic's partition and offset, and answers with its raw value as a download, or with 404.
+/// Reads the message at a topic's partition and offset, and answers with its raw value as a
+/// download, or with 404.
 pub(super) async fn download_message(
     State(dashboard): State<Arc<Dashboard>>,
     Query(MessageAddress {
@@ -356,11 +363,13 @@ pub(super) async fn download_message(
     let mut sink = FirstMessageSink(None);
     let result = client.consume(&options, &mut sink).await;
     result.map_err(|problem| (StatusCode::BAD_GATEWAY, problem.cause))?;
+
     let message = sink.0.filter(|message| message.offset == offset);
     let message = message.ok_or((
         StatusCode::NOT_FOUND,
         "This message is no longer stored.".to_owned(),
     ))?;
+
     let headers = [
         (CONTENT_TYPE, "application/octet-stream".to_owned()),
         (

@@ -1,4 +1,5 @@
-//! Renders the templates in `web/pages/`, with the functions and filters that they use. All values are escaped.
+//! Renders the templates in `web/pages/`, with the functions and filters that they use. All values
+//! are escaped.
 
 use std::sync::LazyLock;
 
@@ -16,7 +17,8 @@ use super::translation::PageLanguage;
 /// The template engine.
 static TEMPLATES: LazyLock<Environment<'static>> = LazyLock::new(create_environment);
 
-/// Renders a template in a language. If that fails, which is a defect of sdtd, the result is the error as HTML.
+/// Renders a template in a language. If that fails, which is a defect of sdtd, the result is the
+/// error as HTML.
 pub(super) fn render_template(name: &str, language: PageLanguage, values: Value) -> String {
     let values = context! { language => language.language_code(), ..values };
     let html = TEMPLATES
@@ -30,13 +32,13 @@ pub(super) fn render_template(name: &str, language: PageLanguage, values: Value)
     })
 }
 
-/// Creates the template engine for `web/pages/`, with `t` to translate, and filters for numbers, times and quoting.
-/// Filters for numbers show `?` for one that is unknown.
+/// Creates the template engine. Its filters for numbers show `?` for one that is unknown.
 fn create_environment() -> Environment<'static> {
     let mut environment = Environment::new();
     environment.set_loader(|name| Ok(read_web_file(&format!("pages/{name}"))));
     environment.add_global("assets_version", compute_assets_version());
     environment.add_function("t", translate_in_template);
+
     environment.add_filter("number", |state: &State, number: Option<f64>| {
         number.map_or("?".to_owned(), |number| {
             language_of(state).format_number(number)
@@ -48,6 +50,7 @@ fn create_environment() -> Environment<'static> {
     environment.add_filter("memory", |bytes: Option<u64>| {
         bytes.map_or("?".to_owned(), format_bytes)
     });
+
     environment.add_filter("duration", format_duration);
     environment.add_filter("date", |seconds: i64| format_local_time(seconds * 1000));
     environment.add_filter("clock", |seconds: i64| {
@@ -56,6 +59,7 @@ fn create_environment() -> Environment<'static> {
             .next()
             .map(str::to_owned)
     });
+
     environment.add_filter("shell", |word: &str| quote_if_needed(word));
     environment.add_filter("url", |text: &str| {
         form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>()

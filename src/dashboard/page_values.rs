@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use minijinja::context;
 use minijinja::value::{Serde, Value};
+use tracing::debug;
 
 use sdtd_monitor::alert_kind::AlertKind;
 use sdtd_monitor::timeline::ClusterTimeline;
@@ -15,7 +16,7 @@ use crate::report::{Output, PlainReporter, SecretMask, Verbosity, read_log, repl
 use super::cluster_state::ClusterState;
 use super::translation::PageLanguage;
 
-/// An event that the charts mark and the overview lists, with time and text: a run, or an instance's change of state.
+/// An event that the charts mark and the overview lists: a run, or an instance's change of state.
 #[derive(Debug, serde::Serialize)]
 pub(super) struct ChartMark {
     /// In seconds since 1970.
@@ -27,7 +28,7 @@ pub(super) struct ChartMark {
     run: Option<String>,
 }
 
-/// Returns template values for the status banner: connection, alerts, and counts of hosts, instances, partitions.
+/// Returns the values for the status banner.
 pub(super) fn status_values(state: &ClusterState) -> Value {
     let snapshot = &state.snapshot;
     let alerts = state.alerts.iter().map(|alert| {
@@ -43,9 +44,14 @@ pub(super) fn status_values(state: &ClusterState) -> Value {
             is_critical => alert.kind <= AlertKind::PartitionsOffline,
         }
     });
+
+    let has_all_statuses = snapshot
+        .instances
+        .iter()
+        .all(|instance| instance.status.is_some());
     context! {
         is_connected => state.connection.is_some(),
-        is_sampled => state.connection.is_some() && snapshot.instances.iter().all(|instance| instance.status.is_some()),
+        is_sampled => state.connection.is_some() && has_all_statuses,
         has_active_run => snapshot.has_active_run(),
         alerts => Value::from_iter(alerts),
         unsampled_hosts => list_unsampled_hosts(state).join(", "),
@@ -55,7 +61,8 @@ pub(super) fn status_values(state: &ClusterState) -> Value {
     }
 }
 
-/// Lists the hosts that the diagram has and the snapshot lacks, since no dashboard runs on them to sample them.
+/// Lists the hosts that the diagram has and the snapshot lacks, since no dashboard runs on them to
+/// sample them.
 fn list_unsampled_hosts(state: &ClusterState) -> Vec<&str> {
     let hosts = state
         .connection
@@ -72,7 +79,8 @@ fn list_unsampled_hosts(state: &ClusterState) -> Vec<&str> {
     names
 }
 
-/// Lists the runs and the instances' changes of state as chart marks, the newest first; the changes are translated.
+/// Lists the runs and the instances' changes of state as chart marks, the newest first; the changes
+/// are translated.
 pub(super) fn list_marks(
     state: &ClusterState,
     timeline: &ClusterTimeline,
@@ -90,6 +98,7 @@ pub(super) fn list_marks(
             run: None,
         });
     }
+
     marks.extend(state.runs.iter().map(|run| ChartMark {
         time: run.time,
         kind: "run".to_owned(),
@@ -103,20 +112,27 @@ pub(super) fn list_marks(
     marks
 }
 
-/// Returns template values for each host: whether it is down, its usage, planned and used memory, and its instances.
+/// Returns the values for each host, with its instances.
 pub(super) fn host_values(state: &ClusterState, language: PageLanguage) -> Value {
-    Value::from_iter(state.snapshot.hosts.iter().map(|host| {
-        let instances = state.snapshot.instances.iter().filter(|instance| instance.id.host == host.name);
+    let mut hosts = Vec::new();
+    for host in &state.snapshot.hosts {
+        let instances = state
+            .snapshot
+            .instances
+            .iter()
+            .filter(|instance| instance.id.host == host.name);
         let processes = instances.clone().filter_map(|instance| instance.process);
-        context! {
+        let instances = instances.map(|instance| instance_values(state, instance, language));
+        hosts.push(context! {
             name => host.name.to_string(),
             is_down => is_host_down(state, host),
             usage => Serde(&host.usage),
             used_bytes => processes.map(|process| process.memory_bytes).sum::<u64>(),
             planned_bytes => state.planned_memory_mb.get(&host.name).map(|mb| mb << 20),
-            instances => Value::from_iter(instances.map(|instance| instance_values(state, instance, language))),
-        }
-    }))
+            instances => Value::from_iter(instances),
+        });
+    }
+    Value::from_iter(hosts)
 }
 
 /// Whether an alert says that a host does not answer.
@@ -125,27 +141,29 @@ fn is_host_down(state: &ClusterState, host: &HostSnapshot) -> bool {
     alerts.any(|alert| alert.kind == AlertKind::HostDown && alert.subject == host.name.as_str())
 }
 
-/// Returns template values for an instance: name, badge, version, health, process usage and metrics.
 pub(super) fn instance_values(
     state: &ClusterState,
     instance: &InstanceSnapshot,
     language: PageLanguage,
 ) -> Value {
     let badge = instance_badge(state, instance, language);
+    let id = &instance.id;
+    let status = instance.status.as_ref();
     context! {
-        id => instance.id.to_string(),
-        service => instance.id.service.to_string(),
-        name => format!("{}.{}{}", instance.id.service, instance.id.role, instance.id.name_suffix()),
+        id => id.to_string(),
+        service => id.service.to_string(),
+        name => format!("{}.{}{}", id.service, id.role, id.name_suffix()),
         badge => badge.text,
         is_faulty => badge.is_faulty,
-        version => instance.status.as_ref().and_then(|status| status.version.clone()),
-        health => instance.status.as_ref().map(|status| SecretMask::default().mask_text(&status.health)),
+        version => status.and_then(|status| status.version.clone()),
+        health => status.map(|status| SecretMask::default().mask_text(&status.health)),
         process => Serde(instance.process),
         metrics => Serde(&instance.metrics),
     }
 }
 
-/// Returns an instance's label: an outage such as `down`, else `?` if unsampled, else its role or `running`.
+/// Returns an instance's label: an outage such as `down`, else `?` if unsampled, else its role or
+/// `running`.
 fn instance_badge(
     state: &ClusterState,
     instance: &InstanceSnapshot,
@@ -174,7 +192,8 @@ fn instance_badge(
     }
 }
 
-/// Draws the diagram as SVG with each instance's state and each service's first rate; empty before connecting.
+/// Draws the diagram as SVG with each instance's state and each service's first rate; empty before
+/// connecting.
 pub(super) fn draw_live_diagram(state: &ClusterState, language: PageLanguage) -> Value {
     let mut overlay = DiagramOverlay::default();
     let mut rates: BTreeMap<&str, (&str, f64)> = BTreeMap::new();
@@ -194,12 +213,14 @@ pub(super) fn draw_live_diagram(state: &ClusterState, language: PageLanguage) ->
             *sum += if first_unit == unit { *rate } else { 0.0 };
         }
     }
+
     for (service, (unit, sum)) in rates {
         overlay.rates.insert(
             service.to_owned(),
             format!("{} {}", language.format_number(sum), unit.replace('_', " ")),
         );
     }
+
     let svg = state
         .connection
         .as_ref()
@@ -207,7 +228,6 @@ pub(super) fn draw_live_diagram(state: &ClusterState, language: PageLanguage) ->
     Value::from_safe_string(svg.unwrap_or_default())
 }
 
-/// Returns template values for a topic: size, rate, how many partitions are in sync, and its groups with their lags.
 pub(super) fn topic_values(state: &ClusterState, topic: &TopicSnapshot) -> Value {
     let mut groups = Vec::new();
     for group in &state.snapshot.groups {
@@ -232,7 +252,6 @@ pub(super) fn topic_values(state: &ClusterState, topic: &TopicSnapshot) -> Value
     }
 }
 
-/// Returns template values for a consumer group: state, member count, topics, lag, rates and time to catch up.
 pub(super) fn group_values(group: &GroupSnapshot) -> Value {
     context! {
         name => group.name.clone(),
@@ -246,15 +265,20 @@ pub(super) fn group_values(group: &GroupSnapshot) -> Value {
     }
 }
 
-/// Reads a run's log, and returns its summary with its output as text; `None` for an unknown ID or an unreadable log.
-/// The output is what `sdtd history show` prints, with the plan.
+/// Returns a run's summary, with the output that `sdtd history show` prints; `None` for an unknown
+/// ID or an unreadable log.
 pub(super) fn run_values(state: &ClusterState, id: &str) -> Option<Value> {
     let run = state.runs.iter().find(|run| run.run == id)?;
+    let events = read_log(&run.log)
+        .inspect_err(|error| debug!(run = id, %error, "could not read a run's log"))
+        .ok()?;
+
     let (output, captured) = Output::captured();
     replay(
-        &read_log(&run.log).ok()?,
+        &events,
         &mut PlainReporter::new(output, Verbosity::default()),
     )
+    .inspect_err(|error| debug!(run = id, %error, "could not replay a run"))
     .ok()?;
     Some(context! { output => captured.text(), ..Value::from(Serde(run)) })
 }

@@ -54,12 +54,14 @@ pub(super) struct PageRequest {
 }
 
 impl PageRequest {
-    /// Renders the requested page as a complete HTML document, from the current state and in the request's language.
+    /// Renders the requested page as a complete HTML document, from the current state and in the
+    /// request's language.
     pub fn render_page(&self) -> Html<String> {
         Html(self.render_in_layout("layout.html"))
     }
 
-    /// Streams server-sent events: the page's live HTML when it changes, and the newest chart points each second.
+    /// Streams server-sent events: the page's live HTML when it changes, and the newest chart
+    /// points each second.
     pub fn stream_updates(self) -> Response {
         let mut states = self.dashboard.state.subscribe();
         states.mark_changed();
@@ -85,12 +87,11 @@ impl PageRequest {
             .into_response()
     }
 
-    /// Renders the page's template inside `layout`, with the current state, in the request's language.
+    /// Renders the page's template inside `layout`, with the current state, in the request's
+    /// language.
     fn render_in_layout(&self, layout: &'static str) -> String {
-        let (state, language) = (
-            self.dashboard.current_state(),
-            PageLanguage::of_request(&self.headers),
-        );
+        let state = self.dashboard.current_state();
+        let language = PageLanguage::of_request(&self.headers);
         let guard = &self.dashboard.guard;
         let values = context! {
             layout,
@@ -109,7 +110,8 @@ impl PageRequest {
         render_template(&format!("{}.html", self.page), language, values)
     }
 
-    /// Returns the template values that only the requested page needs, such as its topics, groups or runs.
+    /// Returns the template values that only the requested page needs, such as its topics, groups
+    /// or runs.
     fn page_specific_values(&self, state: &ClusterState, language: PageLanguage) -> Value {
         let snapshot = &state.snapshot;
         let name = self.query.get("name").map_or("", String::as_str);
@@ -117,14 +119,25 @@ impl PageRequest {
             "overview" => {
                 let mut marks = list_marks(state, &self.dashboard.lock_timeline(), language);
                 marks.truncate(LISTED_MARKS);
-                context! { hosts => host_values(state, language), diagram => draw_live_diagram(state, language), marks => Serde(marks) }
+                context! {
+                    hosts => host_values(state, language),
+                    diagram => draw_live_diagram(state, language),
+                    marks => Serde(marks),
+                }
             }
             "topics" => {
-                context! { topics => Value::from_iter(snapshot.topics.iter().map(|topic| topic_values(state, topic))) }
+                let topics = snapshot
+                    .topics
+                    .iter()
+                    .map(|topic| topic_values(state, topic));
+                context! { topics => Value::from_iter(topics) }
             }
             "topic" => {
                 let topic = snapshot.topics.iter().find(|topic| topic.name == name);
-                context! { topic => topic.map(|topic| topic_values(state, topic)), partitions => Serde(topic.map(|topic| &topic.partitions)) }
+                context! {
+                    topic => topic.map(|topic| topic_values(state, topic)),
+                    partitions => Serde(topic.map(|topic| &topic.partitions)),
+                }
             }
             "groups" => {
                 context! { groups => Value::from_iter(snapshot.groups.iter().map(group_values)) }
@@ -133,9 +146,13 @@ impl PageRequest {
                 let group = snapshot.groups.iter().find(|group| group.name == name);
                 context! { group => group.map(group_values), details => Serde(group) }
             }
-            "instances" => context! {
-                instances => Value::from_iter(snapshot.instances.iter().map(|instance| instance_values(state, instance, language))),
-            },
+            "instances" => {
+                let instances = snapshot
+                    .instances
+                    .iter()
+                    .map(|instance| instance_values(state, instance, language));
+                context! { instances => Value::from_iter(instances) }
+            }
             "runs" => context! { runs => Serde(&state.runs) },
             "run" => context! { run => run_values(state, name) },
             "actions" => {
@@ -165,7 +182,8 @@ pub(super) async fn send_charts(
 
 /// Formats the last `count` points of the charts as JSON, with the marks since the first of them.
 fn format_chart_points(dashboard: &Dashboard, language: PageLanguage, count: usize) -> String {
-    let (state, timeline) = (dashboard.current_state(), dashboard.lock_timeline());
+    let state = dashboard.current_state();
+    let timeline = dashboard.lock_timeline();
     let points = Vec::from_iter(
         timeline
             .points

@@ -1,6 +1,8 @@
-//! Exchanges reports with the dashboards on the other hosts. Each samples only its own host, and needs no SSH.
+//! Exchanges reports with the dashboards on the other hosts. Each samples only its own host, and
+//! needs no SSH.
 //!
-//! A host is down if it does not answer a connection at all. If it refuses or accepts one, only its dashboard is faulty.
+//! A host is down if it does not answer a connection at all. If it refuses or accepts one, only its
+//! dashboard is faulty.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -27,20 +29,23 @@ use super::sender_state::SenderState;
 
 /// The path of the route at which a dashboard answers with its [`PeerReport`].
 pub(super) const REPORT_PATH: &str = "/peer-report";
-/// How long a host may take to accept a connection. TCP repeats a lost first packet after one second.
+/// How long a host may take to accept a connection. TCP repeats a lost first packet after one
+/// second.
 const CONNECT_WITHIN: Duration = Duration::from_millis(1500);
 /// How long a dashboard may take to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 /// The most bytes of an answer that are read.
 const ANSWER_LIMIT: u64 = 4 << 20;
-/// How often the numbers are fetched that only Prometheus gets. They are ten times the rest of a report.
+/// How often the numbers are fetched that only Prometheus gets. They are ten times the rest of a
+/// report.
 const EXPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// What a dashboard tells the others each second: its host's samples, diagnoses and planned memory, and sent alerts.
+/// What a dashboard tells the others each second.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct PeerReport {
     pub samples: HostReport,
-    /// The numbers of each instance that Prometheus gets under their own names; `None` unless they were requested.
+    /// The numbers of each instance that Prometheus gets under their own names; `None` unless they
+    /// were requested.
     pub exported: Option<BTreeMap<InstanceId, IndexMap<String, f64>>>,
     /// Why instances are down, by the key of their alert.
     pub diagnoses: BTreeMap<String, ExitDiagnosis>,
@@ -49,7 +54,7 @@ pub(super) struct PeerReport {
     pub sender_state: SenderState,
 }
 
-/// Why a host's dashboard has given no report: not asked yet, the host is silent, or the dashboard is down or faulty.
+/// Why a host's dashboard has given no report.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum PeerFailure {
     NotAskedYet,
@@ -58,7 +63,8 @@ enum PeerFailure {
     DashboardFaulty(String),
 }
 
-/// The dashboard on another host, with that host's instances, and its last report or why there is none.
+/// The dashboard on another host, with that host's instances, and its last report or why there is
+/// none.
 struct PeerDashboard {
     instance: InstanceView,
     /// All instances on its host.
@@ -67,18 +73,21 @@ struct PeerDashboard {
 }
 
 impl PeerDashboard {
-    /// Fetches a report each second for ever, and keeps it or the failure; numbers for Prometheus only every 10 s.
+    /// Fetches a report each second, and keeps it or the failure. Between two exports, each report
+    /// gets the numbers of the last one.
     async fn poll_forever(self: Arc<Self>, prober: Prober, token: String) {
         let mut timer = tokio::time::interval(Duration::from_secs(1));
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        let (mut exported, mut export_due) = (BTreeMap::new(), Instant::now());
+        let mut exported = BTreeMap::new();
+        let mut export_due = Instant::now();
         loop {
             timer.tick().await;
             let path = format!("{REPORT_PATH}?exported={}", Instant::now() >= export_due);
             let mut answer = self.fetch_report(&prober, &path, &token).await;
             if let Ok(report) = &mut answer {
                 if let Some(newest) = report.exported.take() {
-                    (exported, export_due) = (newest, Instant::now() + EXPORT_INTERVAL);
+                    exported = newest;
+                    export_due = Instant::now() + EXPORT_INTERVAL;
                 }
                 for instance in report
                     .samples
@@ -93,7 +102,8 @@ impl PeerDashboard {
         }
     }
 
-    /// Fetches the peer's report on a new connection; the error tells a dead host from a dead or faulty dashboard.
+    /// Fetches the peer's report on a new connection; the error tells a dead host from a dead or
+    /// faulty dashboard.
     async fn fetch_report(
         &self,
         prober: &Prober,
@@ -122,12 +132,14 @@ impl PeerDashboard {
         report.map_err(|error| PeerFailure::DashboardFaulty(error.to_string()))
     }
 
-    /// Returns the samples in the peer's last report; without one, empty samples that show a dead host or dashboard.
+    /// Returns the samples in the peer's last report; without one, empty samples that show a dead
+    /// host or dashboard.
     fn current_samples(&self) -> HostReport {
         let failure = match &*self.answer.borrow() {
             Ok(report) => return report.samples.clone(),
             Err(failure) => failure.clone(),
         };
+
         let id = &self.instance.id;
         let (state, missing) = match failure {
             PeerFailure::NotAskedYet => (None, None),
@@ -137,6 +149,7 @@ impl PeerDashboard {
                 (Some(ProcessState::Running), Some((id.to_string(), cause)))
             }
         };
+
         let process = state.map(|state| ProcessUsage {
             state,
             ..ProcessUsage::default()
@@ -198,6 +211,7 @@ impl PeerDashboards {
                 dashboards.own_position = dashboards.peers.len();
                 continue;
             }
+
             let ids = prober.view.members.iter().map(|member| &member.id);
             let peer = Arc::new(PeerDashboard {
                 instance: instance.clone(),
@@ -215,7 +229,8 @@ impl PeerDashboards {
         dashboards
     }
 
-    /// Returns the last samples of the other hosts, with this dashboard's own reports at their place among them.
+    /// Returns the last samples of the other hosts, with this dashboard's own reports at their
+    /// place among them.
     pub(super) fn merge_reports(&self, own: Vec<HostReport>) -> Vec<HostReport> {
         let mut reports: Vec<HostReport> = self
             .peers
@@ -242,7 +257,8 @@ impl PeerDashboards {
             })
     }
 
-    /// Whether there are peers, and none of their hosts answered the last connection attempt, not even with a refusal.
+    /// Whether there are peers, and none of their hosts answered the last connection attempt, not
+    /// even with a refusal.
     pub(super) fn are_all_hosts_silent(&self) -> bool {
         let mut peers = self.peers.iter();
         !self.peers.is_empty()

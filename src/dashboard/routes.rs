@@ -17,6 +17,7 @@ use flate2::write::GzEncoder;
 use minijinja::context;
 use serde::Deserialize;
 use tokio::net::TcpListener;
+use tracing::debug;
 
 use sdtd_monitor::prometheus::format_metrics;
 
@@ -33,7 +34,8 @@ use super::peers::{PeerReport, REPORT_PATH};
 use super::shared_state::Dashboard;
 use super::translation::PageLanguage;
 
-/// The headers of every response: nothing inline, nothing from other sites, nothing for other sites.
+/// The headers of every response: nothing inline, nothing from other sites, nothing for other
+/// sites.
 const SECURITY_HEADERS: [(&str, &str); 4] = [
     (
         "content-security-policy",
@@ -51,7 +53,8 @@ type RouteEntry = (String, Permission, MethodRouter<Arc<Dashboard>>);
 /// The permission that a request needs for each path.
 type RoutePermissions = Arc<BTreeMap<String, Permission>>;
 
-/// Returns the path, permission and handler of each route: the fixed ones, and each page with its stream of updates.
+/// Returns the path, permission and handler of each route: the fixed ones, and each page with its
+/// stream of updates.
 fn build_route_table() -> Vec<RouteEntry> {
     let fixed = [
         (
@@ -92,6 +95,7 @@ fn build_route_table() -> Vec<RouteEntry> {
     ];
     let mut routes =
         Vec::from(fixed.map(|(path, permission, handler)| (path.to_owned(), permission, handler)));
+
     for (page, permission) in PAGES {
         routes.push((
             format!("/{page}"),
@@ -116,19 +120,22 @@ pub fn list_routes() -> Vec<String> {
         .collect()
 }
 
-/// Serves all routes of a dashboard on this listener for ever; each request passes the access check first.
+/// Serves all routes of a dashboard on this listener for ever; each request passes the access check
+/// first.
 ///
 /// # Errors
-/// When the listener fails.
+/// The I/O error if the listener fails.
 pub(crate) async fn serve_requests(
     listener: TcpListener,
     dashboard: Arc<Dashboard>,
 ) -> io::Result<()> {
-    let (mut router, mut permissions) = (Router::new(), BTreeMap::new());
+    let mut router = Router::new();
+    let mut permissions = BTreeMap::new();
     for (path, permission, handler) in build_route_table() {
         router = router.route(&path, handler);
         permissions.insert(path, permission);
     }
+
     let door = from_fn_with_state(
         (Arc::clone(&dashboard), Arc::new(permissions)),
         guard_request,
@@ -136,7 +143,7 @@ pub(crate) async fn serve_requests(
     axum::serve(listener, router.layer(door).with_state(dashboard)).await
 }
 
-/// Refuses a request that fails the access check, or else runs its handler; adds security headers and gzip compression.
+/// Every request passes here: the access check, its handler, the security headers, compression.
 async fn guard_request(
     State((dashboard, permissions)): State<(Arc<Dashboard>, RoutePermissions)>,
     request: Request,
@@ -151,6 +158,7 @@ async fn guard_request(
         .get(header::ACCEPT_ENCODING)
         .and_then(|value| value.to_str().ok());
     let accepts_gzip = encodings.is_some_and(|encodings| encodings.contains("gzip"));
+
     let mut response =
         match dashboard
             .guard
@@ -159,6 +167,7 @@ async fn guard_request(
             Ok(()) => next.run(request).await,
             Err(refusal) => refuse_request(&dashboard, request.headers(), refusal),
         };
+
     let headers = response.headers_mut();
     headers
         .entry(header::CACHE_CONTROL)
@@ -169,18 +178,22 @@ async fn guard_request(
             HeaderValue::from_static(value),
         );
     }
+
+    // A stream has no end, so it can't be compressed as a whole.
     let is_stream = headers
         .get(header::CONTENT_TYPE)
         .is_none_or(|kind| kind == "text/event-stream");
-    match accepts_gzip && !is_stream {
-        true => compress_response(response)
-            .await
-            .unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response()),
-        false => response,
+    if is_stream || !accepts_gzip {
+        return response;
     }
+    compress_response(response).await.unwrap_or_else(|error| {
+        debug!(%error, "could not compress a response");
+        StatusCode::INTERNAL_SERVER_ERROR.into_response()
+    })
 }
 
-/// Answers a refused request with its status and reason; a 401 gets the login page, or a prompt for the password.
+/// Answers a refused request with its status and reason; a 401 gets the login page, or a prompt for
+/// the password.
 fn refuse_request(dashboard: &Dashboard, headers: &HeaderMap, refusal: HttpRefusal) -> Response {
     let (status, _) = refusal;
     if status != StatusCode::UNAUTHORIZED {
@@ -207,7 +220,6 @@ fn refuse_request(dashboard: &Dashboard, headers: &HeaderMap, refusal: HttpRefus
         .into_response()
 }
 
-/// Compresses the body of a response with gzip.
 async fn compress_response(response: Response) -> io::Result<Response> {
     let (mut parts, body) = response.into_parts();
     let bytes = to_bytes(body, usize::MAX).await.map_err(io::Error::other)?;
@@ -220,7 +232,8 @@ async fn compress_response(response: Response) -> io::Result<Response> {
     Ok(Response::from_parts(parts, Body::from(encoder.finish()?)))
 }
 
-/// Answers with embedded files of `web/`, joined into one body that the browser may cache for a year.
+/// Answers with embedded files of `web/`, joined into one body that the browser may cache for a
+/// year.
 fn send_asset(content_type: &'static str, paths: &[&str]) -> Response {
     let headers = [
         (header::CONTENT_TYPE, content_type),
@@ -229,7 +242,8 @@ fn send_asset(content_type: &'static str, paths: &[&str]) -> Response {
     (headers, join_web_files(paths)).into_response()
 }
 
-/// Answers with the metrics of the last snapshot for Prometheus; with 503 before the cluster is connected.
+/// Answers with the metrics of the last snapshot for Prometheus; with 503 before the cluster is
+/// connected.
 async fn send_metrics(State(dashboard): State<Arc<Dashboard>>) -> Response {
     let state = dashboard.current_state();
     if state.connection.is_none() {
@@ -246,7 +260,8 @@ async fn send_metrics(State(dashboard): State<Arc<Dashboard>>) -> Response {
     (content_type, format_metrics(&state.snapshot)).into_response()
 }
 
-/// Answers with 200 once the dashboard shows the cluster, and with 503 before; for probes and the load balancer.
+/// Answers with 200 once the dashboard shows the cluster, and with 503 before; for probes and the
+/// load balancer.
 async fn send_readiness(State(dashboard): State<Arc<Dashboard>>) -> (StatusCode, &'static str) {
     match dashboard.current_state().connection {
         Some(_) => (StatusCode::OK, "ready"),
@@ -254,14 +269,16 @@ async fn send_readiness(State(dashboard): State<Arc<Dashboard>>) -> (StatusCode,
     }
 }
 
-/// The query with which another dashboard requests a report: whether to include the metrics for Prometheus.
+/// The query with which another dashboard requests a report: whether to include the metrics for
+/// Prometheus.
 #[derive(Deserialize)]
 struct ReportQuery {
     /// Whether it wants the numbers for Prometheus too.
     exported: bool,
 }
 
-/// Answers a peer with this host's samples, diagnoses, planned memory and sent alerts as JSON; 503 while it starts.
+/// Answers a peer with this host's samples, diagnoses, planned memory and sent alerts as JSON; 503
+/// while it starts.
 async fn send_peer_report(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<ReportQuery>,
@@ -276,6 +293,7 @@ async fn send_peer_report(
         .report_hosts()
         .pop()
         .ok_or(StatusCode::SERVICE_UNAVAILABLE)?;
+
     let exported = samples
         .instances
         .iter()
@@ -287,7 +305,9 @@ async fn send_peer_report(
         sender_state: dashboard.sender_state.borrow().clone(),
         samples,
     };
-    serde_json::to_string(&report).or(Err(StatusCode::INTERNAL_SERVER_ERROR))
+    serde_json::to_string(&report)
+        .inspect_err(|error| debug!(%error, "could not write the report for a peer"))
+        .or(Err(StatusCode::INTERNAL_SERVER_ERROR))
 }
 
 /// The form with which a browser redeems a token.
@@ -296,7 +316,8 @@ struct LoginForm {
     token: String,
 }
 
-/// Trades the one-time token for the session cookie and the script's secret, and prints the link for the next browser.
+/// Trades the one-time token for the session cookie and the script's secret, and prints the link
+/// for the next browser.
 async fn log_in(State(dashboard): State<Arc<Dashboard>>, Form(form): Form<LoginForm>) -> Response {
     let Some(cookie) = dashboard.guard.redeem_token(&form.token) else {
         return StatusCode::UNAUTHORIZED.into_response();

@@ -15,12 +15,14 @@ use super::action_runner::ActionRunner;
 use super::cluster_state::{ClusterConnection, ClusterState, StateBuilder};
 use super::sender_state::SenderState;
 
-/// How often a snapshot is taken. Pages get every second one, and any in which the alerts have changed.
+/// How often a snapshot is taken. Pages get every second one, and any in which the alerts have
+/// changed.
 const TICK: Duration = Duration::from_millis(500);
 /// The most searches for messages at a time; each buffers a response of every broker.
 const MAX_SEARCHES: usize = 4;
 
-/// How a dashboard on the operator's machine starts sdtd for actions, and the folder with the logs of runs.
+/// How a dashboard on the operator's machine starts sdtd for actions, and the folder with the logs
+/// of runs.
 pub struct OperatorFiles {
     /// The program, inventory and options of actions.
     pub invocation: SelfInvocation,
@@ -28,7 +30,7 @@ pub struct OperatorFiles {
     pub state_folder: PathBuf,
 }
 
-/// The state that a dashboard's requests share: access guard, connection, latest cluster state, charts and action.
+/// The state that all requests to a dashboard share.
 pub struct Dashboard {
     /// Checks requests.
     pub guard: AccessGuard,
@@ -45,7 +47,8 @@ pub struct Dashboard {
 }
 
 impl Dashboard {
-    /// Creates a dashboard that is not connected yet; without `operator`, as on a host, it has no actions and no runs.
+    /// Creates a dashboard that is not connected yet; without `operator`, as on a host, it has no
+    /// actions and no runs.
     #[must_use]
     pub fn new(cluster: String, guard: AccessGuard, operator: Option<OperatorFiles>) -> Self {
         Self {
@@ -67,7 +70,8 @@ impl Dashboard {
         self.connection.send_replace(Some(Arc::new(connection)));
     }
 
-    /// Waits until a new connection is needed: a run of sdtd has ended, or a host that was absent answers.
+    /// Waits until a new connection is needed: a run of sdtd has ended, or a host that was absent
+    /// answers.
     pub(crate) async fn wait_until_outdated(&self) {
         self.outdated.notified().await;
     }
@@ -80,23 +84,27 @@ impl Dashboard {
             .is_some_and(|progress| progress.exit.is_none())
     }
 
-    /// Takes two snapshots a second for ever, updates the open pages, and signals when a new connection is needed.
+    /// Takes two snapshots a second for ever, updates the open pages, and signals when a new
+    /// connection is needed.
     pub(crate) async fn refresh_forever(self: Arc<Self>) {
         let mut builder = StateBuilder::default();
         builder.reads_logs = self.guard.allows_permission(Permission::Logs);
         let mut timer = tokio::time::interval(TICK);
         timer.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
+
         let mut returned_hosts = Vec::new();
         for is_due in [true, false].into_iter().cycle() {
             timer.tick().await;
             let Some(connection) = self.connection.borrow().clone() else {
                 continue;
             };
+
             if let Some(operator) = self.operator.as_ref().filter(|_| is_due) {
                 tokio::task::block_in_place(|| builder.refresh_runs(&operator.state_folder));
             }
             let state = builder.build_state(&connection, &mut self.lock_timeline());
             let previous = self.current_state();
+
             let has_run_ended =
                 previous.snapshot.has_active_run() && !state.snapshot.has_active_run();
             let answering = state
@@ -112,6 +120,7 @@ impl Dashboard {
             if has_run_ended || has_host_returned {
                 self.outdated.notify_one();
             }
+
             let are_alerts_same = previous
                 .alerts
                 .iter()
@@ -124,7 +133,8 @@ impl Dashboard {
         }
     }
 
-    /// Returns why this dashboard or one of its peers can't send an alert; `None` if none has such a failure.
+    /// Returns why this dashboard or one of its peers can't send an alert; `None` if none has such
+    /// a failure.
     pub(super) fn find_delivery_failure(&self, state: &ClusterState) -> Option<String> {
         let mut reports = state
             .connection
@@ -139,7 +149,8 @@ impl Dashboard {
         Arc::clone(&self.state.borrow())
     }
 
-    /// Locks and returns the cluster's timeline: the points of the charts, and the instances' changes of state.
+    /// Locks and returns the cluster's timeline: the points of the charts, and the instances'
+    /// changes of state.
     pub(super) fn lock_timeline(&self) -> MutexGuard<'_, ClusterTimeline> {
         self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -80,7 +80,8 @@ impl PageLanguage {
         html
     }
 
-    /// Formats a number with grouped digits, and with one decimal if it is below 10 and has a fraction.
+    /// Formats a number with grouped digits, and with one decimal if it is below 10 and has a
+    /// fraction.
     pub fn format_number(self, number: f64) -> String {
         let (separator, point) = match self {
             Self::English => (",", "."),

@@ -1,16 +1,19 @@
-//! Formats a diagram as a Mermaid flowchart, which GitHub and others draw from a fenced `mermaid` block.
+//! Formats a diagram as a Mermaid flowchart, which GitHub and others draw from a fenced `mermaid`
+//! block.
 
 use std::fmt::Write as _;
 
 use sdtd_plan::diagram::Diagram;
 
-/// Formats a diagram as a Mermaid flowchart: the services with arrows between them, and each host with its instances.
+/// Formats a diagram as a Mermaid flowchart: the services with arrows between them, and each host
+/// with its instances.
 #[must_use]
 pub fn to_mermaid(diagram: &Diagram) -> String {
     let mut out = format!("---\ntitle: {}\n---\nflowchart TB\n", diagram.title);
     for (n, service) in diagram.services.iter().enumerate() {
         let _ = writeln!(out, "  s{n}([\"{} {}\"])", service.name, service.version);
     }
+
     for (n, service) in diagram.services.iter().enumerate() {
         for link in &service.talks_to {
             let label = match link.ports.join(", ").as_str() {
@@ -20,10 +23,12 @@ pub fn to_mermaid(diagram: &Diagram) -> String {
             let _ = writeln!(out, "  s{n} -->{label} s{}", link.to);
         }
     }
+
     for (h, host) in diagram.hosts.iter().enumerate() {
         let _ = writeln!(out, "  subgraph h{h}[\"{} ({})\"]", host.name, host.address);
         for (i, instance) in host.instances.iter().enumerate() {
-            let (role, ports) = (instance.role_label(), instance.ports.join(", "));
+            let role = instance.role_label();
+            let ports = instance.ports.join(", ");
             let label = format!("{} {role} {ports}", instance.id.service);
             let _ = writeln!(out, "    h{h}i{i}[\"{}\"]", label.trim_end());
         }

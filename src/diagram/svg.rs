@@ -1,8 +1,9 @@
-//! Draws a diagram as a grid: a row for each service, a column for each host, and the instances where they cross.
+//! Draws a diagram as a grid: a row for each service, a column for each host, and the instances
+//! where they cross.
 //!
-//! Left of the services is a strip for the labels of arrows, and left of that a lane for each service that others talk
-//! to. Arrows run vertically only in their lane, so none crosses a label or a box.
-//! Colors are attributes, for a file by itself; a page overrides them by class.
+//! Left of the services is a strip for the labels of arrows, and left of that a lane for each
+//! service that others talk to. Arrows run vertically only in their lane, so none crosses a label
+//! or a box. Colors are attributes, for a file by itself; a page overrides them by class.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -25,7 +26,8 @@ const LANE: usize = 14;
 const PORTS_PER_LINE: usize = 3;
 /// The number of hosts above which those with the same instances share a column.
 const MAX_COLUMNS: usize = 8;
-/// The services' colors, reused if there are more services: Paul Tol's "vibrant" scheme for color-blind readers.
+/// The services' colors, reused if there are more services: Paul Tol's "vibrant" scheme for
+/// color-blind readers.
 const COLORS: [&str; 6] = [
     "#0077bb", "#ee7733", "#009988", "#ee3377", "#33bbee", "#9977dd",
 ];
@@ -35,7 +37,8 @@ const STRONG: &str = r##"class="strong" fill="#1c2330" font-size="13" font-weigh
 /// The attributes of ports, addresses and versions.
 const FAINT: &str = r##"class="faint" fill="#556070" font-size="11""##;
 
-/// The live states that the dashboard adds to a diagram: a badge for each instance, and a rate for each service.
+/// The live states that the dashboard adds to a diagram: a badge for each instance, and a rate for
+/// each service.
 #[derive(Debug, Default)]
 pub struct DiagramOverlay {
     /// The role or the fault of each instance.
@@ -44,7 +47,7 @@ pub struct DiagramOverlay {
     pub rates: BTreeMap<String, String>,
 }
 
-/// The label on an instance's box in a live diagram: its role, or its fault, and which of the two it is.
+/// The label on an instance's box in a live diagram: its role, or its fault.
 #[derive(Debug)]
 pub struct InstanceBadge {
     /// The word.
@@ -62,7 +65,7 @@ struct Rectangle {
     height: usize,
 }
 
-/// The layout of a diagram: a row for each service, a column for each group of hosts, lanes for arrows, and its size.
+/// The places of everything in a diagram.
 struct GridLayout<'a> {
     /// The box of each service.
     rows: Vec<Rectangle>,
@@ -76,11 +79,12 @@ struct GridLayout<'a> {
     height: usize,
 }
 
-/// Draws a diagram as an SVG grid of services and hosts; an overlay adds live states and drops title and background.
+/// Draws a diagram as SVG. With an overlay it shows live states, and has no title and no
+/// background, since it is part of a page.
 #[must_use]
 pub fn to_svg(diagram: &Diagram, overlay: Option<&DiagramOverlay>) -> String {
     let layout = compute_layout(diagram, overlay);
-    let (width, height) = (layout.width, layout.height);
+    let GridLayout { width, height, .. } = layout;
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" \
          font-family=\"system-ui, sans-serif\">\n"
@@ -90,12 +94,14 @@ pub fn to_svg(diagram: &Diagram, overlay: Option<&DiagramOverlay>) -> String {
         let attributes = r##"fill="#1c2330" font-size="18" font-weight="700""##;
         write_text(&mut svg, MARGIN, MARGIN + 26, attributes, &diagram.title);
     }
+
     for (hosts, column) in &layout.columns {
         let (name, address) = column_heading(hosts);
         write_box(&mut svg, *column, r##"class="host" fill="#f1f3f7""##);
         write_text(&mut svg, column.x + 2 * GAP, column.y + 21, STRONG, &name);
         write_text(&mut svg, column.x + 2 * GAP, column.y + 36, FAINT, &address);
     }
+
     let no_overlay = DiagramOverlay::default();
     let overlay = overlay.unwrap_or(&no_overlay);
     for (index, service) in diagram.services.iter().enumerate() {
@@ -111,6 +117,8 @@ pub fn to_svg(diagram: &Diagram, overlay: Option<&DiagramOverlay>) -> String {
 /// Computes the places of all boxes. With an overlay, it leaves room for states and rates.
 fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) -> GridLayout<'a> {
     let is_live = overlay.is_some();
+
+    // From left to right: lanes, labels, services.
     let all_links = || {
         diagram
             .services
@@ -133,7 +141,10 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
     let width = names
         .map(|name| text_width(name) + 4 * GAP)
         .fold(100, usize::max);
-    let (mut rows, mut y) = (Vec::new(), MARGIN + HEADING);
+
+    // A row is as high as its highest stack of instances, or as its arrows.
+    let mut rows = Vec::new();
+    let mut y = MARGIN + HEADING;
     for service in &diagram.services {
         let stacks = diagram.hosts.iter().map(|host| {
             instances_of(host, service)
@@ -155,6 +166,8 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
         });
         y += height + 2 * GAP;
     }
+
+    // All columns are as wide as the longest text in any of them.
     let groups = group_hosts(&diagram.hosts);
     let headings = groups
         .iter()
@@ -170,7 +183,8 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
         .chain(headings.map(|text| text_width(&text)))
         .fold(80, usize::max)
         + 4 * GAP;
-    let (mut columns, mut x) = (Vec::new(), x + width + 2 * GAP);
+    let mut columns = Vec::new();
+    let mut x = x + width + 2 * GAP;
     for hosts in groups {
         columns.push((
             hosts,
@@ -183,6 +197,7 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
         ));
         x += column_width + GAP;
     }
+
     GridLayout {
         rows,
         columns,
@@ -193,7 +208,8 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
     }
 }
 
-/// Groups hosts into columns: one host in each, or with over 8 hosts all that have the same roles and ports.
+/// Groups hosts into columns: one host in each, or with over 8 hosts all that have the same roles
+/// and ports.
 fn group_hosts(hosts: &[DiagramHost]) -> Vec<Vec<&DiagramHost>> {
     let mut groups: indexmap::IndexMap<String, Vec<&DiagramHost>> = indexmap::IndexMap::new();
     for host in hosts {
@@ -216,7 +232,8 @@ fn group_hosts(hosts: &[DiagramHost]) -> Vec<Vec<&DiagramHost>> {
     groups.into_values().collect()
 }
 
-/// Returns the two lines above a column: the name and address of its host, or the range and number of its hosts.
+/// Returns the two lines above a column: the name and address of its host, or the range and number
+/// of its hosts.
 fn column_heading(hosts: &[&DiagramHost]) -> (String, String) {
     match hosts {
         [first, .., last] => (
@@ -228,7 +245,6 @@ fn column_heading(hosts: &[&DiagramHost]) -> (String, String) {
     }
 }
 
-/// Returns the instances of a service on a host.
 fn instances_of<'a>(
     host: &'a DiagramHost,
     service: &'a DiagramService,
@@ -251,7 +267,6 @@ fn text_width(text: &str) -> usize {
     text.chars().count() * 15 / 2
 }
 
-/// Returns the height of an instance's box.
 fn instance_height(instance: &DiagramInstance) -> usize {
     28 + LINE * port_lines(instance).count()
 }
@@ -261,7 +276,6 @@ fn arrow_height(ports: &[String]) -> usize {
     ports.len().max(1) * LINE + GAP
 }
 
-/// Returns the color of a service, by its index.
 fn service_color(index: usize) -> &'static str {
     COLORS[index % COLORS.len()]
 }
@@ -273,7 +287,8 @@ fn write_service(
     index: usize,
     service: &DiagramService,
 ) {
-    let (row, color) = (layout.rows[index], service_color(index));
+    let row = layout.rows[index];
+    let color = service_color(index);
     write_box(
         svg,
         row,
@@ -281,6 +296,7 @@ fn write_service(
     );
     write_text(svg, row.x + 12, row.y + 20, STRONG, &service.name);
     write_text(svg, row.x + 12, row.y + 35, FAINT, &service.version);
+
     let mut y = row.y + HEADING / 2;
     for link in &service.talks_to {
         for (line, port) in link.ports.iter().enumerate() {
@@ -293,10 +309,15 @@ fn write_service(
             );
         }
         y += arrow_height(&link.ports);
-        let (lane, end) = (layout.lanes[&link.to], layout.rows[link.to].y + HEADING / 2);
-        let (bend, turn, straighten) = match end < y {
-            true => (lane + GAP, y - GAP, end + GAP),
-            false => (lane + GAP, y + GAP, end - GAP),
+
+        // The arrow runs left to the target's lane, and up or down in it, with round corners.
+        let lane = layout.lanes[&link.to];
+        let end = layout.rows[link.to].y + HEADING / 2;
+        let bend = lane + GAP;
+        let (turn, straighten) = if end < y {
+            (y - GAP, end + GAP)
+        } else {
+            (y + GAP, end - GAP)
         };
         let path = format!(
             "M{},{y} H{bend} Q{lane},{y} {lane},{turn} V{straighten} Q{lane},{end} {bend},{end}",
@@ -306,9 +327,11 @@ fn write_service(
     }
 }
 
-/// Appends the rate of requests to a service above the arrow that ends there; adds that arrow if there is none.
+/// Appends the rate of requests to a service above the arrow that ends there; adds that arrow if
+/// there is none.
 fn write_rate(svg: &mut String, layout: &GridLayout<'_>, index: usize, rate: &str) {
-    let (x, y) = (layout.rows[index].x, layout.rows[index].y + HEADING / 2);
+    let x = layout.rows[index].x;
+    let y = layout.rows[index].y + HEADING / 2;
     if !layout.lanes.contains_key(&index) {
         write_arrow(svg, layout, index, &format!("M{},{y}", layout.label_x));
     }
@@ -321,10 +344,14 @@ fn write_rate(svg: &mut String, layout: &GridLayout<'_>, index: usize, rate: &st
     );
 }
 
-/// Appends an arrow in a service's color that follows `path`, and then runs straight to the service's box.
+/// Appends an arrow in a service's color that follows `path`, and then runs straight to the
+/// service's box.
 fn write_arrow(svg: &mut String, layout: &GridLayout<'_>, target: usize, path: &str) {
-    let (row, color) = (layout.rows[target], service_color(target));
-    let (x, y) = (row.x - GAP, row.y + HEADING / 2);
+    let row = layout.rows[target];
+    let color = service_color(target);
+    let x = row.x - GAP;
+    let y = row.y + HEADING / 2;
+
     let _ = writeln!(
         svg,
         r#"<path d="{path} H{x}" fill="none" stroke="{color}" stroke-width="1.5"/>"#
@@ -335,8 +362,8 @@ fn write_arrow(svg: &mut String, layout: &GridLayout<'_>, target: usize, path: &
     );
 }
 
-/// Appends a box with role, ports and badge for each instance of a service, in the column of its host.
-/// A column that hosts share shows only a fault, of any of them.
+/// Appends a box with role, ports and badge for each instance of a service, in the column of its
+/// host. A column that hosts share shows only a fault, of any of them.
 fn write_instances(
     svg: &mut String,
     layout: &GridLayout<'_>,
@@ -345,7 +372,9 @@ fn write_instances(
     overlay: &DiagramOverlay,
 ) {
     for (hosts, column) in &layout.columns {
-        let (x, mut y, width) = (column.x + GAP, layout.rows[index].y, column.width - 2 * GAP);
+        let x = column.x + GAP;
+        let width = column.width - 2 * GAP;
+        let mut y = layout.rows[index].y;
         for (number, instance) in instances_of(hosts[0], service).enumerate() {
             let alike = hosts
                 .iter()
@@ -357,6 +386,7 @@ fn write_instances(
             } else {
                 "instance"
             };
+
             let _ = writeln!(svg, r#"<g class="{class}">"#);
             let height = instance_height(instance);
             let attributes = format!(r##"fill="#fff" stroke="{}""##, service_color(index));
@@ -389,7 +419,6 @@ fn write_instances(
     }
 }
 
-/// Appends an SVG text element at a position, with these attributes and the text escaped.
 fn write_text(svg: &mut String, x: usize, y: usize, attributes: &str, text: &str) {
     let _ = writeln!(
         svg,
@@ -398,7 +427,6 @@ fn write_text(svg: &mut String, x: usize, y: usize, attributes: &str, text: &str
     );
 }
 
-/// Appends a rounded rectangle with these attributes.
 fn write_box(
     svg: &mut String,
     Rectangle {

@@ -17,39 +17,37 @@ const SD_CARD_RATE: f64 = 20e6;
 
 /// Describes a benchmark's workload in one line, such as `100.0 MB/s of tweets, 3 replicas`.
 fn describe_workload(workload: &Workload) -> String {
-    format!(
-        "{} of {}, {}{}{}",
-        workload
-            .bytes_per_s
-            .map_or("highest rate".to_owned(), |rate| format_throughput(
-                rate as f64
-            )),
-        match workload.payload {
-            PayloadKind::RandomBytes(size) => format!("{} messages", format_size(size as f64)),
-            PayloadKind::Sample(kind) => format!("{kind:?}").to_lowercase(),
-        },
-        count_noun(workload.replicas, "replica"),
-        if workload.compression == BatchCompression::None {
-            ""
-        } else {
-            ", compressed"
-        },
-        if workload.is_read_back {
-            ""
-        } else {
-            ", write only"
-        }
-    )
+    let rate = match workload.bytes_per_s {
+        Some(rate) => format_throughput(rate as f64),
+        None => "highest rate".to_owned(),
+    };
+    let payload = match workload.payload {
+        PayloadKind::RandomBytes(size) => format!("{} messages", format_size(size as f64)),
+        PayloadKind::Sample(kind) => format!("{kind:?}").to_lowercase(),
+    };
+    let replicas = count_noun(workload.replicas, "replica");
+
+    let mut text = format!("{rate} of {payload}, {replicas}");
+    if workload.compression != BatchCompression::None {
+        text += ", compressed";
+    }
+    if !workload.is_read_back {
+        text += ", write only";
+    }
+    text
 }
 
 /// The sentence below the forecast's table.
 const LOAD_EXPLAINED: &str =
     "A host writes its load to disk. It also receives and sends as much over its link.";
 
-/// Formats a benchmark's forecast: a table of each host's expected load, link speed and free disk, then warnings.
+/// Formats a benchmark's forecast: a table of each host's expected load, link speed and free disk,
+/// then warnings.
 #[must_use]
 pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
-    let (mut rows, mut warnings, mut highest) = (Vec::new(), Vec::new(), 0.0_f64);
+    let mut rows = Vec::new();
+    let mut warnings = Vec::new();
+    let mut highest = 0.0_f64;
     for (name, host) in &forecast.hosts {
         let load = workload
             .bytes_per_s
@@ -61,6 +59,7 @@ pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
         {
             warnings.push(format!("The link of {name} can't carry that uncompressed."));
         }
+
         let load = load.map_or(
             format!("{} of what is written", format_percent(host.load_factor)),
             format_throughput,
@@ -72,6 +71,7 @@ pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
             format_size(host.free_bytes),
         ]);
     }
+
     if forecast.has_local_hosts {
         warnings.push(
             "Local hosts share the CPU and the free disk of this machine, and use no link."
@@ -85,6 +85,7 @@ pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
         "Other clients will be slower while it runs. It uses half of the free space at most."
             .to_owned(),
     );
+
     let table = format_table(&["Host", "Load", "Link speed", "Free disk"], &rows);
     format!(
         "{} {}\n\n{table}\n\n{LOAD_EXPLAINED}\n\n{}",
@@ -94,7 +95,6 @@ pub fn format_forecast(workload: &Workload, forecast: &LoadForecast) -> String {
     )
 }
 
-/// Formats each warning as a line that begins with `!`.
 fn format_warnings(warnings: &[String]) -> String {
     warnings
         .iter()
@@ -102,8 +102,8 @@ fn format_warnings(warnings: &[String]) -> String {
         .collect()
 }
 
-/// Formats a running benchmark step: a line with throughput and latency so far, and a table of the hosts' load.
-/// The text has no colors.
+/// Formats a running benchmark step: a line with throughput and latency so far, and a table of the
+/// hosts' load. The text has no colors.
 #[must_use]
 pub fn format_bench_progress(step: &StepMeasurement) -> String {
     let LatencyPercentiles { p50, p99, .. } = step.acknowledged.latency_ms;
@@ -133,7 +133,8 @@ fn format_host_load(step: &StepMeasurement) -> String {
     )
 }
 
-/// Formats a benchmark's result: rate, change since `previous`, latencies, host load, bottleneck, advice, warnings.
+/// Formats a benchmark's result: rate, change since `previous`, latencies, host load, bottleneck,
+/// advice, warnings.
 #[must_use]
 pub fn format_result(result: &BenchResult, previous: Option<&BenchResult>) -> String {
     let BenchResult {
@@ -142,10 +143,8 @@ pub fn format_result(result: &BenchResult, previous: Option<&BenchResult>) -> St
         verdict,
         ..
     } = result;
-    let (reached, messages_per_s) = (
-        format_throughput(steady.throughput()),
-        steady.acknowledged.messages as f64 / steady.acknowledged.seconds.max(1.0),
-    );
+    let reached = format_throughput(steady.throughput());
+    let messages_per_s = steady.acknowledged.messages as f64 / steady.acknowledged.seconds.max(1.0);
     let headline = match steady.wanted_bytes_per_s.filter(|_| !steady.is_sustained()) {
         Some(wanted) => format!("Reached only {reached} of {}", format_throughput(wanted)),
         None => format!("Sustained {reached}"),
@@ -165,6 +164,7 @@ pub fn format_result(result: &BenchResult, previous: Option<&BenchResult>) -> St
             count_noun(previous.brokers, "broker")
         );
     }
+
     let mut latencies = vec![format_latency_row(
         "acknowledged",
         steady.acknowledged.latency_ms,
@@ -181,6 +181,7 @@ pub fn format_result(result: &BenchResult, previous: Option<&BenchResult>) -> St
             &latencies
         )
     );
+
     if let Some(peak) = peak {
         text += &format!("At the peak of {}:\n", format_throughput(peak.throughput()));
     }
@@ -199,7 +200,6 @@ pub fn format_result(result: &BenchResult, previous: Option<&BenchResult>) -> St
     text + &format_warnings(&verdict.warnings)
 }
 
-/// Returns a table row with a label and the percentiles of a latency.
 fn format_latency_row(label: &str, latency: LatencyPercentiles) -> Vec<String> {
     let values = [
         latency.p50,
@@ -211,7 +211,7 @@ fn format_latency_row(label: &str, latency: LatencyPercentiles) -> Vec<String> {
     [&[label.to_owned()][..], &values.map(format_number)].concat()
 }
 
-/// Formats earlier benchmark results as a table: time, workload, brokers, throughput, p99 latency and bottleneck.
+/// Formats earlier results as a table.
 #[must_use]
 pub fn format_history(results: &[BenchResult]) -> String {
     let rows = results.iter().map(|result| {

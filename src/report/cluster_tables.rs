@@ -1,4 +1,5 @@
-//! Tables of the collector's snapshots, for `sdtd groups`, `top` and `bench`. An unknown value is shown as `?`.
+//! Tables of the collector's snapshots, for `sdtd groups`, `top` and `bench`. An unknown value is
+//! shown as `?`.
 
 use sdtd_monitor::{
     ClusterSnapshot, GroupSnapshot, HostSnapshot, HostUsage, InstanceSnapshot, ProcessState,
@@ -40,7 +41,6 @@ pub(super) fn format_or_question_mark<T>(value: Option<T>, format: impl Fn(T) ->
     value.map_or_else(|| "?".to_owned(), format)
 }
 
-/// Formats an integer, or returns `?` if it is unknown.
 fn format_count(count: Option<i64>) -> String {
     format_or_question_mark(count, |count| count.to_string())
 }
@@ -55,7 +55,7 @@ pub(super) fn format_number(number: f64) -> String {
     )
 }
 
-/// Returns six cells of a host's load: CPU, disk busy, bytes written, link busy, bytes received and bytes sent.
+/// Returns the cells of a host's load, under [`USAGE_HEADERS`].
 pub(super) fn format_host_usage_cells(usage: &HostUsage) -> [String; 6] {
     [
         format_percent(usage.cpu),
@@ -67,7 +67,7 @@ pub(super) fn format_host_usage_cells(usage: &HostUsage) -> [String; 6] {
     ]
 }
 
-/// Returns the table of hosts with their load, memory, free space, temperature and CPU chart; `?` where unknown.
+/// Returns the table of hosts with their load, memory, free space, temperature and CPU chart.
 pub(super) fn build_hosts_table(hosts: &[HostSnapshot]) -> TextTable {
     let headers = [
         &["Host"][..],
@@ -75,6 +75,7 @@ pub(super) fn build_hosts_table(hosts: &[HostSnapshot]) -> TextTable {
         &["RAM", "Free", "°C", "CPU history"],
     ]
     .concat();
+
     let mut rows = Vec::new();
     for host in hosts {
         let mut row = vec![host.name.to_string()];
@@ -96,6 +97,7 @@ pub(super) fn build_hosts_table(hosts: &[HostSnapshot]) -> TextTable {
         row.resize(headers.len(), "?".to_owned());
         rows.push(row);
     }
+
     TextTable {
         headers,
         rows,
@@ -133,6 +135,7 @@ pub(super) fn build_instances_table<'a>(
             metrics.join(", "),
         ]);
     }
+
     rows.sort();
     TextTable {
         headers: vec!["Instance", "State", "CPU", "Memory", "Metrics"],
@@ -154,7 +157,8 @@ pub(super) fn build_metrics_table(instance: &InstanceSnapshot) -> TextTable {
     }
 }
 
-/// Returns the table of non-internal topics with their health, size, rate, and the lag of the groups that read them.
+/// Returns the table of non-internal topics with their health, size, rate, and the lag of the
+/// groups that read them.
 pub(super) fn build_topics_table(snapshot: &ClusterSnapshot) -> TextTable {
     let mut rows = Vec::new();
     for topic in snapshot.topics.iter().filter(|topic| !topic.is_internal) {
@@ -178,6 +182,7 @@ pub(super) fn build_topics_table(snapshot: &ClusterSnapshot) -> TextTable {
                 ));
             }
         }
+
         rows.push(vec![
             topic.name.clone(),
             format!("{in_sync}/{}", topic.partitions.len()),
@@ -187,6 +192,7 @@ pub(super) fn build_topics_table(snapshot: &ClusterSnapshot) -> TextTable {
             groups.join(", "),
         ]);
     }
+
     let if_empty = if snapshot.missing.is_empty() {
         "No topics. Try: sdtd topics create clicks"
     } else {
@@ -256,7 +262,8 @@ pub fn build_groups_table(groups: &[GroupSnapshot]) -> TextTable {
     }
 }
 
-/// Returns the table of consumer groups with two more columns: their rate, and when they will have caught up.
+/// Returns the table of consumer groups with two more columns: their rate, and when they will have
+/// caught up.
 pub(super) fn build_groups_table_with_rates(groups: &[GroupSnapshot]) -> TextTable {
     let mut table = build_groups_table(groups);
     let last = table.headers.len() - 1;
@@ -286,7 +293,8 @@ fn format_catch_up(group: &GroupSnapshot) -> String {
     }
 }
 
-/// Returns the table of a group's partitions with offset and lag, and with rate and member if it has members.
+/// Returns the table of a group's partitions with offset and lag, and with rate and member if it
+/// has members.
 pub(super) fn build_group_partitions_table(group: &GroupSnapshot) -> TextTable {
     let mut table = TextTable {
         headers: vec!["Topic", "Partition", "Offset", "End", "Lag"],
@@ -296,6 +304,7 @@ pub(super) fn build_group_partitions_table(group: &GroupSnapshot) -> TextTable {
     if !group.members.is_empty() {
         table.headers.extend(["Read/s", "Member"]);
     }
+
     for partition in &group.partitions {
         let member = (1..)
             .zip(&group.members)
@@ -317,12 +326,12 @@ pub(super) fn build_group_partitions_table(group: &GroupSnapshot) -> TextTable {
     table
 }
 
-/// Formats a committed offset, or returns `none`.
 fn format_offset(offset: Option<i64>) -> String {
     offset.map_or("none".to_owned(), |offset| offset.to_string())
 }
 
-/// Formats a group for `sdtd groups describe`: a summary, its rates and members if it has any, and its partitions.
+/// Formats a group for `sdtd groups describe`: a summary, its rates and members if it has any, and
+/// its partitions.
 #[must_use]
 pub fn format_group_details(group: &GroupSnapshot) -> String {
     let name = strong(&remove_control_characters(&group.name));
@@ -332,6 +341,7 @@ pub fn format_group_details(group: &GroupSnapshot) -> String {
         count_noun(group.members.len(), "member"),
         format_count(group.lag)
     );
+
     if !group.members.is_empty() {
         let [read, written] = [group.read_per_s, group.written_per_s]
             .map(|rate| format_or_question_mark(rate, format_number));
@@ -355,7 +365,8 @@ pub fn format_group_details(group: &GroupSnapshot) -> String {
     format!("{text}\n{}", build_group_partitions_table(group).to_text())
 }
 
-/// Formats the old and new offsets of a reset as a table, with the sums of messages read again and skipped.
+/// Formats the old and new offsets of a reset as a table, with the sums of messages read again and
+/// skipped.
 #[must_use]
 pub fn format_offset_changes(changes: &[OffsetChange]) -> String {
     let rows = changes.iter().map(|change| {
@@ -367,19 +378,18 @@ pub fn format_offset_changes(changes: &[OffsetChange]) -> String {
             change.skipped.to_string(),
         ]
     });
+    let table = format_table(
+        &["Topic", "Partition", "Old → new", "Read again", "Skipped"],
+        &rows.collect::<Vec<_>>(),
+    );
+
+    let read_again = changes
+        .iter()
+        .map(|change| change.read_again as usize)
+        .sum();
+    let skipped: i64 = changes.iter().map(|change| change.skipped).sum();
     format!(
-        "{}\n\nThe group will read {} again, and skip {}.",
-        format_table(
-            &["Topic", "Partition", "Old → new", "Read again", "Skipped"],
-            &rows.collect::<Vec<_>>()
-        ),
-        count_noun(
-            changes
-                .iter()
-                .map(|change| change.read_again as usize)
-                .sum(),
-            "message"
-        ),
-        changes.iter().map(|change| change.skipped).sum::<i64>()
+        "{table}\n\nThe group will read {} again, and skip {skipped}.",
+        count_noun(read_again, "message")
     )
 }

@@ -6,8 +6,8 @@ use sdtd_model::event_sink::EventReceiver;
 
 use super::{Reporter, Reporters};
 
-/// Starts a thread that passes events to the reporters until all event sinks are dropped, then returns the reporters.
-/// This way a full pipe or a slow screen never blocks the runtime.
+/// Starts a thread that passes events to the reporters, so that a full pipe or a slow screen never
+/// blocks the runtime. It returns the reporters once all event sinks are dropped.
 #[must_use]
 pub fn report_events(
     mut receiver: EventReceiver,
@@ -15,7 +15,7 @@ pub fn report_events(
 ) -> JoinHandle<Reporters> {
     tokio::task::spawn_blocking(move || {
         while let Some(event) = receiver.recv() {
-            // `Reporters` drops a failing output and warns about it, so the error needs no handling here.
+            // `Reporters` itself drops a failing output, and warns about it.
             let _ = reporters.on_event(&event);
             receiver.mark_handled();
         }

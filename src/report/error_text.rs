@@ -1,4 +1,5 @@
-//! How errors are written for people: failures before any run, the explanation of a code, and the reference.
+//! How errors are written for people: failures before any run, the explanation of a code, and the
+//! reference.
 
 use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::{AREAS, ErrorCode, ErrorExplanation};
@@ -11,7 +12,8 @@ pub fn failure_text(failure: &CommandFailure) -> String {
     problems.join("\n")
 }
 
-/// Formats one problem, such as `error[SDTD-LOCK-01]: the cluster is locked`, with log lines and remedy.
+/// Formats one problem, such as `error[SDTD-LOCK-01]: the cluster is locked`, with log lines and
+/// remedy.
 fn problem_text(problem: &Problem) -> String {
     let mut text = match problem.code {
         // Its mistakes have codes of their own.
@@ -40,7 +42,8 @@ pub fn error_explanation(code: ErrorCode) -> String {
     format!("{text}: {title}\n\nCause: {cause}\nRemedy: {remedy}\n")
 }
 
-/// Returns the Markdown reference of all error codes, grouped by area, each with title, cause and remedy.
+/// Returns the Markdown reference of all error codes, grouped by area, each with title, cause and
+/// remedy.
 #[must_use]
 pub fn error_reference() -> String {
     let mut text = "\

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_model::event::{Event, EventKind};
+use sdtd_model::event::{Event, EventKind, Outcome};
 
 use super::lines;
 use super::progress::{RunProgress, WaveProgress};
@@ -35,7 +35,7 @@ const SAY_AGAIN_MS: u64 = 30_000;
 /// The least time after which a wait is shown again with a new reason.
 const SAY_NEW_MS: u64 = 10_000;
 
-/// Converts a run's events into lines for people, as the verbosity asks; tracks progress and holds back repeated waits.
+/// Turns a run's events into lines for people, as the verbosity asks.
 #[derive(Debug)]
 pub(super) struct EventFormatter {
     level: Verbosity,
@@ -43,11 +43,14 @@ pub(super) struct EventFormatter {
     progress: RunProgress,
     facts: FactsProgress,
     widths: ColumnWidths,
+    /// The activities of packages that were shown already, as (package, activity).
     doing: BTreeSet<(String, String)>,
+    /// For each (wave, who) that is waited for, the reason that was shown last, and when.
     waits: BTreeMap<(String, String), (String, u64)>,
 }
 
-/// The number of hosts that have sent their facts in a phase, when that began, and when the last one did.
+/// The number of hosts that have sent their facts in a phase, when that began, and when the last
+/// one did.
 #[derive(Debug, Default)]
 struct FactsProgress {
     began_ms: u64,
@@ -86,7 +89,8 @@ impl EventFormatter {
         self.widths.host
     }
 
-    /// Updates the run's progress with an event, and returns the lines that verbosity and layout show for it, if any.
+    /// Updates the run's progress with an event, and returns the lines that verbosity and layout
+    /// show for it, if any.
     pub fn format_event(&mut self, event: &Event) -> Vec<String> {
         let ended = self.progress.count_event(event);
         let mut lines: Vec<_> = self.format_facts(event).into_iter().collect();
@@ -142,11 +146,7 @@ impl EventFormatter {
             }
             EventKind::Checked { who, what, outcome } => {
                 let width = widen_to(&mut self.widths.who, who);
-                let level = if outcome.is_failed() {
-                    Verbosity::Quiet
-                } else {
-                    Verbosity::Normal
-                };
+                let level = level_of(outcome, Verbosity::Normal);
                 lines.extend(self.line_at(level, lines::check_finished(who, width, what, outcome)));
             }
             EventKind::BackupProgress { service, done } => {
@@ -175,7 +175,8 @@ impl EventFormatter {
         (self.level >= level).then_some(line)
     }
 
-    /// Counts hosts that sent facts; when the run moves on, returns the line `N hosts answered` and resets the count.
+    /// Counts hosts that sent facts; when the run moves on, returns the line `N hosts answered` and
+    /// resets the count.
     fn format_facts(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::HostFacts { .. } => {
@@ -202,7 +203,8 @@ impl EventFormatter {
         }
     }
 
-    /// Returns the line for a failed step, or any finished one with `--verbose`. Widens the host column as needed.
+    /// Returns the line for a failed step, or any finished one with `--verbose`. Widens the host
+    /// column as needed.
     fn format_step(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::BatchStarted { host, .. } => {
@@ -217,11 +219,7 @@ impl EventFormatter {
                 ..
             } => {
                 let width = widen_to(&mut self.widths.host, host.as_str());
-                let level = if outcome.is_failed() {
-                    Verbosity::Quiet
-                } else {
-                    Verbosity::Verbose
-                };
+                let level = level_of(outcome, Verbosity::Verbose);
                 self.line_at(
                     level,
                     lines::step_finished(host.as_str(), width, step, outcome, *took_ms),
@@ -231,7 +229,8 @@ impl EventFormatter {
         }
     }
 
-    /// Returns the line for the start or end of a wave, or for a wait in it. With live rows, only the end has a line.
+    /// Returns the line for the start or end of a wave, or for a wait in it. With live rows, only
+    /// the end has a line.
     fn format_wave(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::WaveStarted { wave, batches, .. } => {
@@ -243,11 +242,7 @@ impl EventFormatter {
                 self.waits.retain(|(of, _), _| of != wave);
                 let nothing = WaveProgress::default();
                 let counted = self.progress.wave(wave).unwrap_or(&nothing);
-                let level = if outcome.is_failed() {
-                    Verbosity::Quiet
-                } else {
-                    Verbosity::Normal
-                };
+                let level = level_of(outcome, Verbosity::Normal);
                 self.line_at(
                     level,
                     lines::wave_finished(wave, counted, outcome, event.at_ms),
@@ -266,7 +261,8 @@ impl EventFormatter {
         }
     }
 
-    /// Returns the line, if any, for a package's new activity such as a download, a ready package, or an upload.
+    /// Returns the line, if any, for a package's new activity such as a download, a ready package,
+    /// or an upload.
     fn format_transfer(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::Package { package, doing, .. } => {
@@ -300,7 +296,7 @@ impl EventFormatter {
         }
     }
 
-    /// Whether to show a wait now, and if so records that: when new, after 10 s with a new reason, else after 30 s.
+    /// Whether to show a wait now; if so, it notes that. A new wait is shown at once.
     fn should_report_wait(&mut self, wave: &str, who: &str, why: &str, at_ms: u64) -> bool {
         let key = (wave.to_owned(), who.to_owned());
         let news = self.waits.get(&key).is_none_or(|(said, when)| {
@@ -315,6 +311,15 @@ impl EventFormatter {
             self.waits.insert(key, (why.to_owned(), at_ms));
         }
         news
+    }
+}
+
+/// Returns the verbosity from which an outcome is shown. A failure always is.
+fn level_of(outcome: &Outcome, usual: Verbosity) -> Verbosity {
+    if outcome.is_failed() {
+        Verbosity::Quiet
+    } else {
+        usual
     }
 }
 

@@ -11,7 +11,7 @@ use sdtd_plan_model::job_model::{JobState, JobsByEngine, ObservedJob, RolloutPha
 use super::output::Output;
 use super::style::remove_control_characters;
 
-/// A job's engine, state, health, errors, latest run and restore point, as a table row or in JSON.
+/// A job, as a row of the table or in JSON.
 #[derive(Debug, Serialize)]
 pub struct JobRow {
     job: JobName,
@@ -31,7 +31,8 @@ pub struct JobRow {
 }
 
 impl JobRow {
-    /// Creates the row of a deployed job, noting how the inventory differs; a rejected rollout counts as failed.
+    /// Creates the row of a deployed job, noting how the inventory differs; a rejected rollout
+    /// counts as failed.
     fn of_deployed(
         cluster: &Cluster,
         engine: &ServiceName,
@@ -47,6 +48,7 @@ impl JobRow {
         } else {
             job.status.state
         };
+
         let mut details = vec![job.status.detail.as_str()];
         match wanted {
             None => details.push("not in the inventory"),
@@ -56,6 +58,7 @@ impl JobRow {
             Some(_) => {}
         }
         details.retain(|detail| !detail.is_empty());
+
         Self {
             job: name.clone(),
             engine: engine.clone(),
@@ -70,7 +73,8 @@ impl JobRow {
     }
 }
 
-/// Returns a row for each deployed job, and for each job of the inventory that is absent or unknown; sorted by name.
+/// Returns a row for each deployed job, and for each job of the inventory that is absent or
+/// unknown; sorted by name.
 #[must_use]
 pub fn job_rows(cluster: &Cluster, engines: &JobsByEngine) -> Vec<JobRow> {
     let mut rows = Vec::new();
@@ -81,6 +85,7 @@ pub fn job_rows(cluster: &Cluster, engines: &JobsByEngine) -> Vec<JobRow> {
                 .map(|(name, job)| JobRow::of_deployed(cluster, engine, name, job)),
         );
     }
+
     for (name, job) in &cluster.jobs {
         let (state, detail) = match engines.get(&job.engine) {
             Some(Ok(jobs)) if jobs.contains_key(name) => continue,
@@ -102,14 +107,16 @@ pub fn job_rows(cluster: &Cluster, engines: &JobsByEngine) -> Vec<JobRow> {
             restore_point: None,
         });
     }
+
     rows.sort_by(|first, second| first.job.cmp(&second.job));
     rows
 }
 
-/// Writes the table of jobs, and below it the cause of each failure and the saved state of each job that has ended.
+/// Writes the table of jobs, and below it the cause of each failure and the saved state of each job
+/// that has ended.
 ///
 /// # Errors
-/// When the output can't be written.
+/// The I/O error if the output can't be written.
 pub fn write_job_table(out: &mut Output, rows: &[JobRow]) -> io::Result<()> {
     let cells = rows.iter().map(|row| {
         vec![
@@ -123,6 +130,7 @@ pub fn write_job_table(out: &mut Output, rows: &[JobRow]) -> io::Result<()> {
         &["Job", "Engine", "State", "Detail"],
         &cells.collect::<Vec<_>>(),
     )?;
+
     for row in rows {
         if let Some(cause) = row.error.last() {
             out.write_line(&format!(

@@ -21,7 +21,6 @@ impl JsonReporter {
 }
 
 impl Reporter for JsonReporter {
-    /// Writes an event as a line of JSON, with secrets masked.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         let line = self.output.secret_mask().event_to_json(event)?;
         self.output.write_raw(&format!("{line}\n"))

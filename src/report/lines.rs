@@ -1,4 +1,5 @@
-//! The wording of a run, once: from an event to the lines that people read, on a terminal or in a file.
+//! The wording of a run, once: from an event to the lines that people read, on a terminal or in a
+//! file.
 //!
 //! Pure functions; which of the lines are shown, and when, is decided in `event_formatter`.
 
@@ -13,7 +14,8 @@ use super::style::{
     remove_control_characters, strong,
 };
 
-/// Returns the first line of a run: command and cluster, followed by sdtd's version and the run's ID.
+/// Returns the first line of a run: command and cluster, followed by sdtd's version and the run's
+/// ID.
 pub(super) fn run_started(command: &str, cluster: &str, version: &str, run: &str) -> String {
     let title = strong(&format!(
         "{} {}",
@@ -34,7 +36,8 @@ pub(super) fn phase_heading(name: &str) -> String {
     strong(phase_title(name))
 }
 
-/// Returns the title of a phase for people, such as `Planning` for `plan`; an unknown name stays as it is.
+/// Returns the title of a phase for people, such as `Planning` for `plan`; an unknown name stays as
+/// it is.
 pub(super) fn phase_title(name: &str) -> &str {
     match name {
         "facts" => "Checking the hosts",
@@ -53,7 +56,8 @@ pub(super) fn phase_title(name: &str) -> &str {
     }
 }
 
-/// Returns the line for a host that has answered: a check mark, its padded name, and the given summary of its facts.
+/// Returns the line for a host that has answered: a check mark, its padded name, and the given
+/// summary of its facts.
 pub(super) fn host_facts(host: &str, width: usize, summary: &str) -> String {
     status_row(
         StatusMark::Done,
@@ -149,11 +153,13 @@ pub(super) fn wave_finished(
         Outcome::Failed { error } => (StatusMark::Failed, error.cause.clone()),
         Outcome::Skipped { reason } => (StatusMark::Skipped, format!("skipped: {reason}")),
     };
+
     let title = strong(&remove_control_characters(title));
-    let mut parts: Vec<_> = Some(remove_control_characters(&said))
-        .into_iter()
-        .filter(|said| !said.is_empty())
-        .collect();
+    let mut parts = Vec::new();
+    let said = remove_control_characters(&said);
+    if !said.is_empty() {
+        parts.push(said);
+    }
     if matches!(mark, StatusMark::Done | StatusMark::Held) && wave.host_count() > 0 {
         parts.push(count_noun(wave.host_count(), "host"));
         parts.push(match wave.changed {
@@ -161,6 +167,7 @@ pub(super) fn wave_finished(
             changed => count_noun(changed, "change"),
         });
     }
+
     let time = faint(&format_duration(wave.duration_ms(now_ms)));
     format!("{} {title}  {}  {time}", mark.colored(), parts.join(", "))
 }
@@ -269,7 +276,8 @@ pub(super) fn note_line(text: &str) -> String {
     )
 }
 
-/// Returns the lines of a problem: `who` unless the cause names it, the cause and error code, log lines and remedy.
+/// Returns the lines of a problem: `who` unless the cause names it, the cause and error code, log
+/// lines and remedy.
 pub(super) fn problem_lines(who: &str, error: &Problem) -> Vec<String> {
     // Most causes name their host themselves.
     let named = who.is_empty() || error.cause.starts_with(&format!("{who}:"));
@@ -278,11 +286,13 @@ pub(super) fn problem_lines(who: &str, error: &Problem) -> Vec<String> {
     } else {
         format!("{}: ", strong(&remove_control_characters(who)))
     };
+
     let mut cause: Vec<String> = error.cause.lines().map(remove_control_characters).collect();
     if let Some(first) = cause.first_mut() {
         first.push_str(&faint(&code_suffix(error.code)));
     }
     let head = format!("{} {who}{}", StatusMark::Failed.colored(), cause.join("\n"));
+
     let log = error.log.iter().map(|line| {
         format!(
             "  {} {}",
@@ -294,7 +304,6 @@ pub(super) fn problem_lines(who: &str, error: &Problem) -> Vec<String> {
     std::iter::once(head).chain(log).chain(help).collect()
 }
 
-/// Returns the line with a remedy, which begins with `help:`.
 fn help_line(help: &str) -> String {
     format!("  {} {}", strong("help:"), remove_control_characters(help))
 }

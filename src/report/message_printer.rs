@@ -1,4 +1,5 @@
-//! Prints the messages of `sdtd consume`. They are the user's data, so secrets are not masked in them.
+//! Prints the messages of `sdtd consume`. They are the user's data, so secrets are not masked in
+//! them.
 
 use std::io::{self, BufWriter, Stdout, Write};
 use std::ops::ControlFlow;
@@ -13,7 +14,7 @@ use super::ask::print_note;
 use super::event_formatter::Verbosity;
 use super::style::count_noun;
 
-/// The options for printing consumed messages: format, filter, verbosity, and limits of count, rate and value size.
+/// The options for printing consumed messages.
 pub struct PrinterOptions {
     /// The form of a line.
     pub format: MessageFormat,
@@ -39,7 +40,8 @@ struct PrintCounts {
     not_json: usize,
 }
 
-/// Filters messages, prints them to standard output, and says on standard error how many it skipped.
+/// Filters messages, prints them to standard output, and says on standard error how many it
+/// skipped.
 pub struct MessagePrinter {
     options: PrinterOptions,
     output: BufWriter<Stdout>,
@@ -66,16 +68,18 @@ impl MessagePrinter {
         }
     }
 
-    /// Notes on standard error how many messages were read, shown and skipped, or returns an earlier write error.
-    /// Prints nothing if the output was closed, or if it is quiet and no message was skipped.
+    /// Says on standard error how many messages were read, shown and skipped. If it is quiet, only
+    /// when some were skipped.
     ///
     /// # Errors
-    /// When messages could not be written; a reader that went away is no error.
+    /// The first error in writing the messages. A closed pipe is no error, and nothing is said
+    /// then.
     pub fn finish(self) -> io::Result<()> {
         match self.write_result {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(()),
             result => result?,
         }
+
         let PrintCounts {
             read,
             shown,
@@ -97,7 +101,8 @@ impl MessagePrinter {
         Ok(())
     }
 
-    /// Writes a message as a line to the buffered output; verbose text and hex begin with its place, time and key.
+    /// Writes a message as a line to the buffered output; verbose text and hex begin with its
+    /// place, time and key.
     fn write_line(&mut self, message: &StoredMessage) -> io::Result<()> {
         let PrinterOptions {
             format,
@@ -105,6 +110,7 @@ impl MessagePrinter {
             max_value_bytes,
             ..
         } = self.options;
+
         self.line.clear();
         if verbosity == Verbosity::Verbose && format != MessageFormat::Json {
             self.line += &format!(
@@ -119,6 +125,7 @@ impl MessagePrinter {
             );
             self.line += "  ";
         }
+
         format.write_message(message, max_value_bytes, &mut self.line);
         self.line.push('\n');
         self.output.write_all(self.line.as_bytes())
@@ -126,7 +133,6 @@ impl MessagePrinter {
 }
 
 impl MessageSink for MessagePrinter {
-    /// Prints a message unless it is filtered out or over the rate; returns `Break` at the count or on a write error.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.counts.read += 1;
         let verdict = self.options.filter.judge_message(&message.content);
@@ -134,10 +140,12 @@ impl MessageSink for MessagePrinter {
         if verdict != FilterVerdict::Match {
             return ControlFlow::Continue(());
         }
+
         if self.options.max_per_second == Some(self.counts.shown - self.counts_at_second.shown) {
             self.counts.skipped += 1;
             return ControlFlow::Continue(());
         }
+
         self.counts.shown += 1;
         self.write_result = self.write_line(message);
         if self.write_result.is_err() || self.options.count == Some(self.counts.shown) {
@@ -147,11 +155,12 @@ impl MessageSink for MessagePrinter {
         }
     }
 
-    /// Flushes the output, and once a second notes skipped messages; returns `Break` after a write error.
+    /// Once a second it also says how many messages were skipped, and begins to count anew.
     fn flush(&mut self) -> ControlFlow<()> {
         if self.write_result.is_ok() {
             self.write_result = self.output.flush();
         }
+
         if self.second_began.elapsed() >= Duration::from_secs(1) {
             let skipped = self.counts.skipped - self.counts_at_second.skipped;
             if skipped > 0 {
@@ -160,8 +169,10 @@ impl MessageSink for MessagePrinter {
                     count_noun(skipped, "message")
                 ));
             }
-            (self.second_began, self.counts_at_second) = (Instant::now(), self.counts);
+            self.second_began = Instant::now();
+            self.counts_at_second = self.counts;
         }
+
         if self.write_result.is_ok() {
             ControlFlow::Continue(())
         } else {
@@ -169,7 +180,6 @@ impl MessageSink for MessagePrinter {
         }
     }
 
-    /// Prints the note to standard error.
     fn show_note(&mut self, text: &str) {
         print_note(text);
     }

@@ -4,8 +4,8 @@
 //! EventSink ─ channel ─▶ report_events ─▶ Reporters ┬▶ TerminalReporter | PlainReporter | JsonReporter
 //!                                                   └▶ RunLog (<state>/runs/<run>.jsonl)
 //! ```
-//! An old run is shown again by `replay(&read_log(path)?, …)`. Commands that print a document and no events
-//! write it through [`Output`]. Nothing here asks, decides or talks to a host.
+//! An old run is shown again by `replay(&read_log(path)?, …)`. Commands that print a document and
+//! no events write it through [`Output`]. Nothing here asks, decides or talks to a host.
 
 mod ask;
 pub mod bench_text;

@@ -1,7 +1,7 @@
 //! Where text leaves the program: stdout with colour or without, or a test's memory.
 //!
-//! Every line passes here, so here secrets are hidden, colour is taken out where it does not belong, and a
-//! reader that went away (`sdtd status | head`) counts as success.
+//! Every line passes here, so here secrets are hidden, colour is taken out where it does not
+//! belong, and a reader that went away (`sdtd status | head`) counts as success.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,7 +18,11 @@ use super::style::{self, StatusMark};
 use super::table::{format_table, format_table_within};
 use super::wrap::{terminal_width, wrap_text};
 
-/// A text output, such as standard output. It masks secrets, and removes colors if they are not supported.
+/// A text output, such as standard output. It masks secrets, and removes colors where they are not
+/// supported.
+///
+/// All `write_…` methods return the I/O error if the text can't be written, but a closed pipe is no
+/// error.
 pub struct Output {
     writer: Box<dyn Write + Send>,
     colour: bool,
@@ -29,7 +33,6 @@ pub struct Output {
 }
 
 impl std::fmt::Debug for Output {
-    /// Shows whether the output has colors; secrets are left out.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Out")
             .field("colour", &self.colour)
@@ -38,7 +41,8 @@ impl std::fmt::Debug for Output {
 }
 
 impl Output {
-    /// Creates an output to stdout that masks these secrets. It has colors on a terminal, unless `NO_COLOR` is set.
+    /// Creates an output to stdout that masks these secrets. It has colors on a terminal, unless
+    /// `NO_COLOR` is set.
     #[must_use]
     pub fn stdout(secrets: SecretMask) -> Self {
         let choice = anstream::AutoStream::choice(&io::stdout());
@@ -48,7 +52,8 @@ impl Output {
         }
     }
 
-    /// Creates an output that writes to `writer` and masks only the secrets registered with `hide_secrets`.
+    /// Creates an output that writes to `writer` and masks only the secrets registered with
+    /// `hide_secrets`.
     #[must_use]
     pub fn to_writer(writer: impl Write + Send + 'static, color: ColorChoice) -> Self {
         Self {
@@ -107,9 +112,6 @@ impl Output {
     }
 
     /// Writes a text and a line break. Secrets are masked.
-    ///
-    /// # Errors
-    /// When it cannot be written; a reader that went away is no error.
     pub fn write_line(&mut self, text: &str) -> io::Result<()> {
         let dressed = self.format_text(text);
         self.write_raw(&format!("{dressed}\n"))
@@ -121,19 +123,14 @@ impl Output {
     }
 
     /// Writes a text for people and a line break. On a terminal, long lines wrap between words.
-    ///
-    /// # Errors
-    /// When it cannot be written; a reader that went away is no error.
     pub fn write_wrapped(&mut self, text: &str) -> io::Result<()> {
         // Secrets are masked first: one that is split over two lines would not be found.
         let wrapped = wrap_text(&self.format_text(text), self.width());
         self.write_raw(&format!("{wrapped}\n"))
     }
 
-    /// Writes several lines for people at once, as [`Output::write_wrapped`]; nothing if there are none.
-    ///
-    /// # Errors
-    /// As [`Output::write_line`].
+    /// Writes several lines for people at once, as [`Output::write_wrapped`]; nothing if there are
+    /// none.
     pub fn write_lines(&mut self, lines: &[String]) -> io::Result<()> {
         if lines.is_empty() {
             Ok(())
@@ -143,9 +140,6 @@ impl Output {
     }
 
     /// Writes a document as indented JSON, with secrets masked.
-    ///
-    /// # Errors
-    /// As [`Output::write_line`], or when the document cannot be written as JSON.
     pub fn write_json(&mut self, document: &impl Serialize) -> io::Result<()> {
         let mut value = serde_json::to_value(document)?;
         self.secrets.mask_value(&mut value);
@@ -154,28 +148,21 @@ impl Output {
     }
 
     /// Writes a document as one line of JSON, with secrets masked.
-    ///
-    /// # Errors
-    /// As [`Output::write_json`].
     pub fn write_json_line(&mut self, document: &impl Serialize) -> io::Result<()> {
         let mut value = serde_json::to_value(document)?;
         self.secrets.mask_value(&mut value);
         self.write_raw(&format!("{value}\n"))
     }
 
-    /// Writes a host's or instance's output as `NAME | LINE`, with the name padded and control characters removed.
-    ///
-    /// # Errors
-    /// As [`Output::write_line`].
+    /// Writes a host's or instance's output as `NAME | LINE`, with the name padded and control
+    /// characters removed.
     pub fn write_named_line(&mut self, who: &str, width: usize, line: &str) -> io::Result<()> {
         let who = style::faint(&format!("{} |", style::pad_right(who, width)));
         self.write_line(&format!("{who} {}", style::remove_control_characters(line)))
     }
 
-    /// Writes the result of a check on one line: a status mark, what was checked, and what was found.
-    ///
-    /// # Errors
-    /// As [`Output::write_line`].
+    /// Writes the result of a check on one line: a status mark, what was checked, and what was
+    /// found.
     pub fn write_check(
         &mut self,
         mark: StatusMark,
@@ -192,13 +179,11 @@ impl Output {
     }
 
     /// Writes a table with aligned columns and a bold header.
-    ///
-    /// # Errors
-    /// As [`Output::write_line`].
     pub fn write_table(&mut self, headers: &[&str], rows: &[Vec<String>]) -> io::Result<()> {
         let Some(width) = self.width() else {
             return self.write_line(&format_table(headers, rows));
         };
+
         // Secrets are masked first: one that is split over two lines would not be found.
         let masked_rows: Vec<Vec<String>> = rows
             .iter()
@@ -212,30 +197,28 @@ impl Output {
     }
 
     /// Writes a diff, with its added and removed lines in color.
-    ///
-    /// # Errors
-    /// As [`Output::write_line`].
     pub fn write_diff(&mut self, diff: &str) -> io::Result<()> {
         let lines: Vec<_> = diff.lines().map(color_diff_line).collect();
         self.write_lines(&lines)
     }
 
-    /// Writes a problem as a warning: its cause and error code, then its log lines and help, indented.
-    ///
-    /// # Errors
-    /// When the output can't be written.
+    /// Writes a problem as a warning: its cause and error code, then its log lines and help,
+    /// indented.
     pub fn write_note(&mut self, note: &Problem) -> io::Result<()> {
         let text = format!("{}{}", note.cause, code_suffix(note.code));
         self.write_check(StatusMark::Warning, &text, 0, "")?;
-        let help = note.help.iter().map(|help| format!("help: {help}"));
-        note.log
-            .iter()
-            .cloned()
-            .chain(help)
-            .try_for_each(|line| self.write_wrapped(&format!("    {line}")))
+
+        for line in &note.log {
+            self.write_wrapped(&format!("    {line}"))?;
+        }
+        if let Some(help) = &note.help {
+            self.write_wrapped(&format!("    help: {help}"))?;
+        }
+        Ok(())
     }
 
-    /// Writes and flushes a text without masking; a closed pipe is no error, and makes later writes do nothing.
+    /// Writes and flushes a text without masking; a closed pipe is no error, and makes later writes
+    /// do nothing.
     pub(crate) fn write_raw(&mut self, text: &str) -> io::Result<()> {
         if self.closed {
             return Ok(());
@@ -254,7 +237,8 @@ impl Output {
     }
 }
 
-/// Returns the standard output for results. It masks only the secrets registered with `hide_secrets`.
+/// Returns the standard output for results. It masks only the secrets registered with
+/// `hide_secrets`.
 #[must_use]
 pub fn standard_output() -> Output {
     Output::stdout(SecretMask::default())
@@ -296,14 +280,12 @@ impl CapturedOutput {
 }
 
 impl Write for CapturedOutput {
-    /// Appends the bytes to the text in memory.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut captured = self.bytes.lock().unwrap_or_else(PoisonError::into_inner);
         captured.extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
-    /// Does nothing, since nothing is buffered.
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }

@@ -3,12 +3,13 @@
 use std::path::PathBuf;
 
 use serde::Serialize;
+use tracing::debug;
 
 use sdtd_model::event::EventKind;
 
 use super::run_log::read_log;
 
-/// The summary of an earlier run: its ID, cluster, command, start, duration, exit code, result and log file.
+/// The summary of an earlier run.
 #[derive(Debug, Clone, Serialize)]
 pub struct PastRun {
     /// Its ID.
@@ -30,10 +31,13 @@ pub struct PastRun {
     pub log: PathBuf,
 }
 
-/// Reads and summarizes the log of a run; `None` if it is unreadable, or its command logs no summary.
+/// Reads and summarizes the log of a run; `None` if it is unreadable, or its command logs no
+/// summary.
 #[must_use]
 pub fn summarize_run(log: PathBuf) -> Option<PastRun> {
-    let events = read_log(&log).ok()?;
+    let events = read_log(&log)
+        .inspect_err(|error| debug!(log = %log.display(), %error, "could not read a run's log"))
+        .ok()?;
     let EventKind::RunStarted {
         command,
         cluster,
@@ -44,10 +48,12 @@ pub fn summarize_run(log: PathBuf) -> Option<PastRun> {
     else {
         return None;
     };
+
     // These print their own results, and log no summary.
     if ["plan", "drill load", "drill check", "secret", "support"].contains(&command.as_str()) {
         return None;
     }
+
     let last = events.last()?;
     let end = events.iter().rev().find_map(|event| match &event.kind {
         EventKind::RunFinished(sum) => Some(sum),

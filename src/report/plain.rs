@@ -26,7 +26,6 @@ impl PlainReporter {
 }
 
 impl Reporter for PlainReporter {
-    /// Updates the run's progress with an event, and writes the lines that the verbosity shows for it, if any.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         let lines = self.formatter.format_event(event);
         self.output.write_lines(&lines)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sdtd_model::event::{Event, EventKind, Outcome};
 use sdtd_model::id::HostName;
 
-/// The progress of a wave (one operation of a plan): start, hosts, failed hosts, ended batches, and changes made.
+/// The progress of a wave.
 #[derive(Debug, Clone, Default)]
 pub(super) struct WaveProgress {
     began_ms: u64,
@@ -36,7 +36,7 @@ impl WaveProgress {
     }
 }
 
-/// The progress of a host's batch: its start, and how many steps it has, how many ended, and how many made changes.
+/// The progress of a host's batch of steps.
 #[derive(Debug, Clone, Default)]
 pub(super) struct BatchProgress {
     began_ms: u64,
@@ -49,7 +49,7 @@ pub(super) struct BatchProgress {
     ended: bool,
 }
 
-/// A host's batch of steps that has ended without a failure, with its duration and its numbers of steps and changes.
+/// A batch that has ended without a failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FinishedBatch {
     pub wave: String,
@@ -67,7 +67,8 @@ pub(super) struct RunProgress {
 }
 
 impl RunProgress {
-    /// Updates the progress with an event. Returns a host's batch if the event ends it without a failure.
+    /// Updates the progress with an event. Returns a host's batch if the event ends it without a
+    /// failure.
     pub fn count_event(&mut self, event: &Event) -> Option<FinishedBatch> {
         match &event.kind {
             EventKind::WaveStarted { wave, batches, .. } => {
@@ -103,7 +104,8 @@ impl RunProgress {
         }
     }
 
-    /// Counts a finished step; the last or a failed one ends its batch, which is returned only if none failed.
+    /// Counts a finished step; the last or a failed one ends its batch, which is returned only if
+    /// none failed.
     fn count_step(
         &mut self,
         at_ms: u64,
@@ -127,10 +129,12 @@ impl RunProgress {
             }
             Outcome::Ok { .. } | Outcome::Skipped { .. } => {}
         }
+
         // What follows a failure on its host is only skipped.
         if batch.ended || !(batch.seen >= batch.steps || outcome.is_failed()) {
             return None;
         }
+
         batch.ended = true;
         sum.ended += 1;
         (!outcome.is_failed()).then(|| FinishedBatch {

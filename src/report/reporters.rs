@@ -11,7 +11,7 @@ use super::{
     TerminalScreen, Verbosity,
 };
 
-/// The format of standard output: live on a terminal and plain elsewhere, always plain lines, or JSON.
+/// The format of standard output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum OutputFormat {
     /// Live on a terminal, plain lines elsewhere.
@@ -23,7 +23,7 @@ pub enum OutputFormat {
     Json,
 }
 
-/// The options for a run's output: its format, how much is shown, which secrets are masked, and where its log is.
+/// The options for a run's output.
 #[derive(Debug, Clone, Default)]
 pub struct OutputOptions {
     /// The format of standard output.
@@ -41,7 +41,8 @@ type OutputSink = Box<dyn Reporter + Send>;
 
 /// Passes every event to the reporter for standard output and to the run's log.
 ///
-/// One that cannot write is dropped with a warning to the others: a full disk ends a log, not a deploy.
+/// One that cannot write is dropped with a warning to the others: a full disk ends a log, not a
+/// deploy.
 #[derive(Default)]
 pub struct Reporters {
     sinks: Vec<OutputSink>,
@@ -49,7 +50,6 @@ pub struct Reporters {
 }
 
 impl std::fmt::Debug for Reporters {
-    /// Shows the number of reporters.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Reporters")
             .field("sinks", &self.sinks.len())
@@ -90,7 +90,8 @@ impl Reporters {
         }
     }
 
-    /// Returns a handle that hides live output while something else uses the terminal, such as a question.
+    /// Returns a handle that hides live output while something else uses the terminal, such as a
+    /// question.
     #[must_use]
     pub fn terminal_screen(&self) -> TerminalScreen {
         self.screen.clone()
@@ -111,7 +112,8 @@ impl Reporters {
 }
 
 impl Reporter for Reporters {
-    /// Passes an event to all reporters. If one fails, drops it, warns the others, and returns its error.
+    /// Passes an event to all reporters. If one fails, drops it, warns the others, and returns its
+    /// error.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         let result = self.report_to_all(event);
         if let Err(error) = &result {

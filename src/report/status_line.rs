@@ -1,4 +1,5 @@
-//! A line on standard error that shows progress, for commands whose standard output is their result.
+//! A line on standard error that shows progress, for commands whose standard output is their
+//! result.
 
 use std::io::Write;
 use std::time::Duration;
@@ -7,7 +8,8 @@ use indicatif::{ProgressBar, ProgressFinish};
 
 use super::style::remove_control_characters;
 
-/// A spinner with a text on standard error. It is hidden without a terminal, and cleared when it is dropped.
+/// A spinner with a text on standard error. It is hidden without a terminal, and cleared when it is
+/// dropped.
 pub struct StatusLine(ProgressBar);
 
 impl StatusLine {
@@ -24,7 +26,8 @@ impl StatusLine {
         self.0.set_message(text);
     }
 
-    /// Clears the spinner's text, and prints a permanent line above it to standard error, even without a terminal.
+    /// Clears the spinner's text, and prints a permanent line above it to standard error, even
+    /// without a terminal.
     pub fn print_above(&self, text: &str) {
         self.0.set_message("");
         // If this can't be written, there is nowhere to report that.

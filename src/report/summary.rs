@@ -1,4 +1,5 @@
-//! The end of a run: what there is now, what changed where, what failed and why, and what to do next.
+//! The end of a run: what there is now, what changed where, what failed and why, and what to do
+//! next.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +17,8 @@ use super::table::format_table;
 /// The exit code of a plan with changes to make.
 const PENDING: u8 = 10;
 
-/// Returns the lines at the end of a run: tables of instances and hosts, failures, the result, and what to do next.
+/// Returns the lines at the end of a run: tables of instances and hosts, failures, the result, and
+/// what to do next.
 pub(super) fn summary_lines(summary: &RunSummary) -> Vec<String> {
     let mut blocks = vec![
         instance_table(&summary.instances),
@@ -31,6 +33,7 @@ pub(super) fn summary_lines(summary: &RunSummary) -> Vec<String> {
     );
     blocks.extend(address_blocks(&summary.addresses));
     blocks.push(final_lines(summary));
+
     let mut all = Vec::new();
     for block in blocks.into_iter().filter(|block| !block.is_empty()) {
         all.push(String::new());
@@ -39,38 +42,24 @@ pub(super) fn summary_lines(summary: &RunSummary) -> Vec<String> {
     all
 }
 
-/// Returns a block of lines for each failure. Similar failures on several hosts share a block that names them all.
+/// Returns a block of lines for each failure. Similar failures on several hosts share a block that
+/// names them all.
 fn failure_lines(hosts: &[HostSummary]) -> Vec<Vec<String>> {
-    let normalize_text = |text: &str| {
-        let names = hosts.iter().map(|host| host.host.as_str());
-        let text = names.fold(text.to_owned(), |text, name| text.replace(name, ""));
-        without_digits(&text)
-    };
-    let is_same = |one: &Problem, other: &Problem| {
-        let normalized_log = |problem: &Problem| -> BTreeSet<String> {
-            problem
-                .log
-                .iter()
-                .map(|line| normalize_text(line))
-                .collect()
-        };
-        let (first, second) = (normalized_log(one), normalized_log(other));
-        normalize_text(&one.cause) == normalize_text(&other.cause)
-            && (first == second || !first.is_disjoint(&second))
-    };
     let mut groups: Vec<(&HostSummary, &Problem, Vec<&str>)> = Vec::new();
     for host in hosts {
         for problem in &host.failed {
-            let same = groups
-                .iter_mut()
-                .find(|(first, of_first, _)| first.host != host.host && is_same(of_first, problem));
+            let same = groups.iter_mut().find(|(first, of_first, _)| {
+                first.host != host.host && is_same_failure(of_first, problem, hosts)
+            });
             match same {
                 Some((_, _, others)) => others.push(host.host.as_str()),
                 None => groups.push((host, problem, Vec::new())),
             }
         }
     }
-    let format_block = |(host, problem, others): (&HostSummary, &Problem, Vec<&str>)| {
+
+    let mut blocks = Vec::new();
+    for (host, problem, others) in groups {
         let mut block = lines::problem_lines(host.host.as_str(), problem);
         if !others.is_empty() {
             // Before its help, which is for all of them.
@@ -81,21 +70,43 @@ fn failure_lines(hosts: &[HostSummary]) -> Vec<Vec<String>> {
             );
             block.insert(at, line);
         }
-        block
-    };
-    groups.into_iter().map(format_block).collect()
+        blocks.push(block);
+    }
+    blocks
 }
 
-/// Returns the lines of the table of instances, with address, state and version.
+/// Whether two problems differ only in numbers and in the names of hosts. Of their logs,
+/// one shared line is enough.
+fn is_same_failure(one: &Problem, other: &Problem, hosts: &[HostSummary]) -> bool {
+    let [first_log, second_log] = [one, other].map(|problem| {
+        problem
+            .log
+            .iter()
+            .map(|line| without_hosts_and_digits(line, hosts))
+            .collect::<BTreeSet<String>>()
+    });
+    without_hosts_and_digits(&one.cause, hosts) == without_hosts_and_digits(&other.cause, hosts)
+        && (first_log == second_log || !first_log.is_disjoint(&second_log))
+}
+
+fn without_hosts_and_digits(text: &str, hosts: &[HostSummary]) -> String {
+    let mut text = text.to_owned();
+    for host in hosts {
+        text = text.replace(host.host.as_str(), "");
+    }
+    without_digits(&text)
+}
+
 fn instance_table(instances: &[InstanceSummary]) -> Vec<String> {
     let rows: Vec<_> = instances
         .iter()
         .map(|row| {
-            let named = [row.instance.to_string(), row.address.clone()];
-            named
-                .into_iter()
-                .chain([row.state.clone(), describe_version(&row.version).to_owned()])
-                .collect()
+            vec![
+                row.instance.to_string(),
+                row.address.clone(),
+                row.state.clone(),
+                describe_version(&row.version).to_owned(),
+            ]
         })
         .collect();
     table_lines(&["Instance", "Address", "State", "Version"], &rows)
@@ -128,7 +139,8 @@ fn address_blocks(addresses: &[ClientAddress]) -> [Vec<String>; 2] {
     })
 }
 
-/// Returns a table of the hosts with changes or failures, and a line that counts the others; empty if there are none.
+/// Returns a table of the hosts with changes or failures, and a line that counts the others; empty
+/// if there are none.
 fn host_table(hosts: &[HostSummary]) -> Vec<String> {
     let has_changes_or_failures = |host: &&HostSummary| host.changed > 0 || !host.failed.is_empty();
     let rows: Vec<_> = hosts
@@ -143,6 +155,7 @@ fn host_table(hosts: &[HostSummary]) -> Vec<String> {
         })
         .collect();
     let mut block = table_lines(&["Host", "Changed", "Failed"], &rows);
+
     let quiet = hosts.len() - rows.len();
     if quiet > 0 && !rows.is_empty() {
         block.push(format!(

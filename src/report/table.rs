@@ -20,6 +20,7 @@ pub fn format_table(headers: &[&str], rows: &[Vec<String>]) -> String {
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
+
     let text = table.to_string();
     let mut lines = text.lines().map(str::trim_end);
     let height = headers.iter().map(|header| header.lines().count()).max();
@@ -79,7 +80,6 @@ pub(super) fn format_table_within(headers: &[&str], rows: &[Vec<String>], width:
     format_table(&Vec::from_iter(headers.iter().map(String::as_str)), &lines)
 }
 
-/// Returns the width of the longest word of a text, in columns.
 fn longest_word(text: &str) -> usize {
     text.split(' ').map(measure_text_width).max().unwrap_or(0)
 }

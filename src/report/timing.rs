@@ -11,7 +11,7 @@ use super::style::{faint, format_duration, pad_right, remove_control_characters}
 /// The width of the bars.
 const WIDTH: u64 = 40;
 
-/// When a run's phase or wave began and ended, whether it is on the critical path, and its slowest host.
+/// The time that a phase or a wave of a run took.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PhaseTiming {
     /// The phase, or the wave's title.
@@ -22,20 +22,22 @@ pub struct PhaseTiming {
     pub from_ms: u64,
     /// When it ended; if it was interrupted, the time of the last event.
     pub to_ms: u64,
-    /// Whether the run would have been shorter without it: true for phases, and for waves on the critical path.
+    /// Whether the run would have been shorter without it: true for phases, and for waves on the
+    /// critical path.
     pub critical: bool,
     /// The host whose steps took longest, with their duration.
     pub slowest: Option<(String, u64)>,
 }
 
-/// Computes from a run's events when each phase and wave began and ended, its slowest host, and the critical path.
-/// The first phase is `connect`. Each phase is followed by its waves.
+/// Computes the timings of a run from its events. The first phase is `connect`, and each phase is
+/// followed by its waves.
 #[must_use]
 pub fn phase_timings(events: &[Event]) -> Vec<PhaseTiming> {
     let end = events.last().map_or(0, |event| event.at_ms);
     let mut rows: Vec<PhaseTiming> = vec![phase_timing("connect", 0, end)];
     let mut hosts: BTreeMap<(String, String), u64> = BTreeMap::new();
     let mut needs: BTreeMap<&str, &[String]> = BTreeMap::new();
+
     for event in events {
         let at = event.at_ms;
         match &event.kind {
@@ -65,6 +67,7 @@ pub fn phase_timings(events: &[Event]) -> Vec<PhaseTiming> {
             _ => {}
         }
     }
+
     for ((wave, host), ms) in hosts {
         let of_wave = |row: &&mut PhaseTiming| row.wave && row.what == wave;
         if let Some(wave_row) = rows.iter_mut().find(of_wave)
@@ -73,11 +76,13 @@ pub fn phase_timings(events: &[Event]) -> Vec<PhaseTiming> {
             wave_row.slowest = Some((host, ms));
         }
     }
+
     mark_critical_path(&mut rows, &needs);
     rows
 }
 
-/// Marks as critical the wave that ended last, then repeatedly the last to end of its dependencies in `needs`.
+/// Marks as critical the wave that ended last, then repeatedly the last to end of its dependencies
+/// in `needs`.
 fn mark_critical_path(rows: &mut [PhaseTiming], needs: &BTreeMap<&str, &[String]>) {
     let find_last_wave = |rows: &[PhaseTiming], of: &dyn Fn(&PhaseTiming) -> bool| {
         let waves = rows
@@ -86,6 +91,7 @@ fn mark_critical_path(rows: &mut [PhaseTiming], needs: &BTreeMap<&str, &[String]
             .filter(|(_, row)| row.wave && of(row));
         waves.max_by_key(|(_, row)| row.to_ms).map(|(at, _)| at)
     };
+
     let mut next = find_last_wave(rows, &|_| true);
     while let Some(at) = next {
         rows[at].critical = true;
@@ -97,7 +103,6 @@ fn mark_critical_path(rows: &mut [PhaseTiming], needs: &BTreeMap<&str, &[String]
     }
 }
 
-/// Creates the timing of a phase, which is always on the critical path.
 fn phase_timing(name: &str, from_ms: u64, to_ms: u64) -> PhaseTiming {
     PhaseTiming {
         what: name.to_owned(),
@@ -109,7 +114,6 @@ fn phase_timing(name: &str, from_ms: u64, to_ms: u64) -> PhaseTiming {
     }
 }
 
-/// Creates the timing of a wave, not yet marked as critical.
 fn wave_timing(title: &str, from_ms: u64, to_ms: u64) -> PhaseTiming {
     PhaseTiming {
         wave: true,
@@ -118,7 +122,8 @@ fn wave_timing(title: &str, from_ms: u64, to_ms: u64) -> PhaseTiming {
     }
 }
 
-/// Formats a timeline with a line for each phase and wave: duration, a bar that shows the critical path, slowest host.
+/// Formats a timeline with a line for each phase and wave: its duration, its bar, and its slowest
+/// host.
 #[must_use]
 pub fn timing_lines(rows: &[PhaseTiming]) -> Vec<String> {
     let end = rows.iter().map(|row| row.to_ms).max().unwrap_or(0).max(1);
@@ -131,9 +136,12 @@ pub fn timing_lines(rows: &[PhaseTiming]) -> Vec<String> {
         .map(|row| indented_name(row).chars().count())
         .max()
         .unwrap_or(0);
+
     let column_at = |ms: u64| usize::try_from(ms * WIDTH / end).unwrap_or(0);
-    let format_bar = |row: &PhaseTiming| {
-        let (from, to) = (column_at(row.from_ms), column_at(row.to_ms));
+    let mut lines = Vec::new();
+    for row in rows {
+        let from = column_at(row.from_ms);
+        let to = column_at(row.to_ms);
         let fill = if row.critical { "█" } else { "░" };
         let bar = format!("{}{}", " ".repeat(from), fill.repeat((to - from).max(1)));
         let slowest = row
@@ -147,9 +155,9 @@ pub fn timing_lines(rows: &[PhaseTiming]) -> Vec<String> {
             pad_right(&bar, column_at(end) + 1),
             faint(&slowest.unwrap_or_default()),
         );
-        line.trim_end().to_owned()
-    };
-    let mut lines: Vec<String> = rows.iter().map(format_bar).collect();
+        lines.push(line.trim_end().to_owned());
+    }
+
     if rows.iter().any(|row| !row.critical) {
         lines.push(faint("█ critical path   ░ done in parallel"));
     }

@@ -1,4 +1,5 @@
-//! The full screen of `sdtd top`: draws the view, reads keys, and gives the terminal back as it was.
+//! The full screen of `sdtd top`: draws the view, reads keys, and gives the terminal back as it
+//! was.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -6,6 +7,7 @@ use std::time::Duration;
 use crossterm::terminal::{self, Clear, ClearType};
 use crossterm::{cursor, event, execute, queue, style};
 use tokio::signal::unix::{SignalKind, signal};
+use tracing::debug;
 
 use sdtd_model::StopSignal;
 use sdtd_monitor::Collector;
@@ -20,6 +22,8 @@ impl FullScreen {
     /// Switches to raw mode and the alternate screen, and hides the cursor.
     fn enter() -> io::Result<Self> {
         terminal::enable_raw_mode()?;
+
+        // From here on, an error drops `screen`, which leaves raw mode.
         let screen = Self;
         execute!(io::stdout(), terminal::EnterAlternateScreen, cursor::Hide)?;
         Ok(screen)
@@ -27,10 +31,12 @@ impl FullScreen {
 
     /// Replaces the screen's lines, each cut to `width` and with secrets masked.
     fn draw(&self, lines: &[String], width: usize) -> io::Result<()> {
-        let (output, mut frame) = (standard_output(), Vec::new());
+        let output = standard_output();
+        let mut frame = Vec::new();
         for (row, line) in (0..).zip(lines) {
             let line = output.format_text(line);
-            // The last column stays free: clearing the rest of a full line would erase its last character.
+            // The last column stays free: clearing the rest of a full line would erase its last
+            // character.
             let line = console::truncate_str(&line, width.max(2) - 1, "…");
             queue!(
                 frame,
@@ -39,23 +45,28 @@ impl FullScreen {
                 Clear(ClearType::UntilNewLine)
             )?;
         }
+
         io::stdout().write_all(&frame)?;
         io::stdout().flush()
     }
 }
 
 impl Drop for FullScreen {
-    /// Restores the terminal's screen, cursor and mode.
     fn drop(&mut self) {
-        let _ = execute!(io::stdout(), cursor::Show, terminal::LeaveAlternateScreen);
-        let _ = terminal::disable_raw_mode();
+        if let Err(error) = execute!(io::stdout(), cursor::Show, terminal::LeaveAlternateScreen) {
+            debug!(%error, "could not leave the alternate screen");
+        }
+        if let Err(error) = terminal::disable_raw_mode() {
+            debug!(%error, "could not leave raw mode");
+        }
     }
 }
 
-/// Shows a new snapshot on the full screen each second and handles keys, until the user quits or a signal arrives.
+/// Shows a new snapshot on the full screen each second and handles keys, until the user quits or a
+/// signal arrives.
 ///
 /// # Errors
-/// When the terminal can't be used.
+/// The I/O error if the terminal can't be used.
 pub(crate) async fn show_until_quit(
     cluster: &str,
     collector: &Collector,
@@ -63,20 +74,26 @@ pub(crate) async fn show_until_quit(
 ) -> io::Result<()> {
     let mut terminated = signal(SignalKind::terminate())?;
     let screen = FullScreen::enter()?;
+
+    // Reading a key blocks, so it has a thread of its own.
     let (sender, mut events) = tokio::sync::mpsc::channel(16);
     std::thread::spawn(move || while sender.blocking_send(event::read()).is_ok() {});
+
     let mut timer = tokio::time::interval(Duration::from_secs(1));
-    let (mut view, mut snapshot) = (TopView::default(), collector.snapshot());
+    let mut view = TopView::default();
+    let mut snapshot = collector.snapshot();
     while !stop.is_requested() {
         tokio::select! {
             _ = timer.tick() => snapshot = collector.snapshot(),
             _ = terminated.recv() => break,
             Some(event) = events.recv() => {
-                if event?.as_key_press_event().is_some_and(|key| view.handle_key(key, &snapshot).is_break()) {
+                let key = event?.as_key_press_event();
+                if key.is_some_and(|key| view.handle_key(key, &snapshot).is_break()) {
                     break;
                 }
             }
         }
+
         let (width, height) = terminal::size()?;
         screen.draw(
             &view.render_screen(cluster, &snapshot, height.into()),

@@ -41,12 +41,12 @@ enum TopTab {
 impl TopTab {
     const ALL: [Self; 4] = [Self::Hosts, Self::Instances, Self::Topics, Self::Groups];
 
-    /// Returns the tab's name in lower case.
     fn name(self) -> String {
         format!("{self:?}").to_lowercase()
     }
 
-    /// Builds the table of hosts, instances, topics or groups that this tab lists; the first cell of a row is its name.
+    /// Builds the table of hosts, instances, topics or groups that this tab lists; the first cell
+    /// of a row is its name.
     fn build_list_table(self, snapshot: &ClusterSnapshot) -> TextTable {
         match self {
             Self::Hosts => cluster_tables::build_hosts_table(&snapshot.hosts),
@@ -60,7 +60,8 @@ impl TopTab {
         }
     }
 
-    /// Returns the details of the row with this name: instances, metrics or partitions; `None` if it is gone.
+    /// Returns the details of the row with this name: instances, metrics or partitions; `None` if
+    /// it is gone.
     fn build_details_table(self, snapshot: &ClusterSnapshot, name: &str) -> Option<TextTable> {
         let mut instances = snapshot.instances.iter();
         match self {
@@ -84,7 +85,7 @@ impl TopTab {
     }
 }
 
-/// What a page of `sdtd top` shows: the tab's list, the details of the row with a name, or the keys.
+/// What a page of `sdtd top` shows.
 #[derive(Debug, Default, PartialEq, Eq)]
 enum PageContent {
     #[default]
@@ -112,7 +113,8 @@ enum KeyMode {
     Command(String),
 }
 
-/// The tab and page that `sdtd top` shows, the pages that Esc goes back to, and what the user is typing.
+/// The tab and page that `sdtd top` shows, the pages that Esc goes back to, and what the user is
+/// typing.
 #[derive(Debug, Default)]
 pub(super) struct TopView {
     tab: TopTab,
@@ -122,7 +124,8 @@ pub(super) struct TopView {
 }
 
 impl TopView {
-    /// Handles a key as a shortcut, or as input for the filter or a `:` command; returns `Break` if the user quits.
+    /// Handles a key as a shortcut, or as input for the filter or a `:` command; returns `Break` if
+    /// the user quits.
     pub fn handle_key(&mut self, key: KeyEvent, snapshot: &ClusterSnapshot) -> ControlFlow<()> {
         if key.modifiers.contains(KeyModifiers::CONTROL) {
             return if key.code == KeyCode::Char('c') {
@@ -131,13 +134,15 @@ impl TopView {
                 ControlFlow::Continue(())
             };
         }
+
         match (&mut self.mode, key.code) {
             (KeyMode::Shortcuts, KeyCode::Char('q')) => return ControlFlow::Break(()),
             (KeyMode::Shortcuts, code) => self.handle_shortcut(code, snapshot),
             (KeyMode::Filter, KeyCode::Char(character)) => self.page.filter.push(character),
             (KeyMode::Filter, KeyCode::Backspace) => _ = self.page.filter.pop(),
             (KeyMode::Filter, KeyCode::Esc) => {
-                (self.mode, self.page.filter) = (KeyMode::Shortcuts, String::new())
+                self.mode = KeyMode::Shortcuts;
+                self.page.filter.clear();
             }
             (KeyMode::Command(text), KeyCode::Char(character)) => text.push(character),
             (KeyMode::Command(text), KeyCode::Backspace) => _ = text.pop(),
@@ -159,7 +164,6 @@ impl TopView {
         ControlFlow::Continue(())
     }
 
-    /// Moves the selection, opens or leaves a page, or begins typing, as a key asks; ignores unknown keys.
     fn handle_shortcut(&mut self, code: KeyCode, snapshot: &ClusterSnapshot) {
         let selected = self.page.selected;
         match code {
@@ -208,8 +212,8 @@ impl TopView {
         ));
     }
 
-    /// Returns the table of the present page (list, details or help), with only the rows that contain its filter text.
-    /// The filter ignores case.
+    /// Returns the table of the present page, with only the rows that contain its filter, in any
+    /// case.
     fn build_filtered_table(&self, snapshot: &ClusterSnapshot) -> TextTable {
         let mut table = match &self.page.content {
             PageContent::List => self.tab.build_list_table(snapshot),
@@ -227,6 +231,7 @@ impl TopView {
                 if_empty: "",
             },
         };
+
         if !self.page.filter.is_empty() {
             let filter = self.page.filter.to_lowercase();
             table
@@ -237,8 +242,8 @@ impl TopView {
         table
     }
 
-    /// Returns the screen's `height` lines: health, tabs, the visible table rows and a footer; clamps the selection.
-    /// The lines are not yet cut to the screen's width.
+    /// Returns the screen's `height` lines, not yet cut to its width. It also moves a selection
+    /// that is beyond the last row back to that row.
     pub fn render_screen(
         &mut self,
         cluster: &str,
@@ -247,17 +252,22 @@ impl TopView {
     ) -> Vec<String> {
         let mut lines = format_health_lines(cluster, snapshot, MISSING_LINES);
         lines.extend([String::new(), self.format_tab_line(), String::new()]);
+
         let mut table = self.build_filtered_table(snapshot);
         let row_count = table.rows.len();
         self.page.selected = self.page.selected.min(row_count.saturating_sub(1));
+
+        // The table's header and the footer take a line each. The rows are shown page by page.
         let room = height.saturating_sub(lines.len() + 2).max(1);
         let first = self.page.selected / room * room;
         table.rows = table.rows.into_iter().skip(first).take(room).collect();
+
         if row_count == 0 {
             lines.push(format!("  {}", table.if_empty));
         } else {
             lines.extend(self.page.format_table_lines(table, first));
         }
+
         lines.resize(height.saturating_sub(1), String::new());
         lines.push(match &self.mode {
             KeyMode::Filter => format!("/{}█", self.page.filter),
@@ -273,7 +283,8 @@ impl TopView {
         lines
     }
 
-    /// Returns the line with all tabs, the present one in brackets, and the opened row and the filter if any.
+    /// Returns the line with all tabs, the present one in brackets, and the opened row and the
+    /// filter if any.
     fn format_tab_line(&self) -> String {
         let mut line = String::new();
         for (number, tab) in (1..).zip(TopTab::ALL) {
@@ -296,7 +307,8 @@ impl TopView {
 }
 
 impl TopPage {
-    /// Formats a table whose rows begin at index `first`, marks the selected row, and widens the page's columns.
+    /// Formats a table whose rows begin at index `first`, marks the selected row, and widens the
+    /// page's columns.
     fn format_table_lines(&mut self, mut table: TextTable, first: usize) -> Vec<String> {
         table
             .rows
@@ -308,6 +320,7 @@ impl TopPage {
                 *width = cell.chars().count().max(*width);
             }
         }
+
         let mut lines = Vec::new();
         for (index, row) in table.rows.iter().enumerate() {
             let text: String = row
@@ -328,8 +341,8 @@ impl TopPage {
     }
 }
 
-/// Returns a line that counts healthy hosts, instances and partitions, then up to `max_missing` silent sources.
-/// A last line counts the silent sources beyond those.
+/// Returns a line that counts healthy hosts, instances and partitions, and one for each of up to
+/// `max_missing` sources that don't answer.
 fn format_health_lines(
     cluster: &str,
     snapshot: &ClusterSnapshot,
@@ -345,6 +358,7 @@ fn format_health_lines(
         .iter()
         .filter(|host| host.usage.is_some())
         .count();
+
     if answering == 0 && snapshot.missing.is_empty() {
         return vec![format!(
             "{} {}: measuring",
@@ -352,6 +366,7 @@ fn format_health_lines(
             strong(cluster)
         )];
     }
+
     let counts = [
         (answering, snapshot.hosts.len(), "hosts up"),
         (
@@ -370,6 +385,7 @@ fn format_health_lines(
             "partitions in sync",
         ),
     ];
+
     let is_healthy = snapshot.missing.is_empty() && counts.iter().all(|(good, all, _)| good == all);
     let mark = if is_healthy {
         StatusMark::Done
@@ -387,6 +403,7 @@ fn format_health_lines(
         strong(cluster),
         parts.join(", ")
     )];
+
     for missing in snapshot.missing.iter().take(max_missing) {
         lines.push(format!(
             "{} {}",
@@ -403,7 +420,8 @@ fn format_health_lines(
     lines
 }
 
-/// Formats the cluster's health and the lists of all four tabs below each other, for `sdtd top --once`.
+/// Formats the cluster's health and the lists of all four tabs below each other, for
+/// `sdtd top --once`.
 #[must_use]
 pub fn format_all_views(cluster: &str, snapshot: &ClusterSnapshot) -> String {
     let tables = TopTab::ALL.map(|tab| tab.build_list_table(snapshot).to_text());

@@ -93,7 +93,8 @@ fn hanging_indent(line: &str, width: usize) -> usize {
         .unwrap_or(0)
 }
 
-/// Splits a line at each space, except within backquotes or parentheses that fit into `room` columns.
+/// Splits a line at each space, except within backquotes or parentheses that fit into `room`
+/// columns.
 fn split_words(line: &str, room: usize) -> Vec<&str> {
     let mut is_quoted = false;
     let mut is_in_parentheses = false;

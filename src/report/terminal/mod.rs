@@ -1,7 +1,7 @@
 //! The live view: finished things scroll up as lines, what goes on is a few moving rows below them.
 //!
-//! The only folder that knows `indicatif` (in `rows`). Lines are written while the rows are set aside, so
-//! that the two never mix.
+//! The only folder that knows `indicatif` (in `rows`). Lines are written while the rows are set
+//! aside, so that the two never mix.
 
 mod rows;
 
@@ -25,12 +25,13 @@ pub struct TerminalReporter {
     formatter: EventFormatter,
     output: Output,
     rows: ProgressRows,
+    /// When each wait was last reported, in milliseconds of the run.
     waits: BTreeMap<RowKey, u64>,
+    /// The hosts or checks that have finished in this phase.
     counted: usize,
 }
 
 impl std::fmt::Debug for TerminalReporter {
-    /// Formats the reporter for debugging, with its `output` as the only field.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Terminal")
             .field("out", &self.output)
@@ -56,7 +57,6 @@ impl TerminalReporter {
         Self::with_rows(ProgressRows::on_target(target, &output), output, level)
     }
 
-    /// Creates a reporter that shows progress in `rows`, and writes finished lines to `output` at this verbosity.
     fn with_rows(rows: ProgressRows, output: Output, level: Verbosity) -> Self {
         let formatter = EventFormatter::new(level, OutputLayout::Live);
         Self {
@@ -74,7 +74,6 @@ impl TerminalReporter {
         self.rows.terminal_screen()
     }
 
-    /// Creates, changes or removes live rows as an event requires.
     fn update_rows(&mut self, event: &Event) {
         match &event.kind {
             EventKind::Phase { .. } => self.begin_phase(),
@@ -130,7 +129,6 @@ impl TerminalReporter {
         }
     }
 
-    /// Removes all live rows, resets the counter of hosts or checks, and shows a status row that says `working`.
     fn begin_phase(&mut self) {
         self.clear_rows();
         self.counted = 0;
@@ -144,7 +142,8 @@ impl TerminalReporter {
         self.set_row(RowKey::Status, RowStyle::Spinner, "", &text);
     }
 
-    /// Shows the progress of a package's download or build, or of a backup, in its own row; removes the status row.
+    /// Shows the progress of a package's download or build, or of a backup, in its own row; removes
+    /// the status row.
     fn update_package(&self, package: &str, doing: &str, done: u64, total: Option<u64>) {
         self.rows.remove_row(&RowKey::Status);
         let key = RowKey::Package(package.to_owned());
@@ -168,7 +167,8 @@ impl TerminalReporter {
         self.set_row(key, look, host.as_str(), &text);
     }
 
-    /// Shows in the status row how many batches of a wave have ended, and on how many hosts it has failed.
+    /// Shows in the status row how many batches of a wave have ended, and on how many hosts it has
+    /// failed.
     fn update_wave(&self, wave: &str) {
         let Some(sum) = self.formatter.progress().wave(wave) else {
             return;
@@ -185,18 +185,20 @@ impl TerminalReporter {
         self.set_row(RowKey::Status, RowStyle::Title, wave, &text);
     }
 
-    /// Shows a host's last step in its row, or removes the row if its batch has ended; also drops its wait rows.
-    /// Then it updates the wave's row.
+    /// Shows a host's last step in its row, or removes the row if its batch has ended. Whatever was
+    /// waited for on that host is over.
     fn update_step(&mut self, wave: &str, host: &HostName, step: &str) {
         let key = RowKey::Host(host.clone());
         let at = format!("@{host}");
         self.remove_waits(|of, who| of == wave && (who == host.as_str() || who.ends_with(&at)));
+
         if self.formatter.progress().is_batch_finished(wave, host) {
             self.rows.remove_row(&key);
         } else if let Some(batch) = self.formatter.progress().batch(wave, host) {
             let text = format!("{}/{}  {step}", batch.seen, batch.steps);
             self.set_row(key, RowStyle::Spinner, host.as_str(), &text);
         }
+
         self.update_wave(wave);
     }
 
@@ -219,7 +221,6 @@ impl TerminalReporter {
         self.rows.remove_rows_if(is_finished);
     }
 
-    /// Removes the rows of waits that were not reported for 15 seconds.
     fn remove_old_waits(&mut self, now_ms: u64) {
         self.waits
             .retain(|_, at| now_ms.saturating_sub(*at) <= WAIT_OVER_MS);
@@ -228,13 +229,13 @@ impl TerminalReporter {
             .remove_rows_if(|key| matches!(key, RowKey::Waiting(..)) && !waits.contains_key(key));
     }
 
-    /// Removes all live rows from the terminal, and forgets the waits that they showed.
     fn clear_rows(&mut self) {
         self.waits.clear();
         self.rows.remove_rows_if(|_| true);
     }
 
-    /// Creates or updates a live row, with its name padded, secrets masked, and control characters removed.
+    /// Creates or updates a live row, with its name padded, secrets masked, and control characters
+    /// removed.
     fn set_row(&self, key: RowKey, style: RowStyle, name: &str, text: &str) {
         let width = if key == RowKey::Status {
             0
@@ -256,7 +257,6 @@ impl TerminalReporter {
 }
 
 impl Reporter for TerminalReporter {
-    /// Updates the live rows for an event, and writes its lines above them.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         let lines = self.formatter.format_event(event);
         self.remove_old_waits(event.at_ms);

@@ -31,7 +31,7 @@ pub(super) enum RowKey {
     Waiting(String, String),
 }
 
-/// The layout of a live row: a title with a spinner, an indented spinner, or a progress bar of bytes.
+/// The layout of a live row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RowStyle {
     /// A spinner at the left edge.
@@ -45,7 +45,7 @@ pub(super) enum RowStyle {
 /// The progress bar of each live row.
 type ProgressBars = BTreeMap<RowKey, ProgressBar>;
 
-/// The spinners and progress bars that are redrawn at the bottom of the terminal, by key, with their animation thread.
+/// The spinners and progress bars that are redrawn at the bottom of the terminal.
 pub(super) struct ProgressRows {
     multi: MultiProgress,
     bars: Arc<Mutex<ProgressBars>>,
@@ -54,14 +54,14 @@ pub(super) struct ProgressRows {
 }
 
 impl ProgressRows {
-    /// Creates rows on standard output, in color if `output` is, and starts the thread that animates them.
+    /// Creates rows on standard output, and starts the thread that animates them.
     pub fn on_stdout(output: &Output) -> Self {
         let mut rows = Self::on_target(ProgressDrawTarget::stdout(), output);
         rows.ticker = Some(RowTicker::start(&rows.bars));
         rows
     }
 
-    /// Creates an empty set of live rows that draws to `target`, in color if `output` is; no thread animates them.
+    /// Creates rows that are drawn to `target`, and that no thread animates.
     pub fn on_target(target: ProgressDrawTarget, output: &Output) -> Self {
         let multi = MultiProgress::with_draw_target(target);
         Self {
@@ -84,7 +84,7 @@ impl ProgressRows {
         self.multi.suspend(write)
     }
 
-    /// Creates or updates a live row's name, text and spinner or bar; does nothing for a new host if 12 are shown.
+    /// Creates or updates a row. A new host gets none if [`HOST_ROWS`] are shown.
     pub fn set_row(&self, key: RowKey, style: RowStyle, name: String, text: String) {
         let Some(bar) = self.find_or_add_bar(key) else {
             return;
@@ -109,16 +109,17 @@ impl ProgressRows {
         bar.set_message(text);
     }
 
-    /// Returns the progress bar of a row, and adds it in key order if needed; `None` for a 13th row of a host.
     fn find_or_add_bar(&self, key: RowKey) -> Option<ProgressBar> {
         let mut bars = lock_bars(&self.bars);
         if let Some(bar) = bars.get(&key) {
             return Some(bar.clone());
         }
+
         let is_host = |key: &RowKey| matches!(key, RowKey::Host(_));
         if is_host(&key) && bars.keys().filter(|key| is_host(key)).count() >= HOST_ROWS {
             return None;
         }
+
         let place = bars.keys().filter(|other| **other < key).count();
         let blank = ProgressBar::no_length().with_style(self.bar_style(RowStyle::Spinner));
         let bar = self.multi.insert(place, blank);
@@ -126,7 +127,6 @@ impl ProgressRows {
         Some(bar)
     }
 
-    /// Returns the `indicatif` style that draws a title, spinner or byte progress row, in color if the output has it.
     fn bar_style(&self, style: RowStyle) -> ProgressStyle {
         let template = match (style, self.colour) {
             (RowStyle::Title, false) => "{spinner} {prefix}{elapsed:>4}  {wide_msg}",
@@ -164,12 +164,13 @@ impl ProgressRows {
             .filter(|key| is_over(key))
             .cloned()
             .collect();
-        keys.iter().for_each(|key| self.remove_row(key));
+        for key in &keys {
+            self.remove_row(key);
+        }
     }
 }
 
 impl Drop for ProgressRows {
-    /// Stops the animation, and removes all rows from the terminal.
     fn drop(&mut self) {
         self.ticker.take();
         self.remove_rows_if(|_| true);
@@ -199,7 +200,6 @@ struct RowTicker {
 }
 
 impl RowTicker {
-    /// Starts the thread that animates all rows.
     fn start(bars: &Arc<Mutex<ProgressBars>>) -> Self {
         let bars = Arc::clone(bars);
         let (stop, stopped) = mpsc::channel();
@@ -218,8 +218,8 @@ impl RowTicker {
 }
 
 impl Drop for RowTicker {
-    /// Stops the thread, and waits for its end.
     fn drop(&mut self) {
+        // Dropping the sender ends the thread's loop.
         self.stop.take();
         if let Some(thread) = self.thread.take() {
             // A panic of the animation thread must not end the run.
