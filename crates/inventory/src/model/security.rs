@@ -1,0 +1,65 @@
+//! What an inventory says about security, users and secrets.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_model::format::contains_in_any_form;
+use sdtd_model::id::LoginName;
+use sdtd_model::security::{AuthorityCertificate, LoginPermissions, SecurityState};
+
+/// The value of `security:` in an inventory: on, off, or not given.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SecuritySwitch {
+    /// The key is missing. A cluster with security refuses that, so that an old inventory can't
+    /// open it.
+    #[default]
+    Unset,
+    /// `security: on`.
+    On,
+    /// `security: off`.
+    Off,
+}
+
+/// A cluster's security: what the inventory says, and the states, secrets and time of the run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSecurity {
+    /// The value of `security:`.
+    pub switch: SecuritySwitch,
+    /// The life of the instances' certificates in seconds.
+    pub certificate_life: u64,
+    /// The logins of all users, each with the permissions of its user.
+    pub logins: BTreeMap<LoginName, LoginPermissions>,
+    /// The state for which files are rendered and ports are chosen: the recorded one, or that of a
+    /// plan's phase.
+    pub state: SecurityState,
+    /// The state that some instances may still have, in a phase of a plan that changes it.
+    pub previous: Option<SecurityState>,
+    /// The authority that a plan introduces if it needs a new one.
+    pub new_authority: Option<AuthorityCertificate>,
+    /// The values of the variables in the secrets. Files that contain one are private.
+    #[serde(skip)]
+    pub secret_values: Vec<String>,
+    /// The time of the operator's machine at the start of the run, in seconds since 1970; 0 without
+    /// a session.
+    #[serde(skip)]
+    pub now: u64,
+}
+
+impl ClusterSecurity {
+    /// Whether the inventory has no `security:`.
+    #[must_use]
+    pub fn is_unset(&self) -> bool {
+        self.switch == SecuritySwitch::Unset
+    }
+
+    /// Whether a text contains the value of any variable from the secrets file, as it is or
+    /// escaped.
+    #[must_use]
+    pub fn has_secret_in(&self, text: &str) -> bool {
+        self.secret_values
+            .iter()
+            .any(|value| !value.is_empty() && contains_in_any_form(text, value))
+    }
+}
