@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use tracing::debug;
+
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{DISK_FULL, HostError, PackageUpload, RemoteHost, StepResult, remedy_for_message};
 use sdtd_model::error_code::ErrorCode;
@@ -12,13 +14,10 @@ use sdtd_plan_model::{Batch, Step, Wave};
 use crate::exec::{BatchFailure, Executor};
 
 impl Executor {
-    /// Uploads a batch's packages and runs its steps on its host; returns how many changed, or the failed step.
+    /// Runs a batch on its host, and returns how many steps changed something.
     ///
-    /// Calls `on_uploaded` when the packages are on the host. A damaged package is uploaded again once. An apt package
-    /// that the host can't download is downloaded by this machine.
-    ///
-    /// # Errors
-    /// What failed, with what the host said.
+    /// Calls `on_uploaded` when the packages are on the host. Two failures get a second attempt: a
+    /// package of the distribution that the host can't download, and a damaged upload.
     pub(super) async fn run_batch(
         &self,
         wave: &Wave,
@@ -36,15 +35,20 @@ impl Executor {
             )
             .into());
         };
+
+        debug!(wave = %wave.title, %host, steps = batch.steps.len(), "starting a batch");
         self.events.emit(EventKind::BatchStarted {
             wave: wave.title.clone(),
             host: host.clone(),
             steps: batch.steps.len(),
         });
+
         let mut reporter = StepReporter::new(self, wave, batch);
         self.run_remaining_steps(&mut reporter, remote, state_paths, on_uploaded)
             .await?;
-        // Each step gets its package from this machine once at most.
+
+        // If the host can't download a package, this machine does, and the batch goes on from that
+        // step. Once for each step, so that a package that does not help ends the loop.
         let mut fetched_for = None;
         while fetched_for != Some(reporter.done)
             && let Some(problem) = reporter.missing_package.take()
@@ -57,26 +61,29 @@ impl Executor {
             self.run_remaining_steps(&mut reporter, remote, state_paths, on_uploaded)
                 .await?;
         }
+
         if reporter.resend.take().is_some() {
-            // The partial package of an interrupted run was damaged: upload it again from the beginning, once.
+            // The partial package of an interrupted run was damaged: upload it again from the
+            // beginning, once.
+            debug!(%host, "uploading a damaged package again");
             self.run_remaining_steps(&mut reporter, remote, state_paths, on_uploaded)
                 .await?;
         }
+
         let failed = reporter
             .failed
             .or(reporter.resend)
             .or(reporter.missing_package);
-        failed.map_or(Ok(reporter.changed), |problem| {
-            Err(BatchFailure {
+        match failed {
+            None => Ok(reporter.changed),
+            Some(problem) => Err(BatchFailure {
                 is_transient: reporter.is_stale,
                 ..problem.into()
-            })
-        })
+            }),
+        }
     }
 
-    /// Uploads packages, issues certificates and runs the remaining steps; a failed step is only noted in `reporter`.
-    ///
-    /// A failed step is no error. Calls `on_uploaded` when the packages are on the host.
+    /// Runs the steps that are not done yet. A failed step is no error: `reporter` notes it.
     async fn run_remaining_steps(
         &self,
         reporter: &mut StepReporter<'_>,
@@ -87,28 +94,30 @@ impl Executor {
         let batch = reporter.batch;
         let first = reporter.done;
         let mut steps = batch.steps[first..].to_vec();
+
         if let (Some(fetched_package), Some(step)) = (&reporter.fetched_package, steps.first_mut())
         {
             self.upload_fetched_package(batch, step, fetched_package, remote)
                 .await?;
         }
         for step in &mut steps {
+            // Plans can be saved and shown, so they have no private keys.
             if let Step::Certificate { spec, pem, .. } = step {
                 let issued = self.prober.credentials.secrets.issue_certificate(spec)?;
                 *pem = issued.key + &issued.certificate;
             }
             self.upload_package_of(batch, step, remote).await?;
         }
+
         on_uploaded();
-        let done = remote
-            .run_steps(state_paths, first + 1, &steps, &mut |n, answer| {
-                reporter.record_step_result(n, answer);
+        remote
+            .run_steps(state_paths, first + 1, &steps, &mut |number, answer| {
+                reporter.record_step_result(number, answer);
             })
-            .await;
-        done.map_err(|error| host_failure(&batch.host.to_string(), &error))
+            .await
+            .map_err(|error| host_failure(&batch.host.to_string(), &error))
     }
 
-    /// Uploads the package of a [`Step::Package`] to the batch's host; does nothing for other steps.
     async fn upload_package_of(
         &self,
         batch: &Batch,
@@ -126,10 +135,12 @@ impl Executor {
             return Ok(());
         };
         let what = format!("{name} {version}");
+
         let Some(file) = self.packages.get(sha256) else {
             let cause = format!("the package {what} is not on this machine");
             return Err(Problem::new(ErrorCode::PackageNotFound, cause).into());
         };
+
         let upload = PackageUpload {
             file,
             sha256,
@@ -138,7 +149,7 @@ impl Executor {
         self.upload_file(batch, &what, upload, remote).await
     }
 
-    /// Uploads a package file to the batch's host, and reports the progress to the user and to the package relay.
+    /// Uploads a file to the batch's host. The relay learns from it how fast this machine sends.
     pub(super) async fn upload_file(
         &self,
         batch: &Batch,
@@ -149,7 +160,9 @@ impl Executor {
         let state_paths = &self.state_paths[&batch.host];
         let relay = self.relay.as_ref();
         let report_progress = |done: u64| {
-            relay.inspect(|relay| relay.note_arrived(upload.sha256, &batch.host, done));
+            if let Some(relay) = relay {
+                relay.note_arrived(upload.sha256, &batch.host, done);
+            }
             self.events.emit(EventKind::Transfer {
                 host: batch.host.clone(),
                 what: what.to_owned(),
@@ -158,25 +171,28 @@ impl Executor {
                 from: None,
             });
         };
+
         let began = relay.map(|relay| relay.elapsed());
         let sent = remote
             .upload_package(state_paths, upload, &report_progress)
-            .await;
-        if let (Ok(bytes), Some(relay), Some(began)) = (&sent, relay, began) {
-            relay.note_uploaded(*bytes, began);
+            .await
+            .map_err(|error| host_failure(&format!("{}: package {what}", batch.host), &error))?;
+        debug!(host = %batch.host, package = what, sent, size = upload.size, "uploaded a package");
+
+        if let (Some(relay), Some(began)) = (relay, began) {
+            relay.note_uploaded(sent, began);
             relay.note_arrived(upload.sha256, &batch.host, upload.size);
         }
-        let describe_subject = || format!("{}: package {what}", batch.host);
-        sent.map(|_| ())
-            .map_err(|error| host_failure(&describe_subject(), &error))
+        Ok(())
     }
 }
 
-/// Emits the results of a batch's steps, counts them, and remembers a failure or a package that must be sent.
+/// Turns the results of a batch's steps into events, and remembers where the batch has stopped.
 struct StepReporter<'a> {
     executor: &'a Executor,
     wave: &'a Wave,
     batch: &'a Batch,
+    /// When the present step began.
     began: Instant,
     /// How many steps are done.
     done: usize,
@@ -195,14 +211,12 @@ struct StepReporter<'a> {
 }
 
 impl<'a> StepReporter<'a> {
-    /// Creates a reporter for the steps of a batch.
     fn new(executor: &'a Executor, wave: &'a Wave, batch: &'a Batch) -> Self {
-        let began = Instant::now();
         Self {
             executor,
             wave,
             batch,
-            began,
+            began: Instant::now(),
             done: 0,
             changed: 0,
             failed: None,
@@ -213,12 +227,13 @@ impl<'a> StepReporter<'a> {
         }
     }
 
-    /// Counts and emits the result of step `number` (from 1); a damaged or unavailable package is noted for a retry.
+    /// Steps are numbered from 1. One that gets a second attempt has no event yet.
     fn record_step_result(&mut self, number: usize, answer: StepResult) {
         let batch = self.batch;
         let Some(step) = number.checked_sub(1).and_then(|n| batch.steps.get(n)) else {
             return;
         };
+
         let outcome = match answer {
             StepResult::Changed => Outcome::Changed,
             StepResult::Ok => Outcome::unchanged_ok(),
@@ -240,14 +255,19 @@ impl<'a> StepReporter<'a> {
                 error: failed_step_problem(batch, step, lines),
             },
         };
+
         match &outcome {
-            Outcome::Failed { error } => self.failed = Some(error.clone()),
+            Outcome::Failed { error } => {
+                debug!(host = %batch.host, %step, output = ?error.log, "a step failed");
+                self.failed = Some(error.clone());
+            }
             outcome => {
                 self.done = number;
                 self.fetched_package = None;
                 self.changed += usize::from(*outcome == Outcome::Changed);
             }
         }
+
         self.executor.events.emit(EventKind::StepFinished {
             wave: self.wave.title.clone(),
             host: batch.host.clone(),
@@ -259,7 +279,6 @@ impl<'a> StepReporter<'a> {
     }
 }
 
-/// Returns the problem of a step that found the host changed since the plan was made.
 fn outdated_plan_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Problem {
     let cause = format!(
         "{}: {step}: the host has changed since the plan was made",
@@ -270,7 +289,6 @@ fn outdated_plan_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Proble
         .with_help("run the same command again: it makes a new plan")
 }
 
-/// Returns the problem of a failed step, with its output and, for a known error, what to do.
 fn failed_step_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Problem {
     // Tools often print more after the message about a full disk.
     let full = log.iter().find(|line| line.contains(DISK_FULL));
@@ -279,7 +297,9 @@ fn failed_step_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Problem 
         Some(_) => ErrorCode::HostStorageFailed,
         None => ErrorCode::StepFailed,
     };
+
     let cause = format!("{}: {step} failed{}", batch.host, why.unwrap_or_default());
+
     let mut lines = full.into_iter().chain(log.iter().rev());
     let help = lines.find_map(|line| remedy_for_message(line));
     Problem::new(code, cause)
@@ -287,7 +307,7 @@ fn failed_step_problem(batch: &Batch, step: &Step, log: Vec<String>) -> Problem 
         .with_log(log)
 }
 
-/// Converts a host's error into a batch failure, transient if the host is unreachable; `who` begins the message.
+/// `who` begins the message. A host that was out of reach needs no repair, only another run.
 pub(super) fn host_failure(who: &str, error: &HostError) -> BatchFailure {
     BatchFailure {
         problem: Problem::new(error.code(), format!("{who}: {error}"))

@@ -1,11 +1,18 @@
 //! Runs the waves of a plan, each as soon as the waves before it are done.
+//!
+//! 1. A failure stops only what depends on it: the waves that name its wave in `after`, and the
+//!    batches on its host of those that name it in `after_on_host`.
+//! 2. Every wave, batch and upload is marked as ended, even if it is skipped or its task panics.
+//!    Otherwise those that wait for it would wait forever.
+//! 3. An interruption starts nothing new, and lets running batches end.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, ServiceDriver};
 use sdtd_model::error_code::ErrorCode;
@@ -21,60 +28,94 @@ use crate::jobs::{HookAgent, JobRollout};
 /// The pause between two reports of a driver's progress.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The state of a wave, a batch or an upload: `None` until it ends, then whether it succeeded.
-type CompletionState = watch::Receiver<Option<bool>>;
+/// The end of a wave, a batch or an upload, for which any number of tasks can wait.
+struct Completion {
+    /// `None` until it ends, then whether it succeeded.
+    state: watch::Sender<Option<bool>>,
+}
 
-/// The sender that marks a wave, a batch or an upload as ended, and the receiver with which others wait for that.
-type CompletionChannel = (watch::Sender<Option<bool>>, CompletionState);
+impl Completion {
+    fn new() -> Self {
+        Self {
+            state: watch::Sender::new(None),
+        }
+    }
+
+    fn finish(&self, has_succeeded: bool) {
+        self.state.send_replace(Some(has_succeeded));
+    }
+
+    fn has_ended(&self) -> bool {
+        self.state.borrow().is_some()
+    }
+
+    fn has_succeeded(&self) -> bool {
+        *self.state.borrow() == Some(true)
+    }
+
+    /// Waits for the end, and returns whether it was a success.
+    async fn wait(&self) -> bool {
+        let mut receiver = self.state.subscribe();
+        let ended = receiver.wait_for(Option::is_some).await;
+        ended.is_ok_and(|state| *state == Some(true))
+    }
+}
+
+/// A host may have several batches in one wave, each for another instance.
+type BatchKey = (HostName, Option<InstanceId>);
 
 /// Tracks which waves, batches and uploads of a plan have ended, and collects the report.
+///
+/// Its lists have an entry for each wave, in the order of the plan.
 pub(super) struct CompletionTracker {
-    waves: Vec<CompletionChannel>,
-    /// The batches of each wave. A host may have several, each of another instance.
-    batches: Vec<BTreeMap<(HostName, Option<InstanceId>), CompletionChannel>>,
-    /// For each wave and host, whether its packages are uploaded.
-    uploads: Vec<BTreeMap<HostName, CompletionChannel>>,
+    waves: Vec<Completion>,
+    batches: Vec<BTreeMap<BatchKey, Completion>>,
+    /// Only the hosts that get a package in that wave.
+    uploads: Vec<BTreeMap<HostName, Completion>>,
     report: Mutex<ExecutionReport>,
 }
 
 impl CompletionTracker {
-    /// Creates a tracker for a plan of which nothing has ended.
     fn new(plan: &Plan) -> Self {
-        let new_channel = || watch::channel(None);
-        let batches = |wave: &Wave| {
-            wave.batches
-                .iter()
-                .map(|b| (batch_key(b), new_channel()))
-                .collect()
-        };
-        let upload_channels = |wave: &Wave| {
-            let batches = wave.batches.iter().filter(|b| b.needs_package());
-            batches.map(|b| (b.host.clone(), new_channel())).collect()
-        };
-        Self {
-            waves: plan.waves.iter().map(|_| new_channel()).collect(),
-            batches: plan.waves.iter().map(batches).collect(),
-            uploads: plan.waves.iter().map(upload_channels).collect(),
+        let mut tracker = Self {
+            waves: Vec::new(),
+            batches: Vec::new(),
+            uploads: Vec::new(),
             report: Mutex::default(),
+        };
+
+        for wave in &plan.waves {
+            let mut batches = BTreeMap::new();
+            let mut uploads = BTreeMap::new();
+            for batch in &wave.batches {
+                batches.insert(batch_key(batch), Completion::new());
+                if batch.needs_package() {
+                    uploads.insert(batch.host.clone(), Completion::new());
+                }
+            }
+
+            tracker.waves.push(Completion::new());
+            tracker.batches.push(batches);
+            tracker.uploads.push(uploads);
         }
+        tracker
     }
 
-    /// Waits until these waves have ended, in order. Returns false at the first that did not succeed, else true.
+    /// Returns false at the first of these waves that did not succeed.
     async fn wait_for_waves(&self, waves: &[usize]) -> bool {
         for wave in waves {
-            if !wait_for_completion(&self.waves[*wave].1).await {
+            if !self.waves[*wave].wait().await {
                 return false;
             }
         }
         true
     }
 
-    /// Waits until the batches of these waves on a host have ended. Returns false at the first that failed, else true.
+    /// Waits for the batches of these waves on one host. Returns false at the first that failed.
     pub(super) async fn wait_for_waves_on_host(&self, waves: &[usize], host: &HostName) -> bool {
         for wave in waves {
-            let here = self.batches[*wave].iter().filter(|((at, _), _)| at == host);
-            for (_, (_, state)) in here {
-                if !wait_for_completion(state).await {
+            for ((batch_host, _), batch) in &self.batches[*wave] {
+                if batch_host == host && !batch.wait().await {
                     return false;
                 }
             }
@@ -82,120 +123,105 @@ impl CompletionTracker {
         true
     }
 
-    /// Waits until this wave's batches before batch `n` on the same host have ended; `index` is the wave's own index.
+    /// Waits for those of the wave's batches before batch `n` that are on the same host.
     async fn wait_for_earlier_batches(&self, wave: &Wave, index: usize, n: usize) {
         let host = &wave.batches[n].host;
-        let earlier = wave.batches[..n].iter().filter(|batch| &batch.host == host);
-        for batch in earlier {
-            if let Some((_, state)) = self.batches[index].get(&batch_key(batch)) {
-                wait_for_completion(state).await;
+        for batch in wave.batches[..n].iter().filter(|batch| &batch.host == host) {
+            if let Some(earlier) = self.find_batch(index, batch) {
+                earlier.wait().await;
             }
         }
     }
 
-    /// Waits, if a wave uploads packages to a host, until the uploads of earlier waves to the same host have ended.
-    ///
-    /// So the packages that are needed first arrive first.
+    /// Lets the packages of earlier waves reach a host first, since they are needed first.
     async fn wait_for_earlier_uploads(&self, wave: usize, host: &HostName) {
         if !self.uploads[wave].contains_key(host) {
             return;
         }
-        let earlier = self.uploads[..wave]
-            .iter()
-            .filter_map(|hosts| hosts.get(host));
-        for (_, state) in earlier {
-            wait_for_completion(state).await;
+        for uploads in &self.uploads[..wave] {
+            if let Some(earlier) = uploads.get(host) {
+                earlier.wait().await;
+            }
         }
     }
 
-    /// Marks the packages of a wave as uploaded to a host, which lets later uploads to it begin.
+    fn find_batch(&self, wave: usize, batch: &Batch) -> Option<&Completion> {
+        self.batches[wave].get(&batch_key(batch))
+    }
+
     fn end_uploads(&self, wave: usize, host: &HostName) {
-        if let Some((sender, _)) = self.uploads[wave].get(host) {
-            sender.send_replace(Some(true));
+        if let Some(upload) = self.uploads[wave].get(host) {
+            upload.finish(true);
         }
     }
 
-    /// Marks a batch as succeeded or failed and its uploads as ended, which wakes the tasks that wait for them.
+    /// Also ends the batch's uploads: those of later waves wait for them, even after a failure.
     pub(super) fn finish_batch(&self, wave: usize, batch: &Batch, has_succeeded: bool) {
         self.end_uploads(wave, &batch.host);
-        if let Some((sender, _)) = self.batches[wave].get(&batch_key(batch)) {
-            sender.send_replace(Some(has_succeeded));
+        if let Some(completion) = self.find_batch(wave, batch) {
+            completion.finish(has_succeeded);
         }
     }
 
-    /// Marks a batch as failed and its uploads as ended, which wakes the tasks that wait for them.
     pub(super) fn fail_batch(&self, wave: usize, batch: &Batch) {
         self.finish_batch(wave, batch, false);
     }
 
-    /// Marks the batches of a wave that have not ended as failed; `index` is the wave's index in the plan.
     fn fail_unfinished_batches(&self, index: usize, wave: &Wave) {
         for batch in &wave.batches {
-            if self.batches[index]
-                .get(&batch_key(batch))
-                .is_some_and(|(_, state)| state.borrow().is_none())
-            {
+            let completion = self.find_batch(index, batch);
+            if completion.is_some_and(|completion| !completion.has_ended()) {
                 self.fail_batch(index, batch);
             }
         }
     }
 
-    /// Changes the collected report by calling `note` with it.
-    fn update_report(&self, note: impl FnOnce(&mut ExecutionReport)) {
-        note(&mut self.report.lock().unwrap_or_else(PoisonError::into_inner));
+    fn lock_report(&self) -> MutexGuard<'_, ExecutionReport> {
+        self.report.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Returns the key of a batch in its wave: host and instance.
-fn batch_key(batch: &Batch) -> (HostName, Option<InstanceId>) {
+fn batch_key(batch: &Batch) -> BatchKey {
     (batch.host.clone(), batch.instance.clone())
 }
 
-/// Waits until a wave, a batch or an upload has ended, and returns whether it succeeded.
-async fn wait_for_completion(state: &CompletionState) -> bool {
-    let mut state = state.clone();
-    let over = state.wait_for(Option::is_some).await;
-    over.is_ok_and(|done| *done == Some(true))
-}
-
 impl Executor {
-    /// Runs all waves of a plan and returns the report. A failure on one host only stops what depends on it.
+    /// Runs all waves of a plan. A failure on one host stops only what depends on it.
     pub async fn run_plan(self: &Arc<Self>, plan: &Arc<Plan>) -> ExecutionReport {
         let completion = Arc::new(CompletionTracker::new(plan));
-        let (mut tasks, mut waves_by_task) = (JoinSet::new(), HashMap::new());
+
+        let mut tasks = JoinSet::new();
+        let mut waves_by_task = HashMap::new();
         for index in 0..plan.waves.len() {
-            let (this, plan, completion) =
-                (Arc::clone(self), Arc::clone(plan), Arc::clone(&completion));
+            let this = Arc::clone(self);
+            let plan = Arc::clone(plan);
+            let completion = Arc::clone(&completion);
             let task = tasks.spawn(async move { this.run_wave(&plan, index, &completion).await });
             waves_by_task.insert(task.id(), index);
         }
+
         while let Some(ended) = tasks.join_next().await {
             if let Err(error) = ended {
                 // Other waves wait for the one whose task has panicked.
                 let index = waves_by_task[&error.id()];
                 completion.fail_unfinished_batches(index, &plan.waves[index]);
-                completion.waves[index].0.send_replace(Some(false));
-                completion.update_report(|r| {
-                    r.general.push(Problem::new(
-                        ErrorCode::InternalError,
-                        format!("an internal task failed: {error}"),
-                    ))
-                });
+                completion.waves[index].finish(false);
+
+                let cause = format!("an internal task failed: {error}");
+                let problem = Problem::new(ErrorCode::InternalError, cause);
+                completion.lock_report().general.push(problem);
             }
         }
+
         if let Some(relay) = &self.relay {
             relay.close().await;
         }
-        let mut report = completion
-            .report
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+
+        let mut report = completion.lock_report().clone();
         report.interrupted = self.is_stopped();
         report
     }
 
-    /// Runs a wave after those it needs, emits the outcome and ends it; skips it after a failure or an interrupt.
     async fn run_wave(
         self: &Arc<Self>,
         plan: &Arc<Plan>,
@@ -212,6 +238,7 @@ impl Executor {
                 reason: "the run was interrupted".to_owned(),
             }
         } else {
+            debug!(wave = %wave.title, width = wave.width, "starting a wave");
             let needs = wave.after.iter().chain(&wave.after_on_host);
             self.events.emit(EventKind::WaveStarted {
                 wave: wave.title.clone(),
@@ -222,16 +249,17 @@ impl Executor {
                 .run_wave_steps(plan, index, completion)
                 .await
         };
+
+        debug!(wave = %wave.title, ?outcome, "a wave has ended");
         completion.fail_unfinished_batches(index, wave);
         let done = matches!(outcome, Outcome::Changed | Outcome::Ok { .. });
         self.events.emit(EventKind::WaveFinished {
             wave: wave.title.clone(),
             outcome,
         });
-        completion.waves[index].0.send_replace(Some(done));
+        completion.waves[index].finish(done);
     }
 
-    /// Runs a wave's batches, in turns or at once, then its driver and job changes if none failed; returns the outcome.
     async fn run_wave_steps(
         self: &Arc<Self>,
         plan: &Arc<Plan>,
@@ -243,11 +271,14 @@ impl Executor {
             Some(_) => self.run_rolling_wave(plan, index, completion).await,
             None => self.run_on_all_hosts(plan, index, completion).await,
         };
+
         if problems == 0 {
             problems += self.apply_resource_changes(wave, completion).await;
             problems += self.apply_job_changes(wave, completion).await;
         }
-        // An interruption ends the wait for instances that start together, so they may not be ready.
+
+        // An interruption ends the wait for instances that start together, so they may not be
+        // ready.
         let may_be_unready =
             wave.width.is_none() && wave.batches.iter().any(Batch::starts_instance);
         if (problems > 0 || may_be_unready) && self.is_stopped() {
@@ -262,7 +293,10 @@ impl Executor {
         Outcome::Changed
     }
 
-    /// Runs a wave's batches on all hosts at once, waits until their instances are ready, and returns how many failed.
+    /// Runs a wave's batches on all hosts at once, and returns how many failed.
+    ///
+    /// Readiness is awaited only when all batches have run: instances that start together may need
+    /// each other to become ready.
     async fn run_on_all_hosts(
         self: &Arc<Self>,
         plan: &Arc<Plan>,
@@ -271,8 +305,9 @@ impl Executor {
     ) -> usize {
         let mut tasks = JoinSet::new();
         for n in 0..plan.waves[index].batches.len() {
-            let (this, plan, completion) =
-                (Arc::clone(self), Arc::clone(plan), Arc::clone(completion));
+            let this = Arc::clone(self);
+            let plan = Arc::clone(plan);
+            let completion = Arc::clone(completion);
             tasks.spawn(async move {
                 let wave = &plan.waves[index];
                 let batch = &wave.batches[n];
@@ -281,40 +316,31 @@ impl Executor {
                     .await
             });
         }
-        let all = tasks.join_all().await;
-        let mut problems = all.iter().filter(|done| !**done).count();
+        let failed = count_failures(tasks).await;
+
         let mut tasks = JoinSet::new();
-        for (n, done) in batch_results(plan, index, completion)
-            .into_iter()
-            .enumerate()
-        {
-            let (this, plan, completion) =
-                (Arc::clone(self), Arc::clone(plan), Arc::clone(completion));
-            if done {
-                tasks.spawn(async move {
-                    let wave = &plan.waves[index];
-                    let batch = &wave.batches[n];
-                    let ready = this.wait_for_batch_ready(wave, batch).await;
-                    this.record_batch_result(
-                        batch,
-                        ready.map(|()| 0).map_err(BatchFailure::from),
-                        &completion,
-                    )
-                });
+        for (n, batch) in plan.waves[index].batches.iter().enumerate() {
+            let state = completion.find_batch(index, batch);
+            if !state.is_some_and(Completion::has_succeeded) {
+                continue;
             }
+
+            let this = Arc::clone(self);
+            let plan = Arc::clone(plan);
+            let completion = Arc::clone(completion);
+            tasks.spawn(async move {
+                let wave = &plan.waves[index];
+                let batch = &wave.batches[n];
+                let ready = this.wait_for_batch_ready(wave, batch).await;
+                this.record_readiness(batch, ready, &completion)
+            });
         }
-        problems += tasks
-            .join_all()
-            .await
-            .iter()
-            .filter(|ready| !**ready)
-            .count();
-        problems
+        failed + count_failures(tasks).await
     }
 
-    /// Runs a batch once earlier work on its host is done and a fork is free; records it; false if failed or skipped.
+    /// Runs a batch once the work before it on its host is done and a fork is free.
     ///
-    /// It is skipped if that work failed or the run is interrupted. Packages come from peers if possible.
+    /// Returns false if it failed, or was skipped since that work failed or the run is interrupted.
     pub(super) async fn run_batch_in_turn(
         &self,
         wave: &Wave,
@@ -322,19 +348,21 @@ impl Executor {
         batch: &Batch,
         completion: &CompletionTracker,
     ) -> bool {
-        if !completion
+        let is_host_prepared = completion
             .wait_for_waves_on_host(&wave.after_on_host, &batch.host)
-            .await
-            || self.is_stopped()
-        {
+            .await;
+        if !is_host_prepared || self.is_stopped() {
+            debug!(wave = %wave.title, host = %batch.host, is_host_prepared, "skipping a batch");
             completion.fail_batch(index, batch);
             return false;
         }
+
         completion
             .wait_for_earlier_uploads(index, &batch.host)
             .await;
         let end_uploads = || completion.end_uploads(index, &batch.host);
-        // A download from a peer mostly waits for other hosts, so it does not count towards `--forks`.
+        // A download from a peer mostly waits for other hosts, so it does not count towards
+        // `--forks`.
         if self.fetch_packages_from_peers(batch).await {
             end_uploads();
         }
@@ -342,18 +370,21 @@ impl Executor {
             completion.fail_batch(index, batch);
             return false;
         }
+
         let result = match self.forks.acquire().await {
             Ok(_permit) => self.run_batch(wave, batch, &end_uploads).await,
             Err(_) => Err(Problem::new(ErrorCode::Interrupted, "the run is over").into()),
         };
+
+        debug!(wave = %wave.title, host = %batch.host, is_ok = result.is_ok(), "a batch has ended");
         let done = self.record_batch_result(batch, result, completion);
+        // In a rolling wave, a batch ends only when its instance is ready.
         if wave.width.is_none() {
             completion.finish_batch(index, batch, done);
         }
         done
     }
 
-    /// Waits until a batch's instance, if any, is ready, or without probes is running; fails if it dies or time is up.
     pub(super) async fn wait_for_batch_ready(
         &self,
         wave: &Wave,
@@ -369,12 +400,25 @@ impl Executor {
         }
     }
 
-    /// Returns the instance that a batch changes; `None` if it concerns the host as a whole, or an unknown instance.
+    /// Returns `None` if the batch concerns the host as a whole, or an unknown instance.
     pub(super) fn instance_of_batch(&self, batch: &Batch) -> Option<&InstanceView> {
         self.prober.view.find_instance(batch.instance.as_ref()?)
     }
 
-    /// Adds a batch's changes or failure to the report; returns whether it succeeded. A failed host relays no more.
+    /// Adds the result of waiting for a batch's instance to the report; returns whether it is
+    /// ready.
+    pub(super) fn record_readiness(
+        &self,
+        batch: &Batch,
+        ready: Result<(), Problem>,
+        completion: &CompletionTracker,
+    ) -> bool {
+        let result = ready.map(|()| 0).map_err(BatchFailure::from);
+        self.record_batch_result(batch, result, completion)
+    }
+
+    /// Adds a batch's number of changes, or its failure, to the report; returns whether it
+    /// succeeded.
     pub(super) fn record_batch_result(
         &self,
         batch: &Batch,
@@ -382,30 +426,34 @@ impl Executor {
         completion: &CompletionTracker,
     ) -> bool {
         let host = batch.host.clone();
-        match result {
+        let failure = match result {
             Ok(changed) => {
-                completion.update_report(|r| *r.changed.entry(host).or_default() += changed);
-                true
+                *completion.lock_report().changed.entry(host).or_default() += changed;
+                return true;
             }
-            Err(failure) => {
-                if let Some(relay) = &self.relay {
-                    relay.exclude_host(&host);
-                }
-                completion.update_report(|r| {
-                    r.lost.extend(failure.out_of_reach.then(|| host.clone()));
-                    r.needs_repair
-                        .extend((!failure.is_transient).then(|| host.clone()));
-                    r.failed_instances.extend(batch.instance.clone());
-                    r.failed.entry(host).or_default().push(failure.problem);
-                });
-                false
-            }
+            Err(failure) => failure,
+        };
+        debug!(%host, cause = %failure.problem.cause, "a batch failed");
+
+        if let Some(relay) = &self.relay {
+            relay.exclude_host(&host);
         }
+
+        let mut report = completion.lock_report();
+        if failure.out_of_reach {
+            report.lost.insert(host.clone());
+        }
+        if !failure.is_transient {
+            report.needs_repair.insert(host.clone());
+        }
+        report.failed_instances.extend(batch.instance.clone());
+        report.failed.entry(host).or_default().push(failure.problem);
+        false
     }
 
-    /// Applies and reports a wave's driver changes; returns how many failed. A role's wave ends at the first failure.
+    /// Applies a wave's driver changes, and returns how many failed.
     ///
-    /// An interruption also ends a role's wave, and counts as a failure.
+    /// A role's wave ends at the first failure, and at an interruption, which counts as one.
     async fn apply_resource_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
         let mut problems = 0;
         for change in &wave.resources {
@@ -413,6 +461,8 @@ impl Executor {
             if wave.role.is_some() && self.is_stopped() {
                 return problems + 1;
             }
+
+            debug!(service = %change.service, change = %change.text, "applying a change");
             let result = match self.prober.drivers.get(&change.action.driver) {
                 Some(driver) => {
                     let driver_request =
@@ -426,16 +476,22 @@ impl Executor {
                     format!("there is no driver `{}`", change.action.driver),
                 )),
             };
+
             let outcome = match result {
                 Ok(()) => Outcome::Changed,
                 Err(error) => {
                     problems += 1;
-                    completion.update_report(|r| r.general.push(error.clone()));
+                    debug!(change = %change.text, cause = %error.cause, "a change failed");
+                    completion.lock_report().general.push(error.clone());
                     Outcome::Failed { error }
                 }
             };
-            let (who, what) = (change.service.to_string(), change.text.clone());
-            self.events.emit(EventKind::Checked { who, what, outcome });
+            self.events.emit(EventKind::Checked {
+                who: change.service.to_string(),
+                what: change.text.clone(),
+                outcome,
+            });
+
             // The following changes depend on this one.
             if problems > 0 && wave.role.is_some() {
                 break;
@@ -444,30 +500,36 @@ impl Executor {
         problems
     }
 
-    /// Applies and reports a wave's job changes in order, and returns how many failed. An interruption counts as one.
+    /// Applies a wave's job changes in order, and returns how many failed. An interruption counts
+    /// as one.
     async fn apply_job_changes(&self, wave: &Wave, completion: &CompletionTracker) -> usize {
         let mut problems = 0;
         for change in &wave.jobs {
             if self.is_stopped() {
                 return problems + 1;
             }
+
             let outcome = match self.apply_job_change(wave, change).await {
                 Ok(result) => Outcome::Ok {
                     detail: Some(result),
                 },
                 Err(error) => {
                     problems += 1;
-                    completion.update_report(|report| report.general.push(error.clone()));
+                    debug!(job = %change.job, cause = %error.cause, "a change of a job failed");
+                    completion.lock_report().general.push(error.clone());
                     Outcome::Failed { error }
                 }
             };
-            let (who, what) = (change.engine.to_string(), format!("job {}", change.job));
-            self.events.emit(EventKind::Checked { who, what, outcome });
+            self.events.emit(EventKind::Checked {
+                who: change.engine.to_string(),
+                what: format!("job {}", change.job),
+                outcome,
+            });
         }
         problems
     }
 
-    /// Starts the agent of a job's engine, applies the change, and returns the result for people.
+    /// Returns the result as a text for people.
     async fn apply_job_change(&self, wave: &Wave, change: &JobChange) -> Result<String, Problem> {
         let mut rollout = JobRollout {
             agent: &mut HookAgent::start(&self.prober, &change.engine, &change.agent).await?,
@@ -484,7 +546,10 @@ impl Executor {
         rollout.apply_action(&change.action).await
     }
 
-    /// Applies a driver's change and emits its progress; after an interruption, fails at the next progress report.
+    /// Applies a driver's change, and reports its progress.
+    ///
+    /// An interruption ends the wait only if the driver reports progress: such a change goes on in
+    /// the service without sdtd. Any other is awaited.
     async fn apply_with_progress(
         &self,
         wave: &Wave,
@@ -495,47 +560,44 @@ impl Executor {
         let mut work = driver.apply_change(driver_request, change);
         let mut pace = ProgressPace::new();
         loop {
-            let how = async {
+            let next_report = async {
                 tokio::time::sleep(REPORT_INTERVAL).await;
                 driver.change_progress(driver_request, change).await
             };
-            let how = tokio::select! {
+            let progress = tokio::select! {
                 done = &mut work => return done,
-                how = how => how,
+                progress = next_report => progress,
             };
-            if let Some(how) = how {
-                if self.is_stopped() {
-                    return Err(continues_by_itself_problem());
-                }
-                let (wave, who) = (wave.title.clone(), change.service.to_string());
-                if let Some(problem) = pace.note_progress(&how) {
-                    self.events.emit_warning(problem);
-                }
-                let why = how.text;
-                self.events.emit(EventKind::Waiting { wave, who, why });
+            let Some(progress) = progress else {
+                continue;
+            };
+
+            if self.is_stopped() {
+                return Err(continues_by_itself_problem());
             }
+            if let Some(problem) = pace.note_progress(&progress) {
+                self.events.emit_warning(problem);
+            }
+            self.events.emit(EventKind::Waiting {
+                wave: wave.title.clone(),
+                who: change.service.to_string(),
+                why: progress.text,
+            });
         }
     }
 }
 
-/// Returns the problem that tells the user that data moves continue by themselves after the interrupted run.
 fn continues_by_itself_problem() -> Problem {
-    Problem::new(ErrorCode::MoveContinues, "data that had begun to move continue to move after this run").with_help(
-        "run the same command again to wait for the end and to remove the throttles; `sdtd rebalance --cancel` cancels the moves",
+    let cause = "data that had begun to move continue to move after this run";
+    Problem::new(ErrorCode::MoveContinues, cause).with_help(
+        "run the same command again to wait for the end and to remove the throttles; \
+         `sdtd rebalance --cancel` cancels the moves",
     )
 }
 
-/// Returns for each batch of a wave, in order, whether it has succeeded; false if it has not ended. Does not wait.
-fn batch_results(plan: &Plan, index: usize, completion: &CompletionTracker) -> Vec<bool> {
-    let has_succeeded = |batch: &Batch| {
-        let state = completion.batches[index].get(&batch_key(batch));
-        state.is_some_and(|(_, state)| *state.borrow() == Some(true))
-    };
-    plan.waves[index]
-        .batches
-        .iter()
-        .map(has_succeeded)
-        .collect()
+async fn count_failures(tasks: JoinSet<bool>) -> usize {
+    let results = tasks.join_all().await;
+    results.into_iter().filter(|succeeded| !succeeded).count()
 }
 
 #[cfg(test)]

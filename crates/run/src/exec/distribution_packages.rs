@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tracing::debug;
+
 use sdtd_host::{PackageUpload, RemoteHost};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
@@ -17,10 +19,8 @@ use crate::exec::batch::host_failure;
 const WITHIN: Duration = Duration::from_secs(60);
 
 impl Executor {
-    /// Asks a host about its apt setup, and downloads to this machine the package that it could not get for step `n`.
-    ///
-    /// # Errors
-    /// When this machine can't get it either; `refused` is what the host said.
+    /// Downloads to this machine the package that the host could not get for step `n`. `refused` is
+    /// what the host said.
     pub(super) async fn fetch_for_host(
         &self,
         batch: &Batch,
@@ -31,12 +31,21 @@ impl Executor {
         let Some(Step::Distribution { package, .. }) = batch.steps.get(n) else {
             return Err(refused.into());
         };
+        debug!(host = %batch.host, %package, "the host can't download a package; this machine tries");
+
+        // Only the host knows its release and its mirrors.
         let mut lines = Vec::new();
-        let mut collect_line = |line: &str| lines.push(line.to_owned());
-        let asked = remote
-            .run_script(DESCRIBE_HOST_SCRIPT, WITHIN, &mut collect_line)
-            .await;
-        asked.map_err(|error| host_failure(&batch.host.to_string(), &error))?;
+        remote
+            .run_script(DESCRIBE_HOST_SCRIPT, WITHIN, &mut |line| {
+                lines.push(line.to_owned())
+            })
+            .await
+            .map_err(|error| host_failure(&batch.host.to_string(), &error))?;
+        let system = match AptSystem::parse(&lines) {
+            Ok(system) => system,
+            Err(why) => return Err(not_available_problem(refused, &why).into()),
+        };
+
         let what = format!("{package} for {}", batch.host);
         let report_progress = |progress: PackageProgress| {
             let (doing, done, total) = progress.describe();
@@ -47,15 +56,12 @@ impl Executor {
                 total,
             });
         };
-        let found = match AptSystem::parse(&lines) {
-            Ok(system) => {
-                self.package_cache
-                    .fetch_apt_package(package, &system, &report_progress)
-                    .await
-            }
-            Err(why) => return Err(not_available_problem(refused, &why).into()),
-        };
-        let artifact = found.map_err(|error| not_available_problem(refused, &error.to_string()))?;
+        let artifact = self
+            .package_cache
+            .fetch_apt_package(package, &system, &report_progress)
+            .await
+            .map_err(|error| not_available_problem(refused, &error.to_string()))?;
+
         self.events.emit(EventKind::PackageReady {
             package: what.clone(),
             origin: artifact.origin.clone(),
@@ -64,10 +70,8 @@ impl Executor {
         Ok(artifact)
     }
 
-    /// Uploads an apt package to the batch's host and makes a [`Step::Distribution`] install it; ignores other steps.
-    ///
-    /// # Errors
-    /// When the connection is lost.
+    /// Uploads what [`Executor::fetch_for_host`] got, and changes the step so that it installs that
+    /// file.
     pub(super) async fn upload_fetched_package(
         &self,
         batch: &Batch,
@@ -82,6 +86,7 @@ impl Executor {
             return Ok(());
         };
         *brought = Some(archive.sha256.clone());
+
         let upload = PackageUpload {
             file: &archive.path,
             sha256: &archive.sha256,
@@ -91,10 +96,10 @@ impl Executor {
     }
 }
 
-/// Returns the problem of an apt package that neither the host nor this machine can download.
 fn not_available_problem(refused: Problem, why: &str) -> Problem {
     let cause = format!("{}; this machine can't get it either: {why}", refused.cause);
-    let help = "run the same command again when the host or this machine reaches its mirrors; `sdtd check` tests that";
+    let help = "run the same command again when the host or this machine reaches its mirrors; \
+                `sdtd check` tests that";
     Problem::new(ErrorCode::PackageNotFound, cause)
         .with_log(refused.log)
         .with_help(help)

@@ -1,7 +1,8 @@
 //! Chooses the lines of a service's log that explain why it does not work.
 //!
-//! Errors come first, then warnings, each once and the newest ones; only a log without any is shown from its end. Lines
-//! that sdtd's own probes cause are left out, as are stack frames, except the innermost ones of Python.
+//! Errors come first, then warnings, each once and the newest ones. Only a log without any is shown
+//! from its end. Lines that sdtd's own probes cause are left out, as are stack frames, except the
+//! innermost ones of Python.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,6 @@ const TRACEBACK: &str = "Traceback (most recent call last):";
 /// How many of the last lines of such a traceback are shown.
 const TRACEBACK_LINES: usize = 8;
 
-/// The severity of a log message: error, warning or other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LogSeverity {
     Error,
@@ -36,12 +36,17 @@ struct LogMessage<'a> {
 }
 
 impl<'a> LogMessage<'a> {
-    /// Whether the message is a Python traceback, judged by its first line.
     fn is_traceback(&self) -> bool {
         self.lines[0].ends_with(TRACEBACK)
     }
 
-    /// Returns the message's first line, and then a Python traceback's end, or else up to two lines naming exceptions.
+    /// The first line, then the end of a Python traceback, or else the lines that name exceptions.
+    fn matches_any(&self, patterns: &[Regex]) -> bool {
+        self.lines
+            .iter()
+            .any(|line| patterns.iter().any(|pattern| pattern.is_match(line)))
+    }
+
     fn lines_to_show(&self) -> Vec<&'a str> {
         let mut rest = self.lines[1..].to_vec();
         if self.is_traceback() {
@@ -57,29 +62,28 @@ impl<'a> LogMessage<'a> {
     }
 }
 
-/// Compiles regular expressions, and silently leaves out invalid ones.
-///
-/// Patterns are checked when the catalog is loaded.
+/// Compiles regular expressions. Invalid ones are left out: the catalog has refused them when it
+/// was loaded.
 #[must_use]
 pub fn compile_patterns(patterns: &[String]) -> Vec<Regex> {
     let compiled = patterns.iter().map(|pattern| Regex::new(pattern));
     compiled.filter_map(Result::ok).collect()
 }
 
-/// Selects up to `most` log lines: errors, then warnings, else the log's end; skips messages that match `probe_lines`.
+/// Selects up to `most` lines of a log. A message is left out whole if one of its lines matches
+/// `probe_lines`.
 #[must_use]
 pub fn select_log_lines(log: &[String], probe_lines: &[Regex], most: usize) -> Vec<String> {
     let mut messages = group_into_messages(log);
-    messages.retain(|message| {
-        let is_probe = |line: &&str| probe_lines.iter().any(|pattern| pattern.is_match(line));
-        !message.lines.iter().any(is_probe)
-    });
+    messages.retain(|message| !message.matches_any(probe_lines));
+
     let mut chosen = Vec::new();
     for severity in [LogSeverity::Error, LogSeverity::Warning] {
         let alike = messages.iter().filter(|m| m.severity == severity);
         let room = most.saturating_sub(chosen.len());
         chosen.extend(newest_distinct_lines(&alike.collect::<Vec<_>>(), room));
     }
+
     if chosen.is_empty() {
         let lines: Vec<&str> = messages.iter().flat_map(|m| m.lines.clone()).collect();
         let last = &lines[lines.len().saturating_sub(most)..];
@@ -88,7 +92,8 @@ pub fn select_log_lines(log: &[String], probe_lines: &[Regex], most: usize) -> V
     chosen
 }
 
-/// Groups log lines into messages: a line with a level, an exception or a traceback, and the lines that continue it.
+/// A message begins at a line with a level, an exception or a traceback. The lines without a level
+/// that follow belong to it, up to an empty one.
 fn group_into_messages(log: &[String]) -> Vec<LogMessage<'_>> {
     let mut messages: Vec<LogMessage<'_>> = Vec::new();
     let mut is_open = false;
@@ -97,6 +102,7 @@ fn group_into_messages(log: &[String]) -> Vec<LogMessage<'_>> {
             is_open = false;
             continue;
         }
+
         // A traceback has indented frames, and ends with the line of its exception.
         if let Some(message) = messages
             .last_mut()
@@ -106,9 +112,11 @@ fn group_into_messages(log: &[String]) -> Vec<LogMessage<'_>> {
             is_open = line.starts_with(' ');
             continue;
         }
-        let level = match line.ends_with(TRACEBACK) {
-            true => Some(LogSeverity::Error),
-            false => find_severity(line),
+
+        let level = if line.ends_with(TRACEBACK) {
+            Some(LogSeverity::Error)
+        } else {
+            find_severity(line)
         };
         match messages.last_mut().filter(|_| is_open && level.is_none()) {
             Some(message) => message.lines.push(line),
@@ -129,7 +137,6 @@ fn group_into_messages(log: &[String]) -> Vec<LogMessage<'_>> {
     messages
 }
 
-/// Returns the severity that a log line names in capital letters; `None` if it names none.
 fn find_severity(line: &str) -> Option<LogSeverity> {
     let end = line
         .char_indices()
@@ -144,17 +151,19 @@ fn find_severity(line: &str) -> Option<LogSeverity> {
     })
 }
 
-/// Whether a line names an exception or error class, such as `java.net.BindException`. Stack frames don't count.
+/// Whether a line names a class such as `java.net.BindException`. Stack frames don't count.
 fn names_exception(line: &str) -> bool {
     let is_frame = line.trim_start().starts_with("at ") || line.trim_start().starts_with("... ");
     let mut words_of_line = line.split([' ', ':', ';', ',']);
     !is_frame && words_of_line.any(|word| word.ends_with("Exception") || word.ends_with("Error"))
 }
 
-/// Returns up to `most` key lines of the newest messages in log order; messages that differ only in digits count once.
+/// Returns them in the log's order. Messages that differ only in digits, such as their time, count
+/// once.
 fn newest_distinct_lines(messages: &[&LogMessage<'_>], most: usize) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    let (mut chosen, mut room) = (Vec::new(), most);
+    let mut chosen = Vec::new();
+    let mut room = most;
     for message in messages.iter().rev() {
         let lines = message.lines_to_show();
         let key: Vec<String> = lines.iter().map(|line| without_digits(line)).collect();
@@ -164,11 +173,11 @@ fn newest_distinct_lines(messages: &[&LogMessage<'_>], most: usize) -> Vec<Strin
         room -= lines.len();
         chosen.push(lines);
     }
+
     let in_order = chosen.iter().rev().flatten();
     in_order.map(|line| shorten_line(line)).collect()
 }
 
-/// Cuts a line that is longer than 400 characters, and marks the cut with `…`.
 fn shorten_line(line: &str) -> String {
     match line.char_indices().nth(WIDTH) {
         Some((end, _)) => format!("{}…", &line[..end]),

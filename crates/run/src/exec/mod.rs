@@ -1,10 +1,18 @@
 //! Executes a plan, and makes no choices of its own.
 //!
-//! Every wave is a task that waits for the waves it names. Inside a wave the hosts work independently, as many at once
-//! as `--forks` allows; a wave with a width goes through its batches in turns, each behind its gate. Only these things
-//! are decided while the plan runs: which instance goes last, since leaders move; whether a host downloads a package
-//! of its distribution or this machine does it for the host; which hosts pass packages on to each other; and
-//! whether a new version of a job stays, or its fallback starts.
+//! Every wave is a task that waits for the waves it names. Inside a wave the hosts work
+//! independently, as many at once as `--forks` allows. A wave with a width goes through its batches
+//! in turns, each behind its gate.
+//!
+//! Only these things are decided while the plan runs, since they can't be known before:
+//!
+//! - which instance goes last, since leaders move;
+//! - whether a host downloads a package of its distribution, or this machine does it for the host;
+//! - which hosts pass packages on to each other;
+//! - whether a new version of a job stays, or its fallback starts.
+//!
+//! From the top down: `completion` orders the waves, `rolling` takes the turns, `readiness` waits
+//! for gates and for started instances, and `batch` runs the steps on one host.
 
 mod batch;
 mod completion;
@@ -57,21 +65,22 @@ pub struct Executor {
 }
 
 impl Executor {
-    /// Whether the run was asked to end early.
     fn is_stopped(&self) -> bool {
         self.stop.is_requested()
     }
 
-    /// Returns an executor that probes with the wave's own cluster view and members; itself if the wave has neither.
+    /// Returns an executor whose probes see the cluster as it is during this wave.
+    ///
+    /// The plan's view is the final one. It does not hold yet while members join one at a time, or
+    /// during a security step.
     fn with_view_of_wave(self: &Arc<Self>, wave: &Wave) -> Arc<Self> {
-        let view = match (wave.role.as_ref().zip(wave.members.as_ref()), &wave.view) {
-            (None, None) => return Arc::clone(self),
-            (None, Some(view)) => ClusterView::clone(view),
-            (Some((role, members)), view) => view
-                .as_ref()
-                .unwrap_or(&self.prober.view)
-                .with_role_members(role, members),
+        let base = wave.view.as_ref().unwrap_or(&self.prober.view);
+        let view = match (&wave.role, &wave.members) {
+            (Some(role), Some(members)) => base.with_role_members(role, members),
+            _ if wave.view.is_some() => ClusterView::clone(base),
+            _ => return Arc::clone(self),
         };
+
         Arc::new(Self {
             prober: self.prober.with_view(view),
             ..Self::clone(self)
@@ -79,7 +88,7 @@ impl Executor {
     }
 }
 
-/// The problem that made a batch fail, whether its host is unreachable, and whether repeating the command may help.
+/// Why a batch failed, and what that means for the next run.
 struct BatchFailure {
     problem: Problem,
     /// Whether the host can't be reached.
@@ -89,7 +98,7 @@ struct BatchFailure {
 }
 
 impl From<Problem> for BatchFailure {
-    /// Creates the failure of a batch whose host is reachable and needs a repair first.
+    /// Unless more is known, a failure needs a repair on a host that is still reachable.
     fn from(problem: Problem) -> Self {
         Self {
             problem,
@@ -99,7 +108,7 @@ impl From<Problem> for BatchFailure {
     }
 }
 
-/// The result of a plan: changes and problems by host, lost hosts, those to repair, and whether it was interrupted.
+/// What the run of a plan has changed, and what has failed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExecutionReport {
     /// How many steps changed something, by host.

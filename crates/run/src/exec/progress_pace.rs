@@ -10,16 +10,15 @@ use sdtd_model::event::Problem;
 /// How long a change may make no progress before the user is warned.
 const SLOW: Duration = Duration::from_secs(60);
 
-/// Notices when a long change, such as moving data, makes no progress for a minute.
 pub(super) struct ProgressPace {
     /// The lowest number of remaining bytes so far.
     lowest_remaining: Option<u64>,
+    /// When that number was reached.
     since: Instant,
     has_warned: bool,
 }
 
 impl ProgressPace {
-    /// Creates a tracker that has seen no progress yet.
     pub(super) fn new() -> Self {
         Self {
             lowest_remaining: None,
@@ -28,13 +27,15 @@ impl ProgressPace {
         }
     }
 
-    /// Records the remaining bytes; returns the driver's stall warning, once, if they have not decreased for a minute.
+    /// Returns the driver's warning, once, if the remaining bytes have not reached a new low for
+    /// [`SLOW`]. They may also rise, since clients go on writing.
     pub(super) fn note_progress(&mut self, now: &ChangeProgress) -> Option<Problem> {
         let left = now.remaining_bytes.filter(|left| *left > 0)?;
         if self.lowest_remaining.is_none_or(|least| left < least) {
             self.lowest_remaining = Some(left);
             self.since = Instant::now();
         }
+
         if self.has_warned || self.since.elapsed() < SLOW {
             return None;
         }

@@ -1,9 +1,13 @@
-//! Waits until probes hold, reports what is waited for, and notices a service that dies instead.
+//! Waits until probes hold: the gate before an instance is stopped, and its readiness afterwards.
+//!
+//! Both waits also watch the units, so that a service that has died fails the run with its log, and
+//! not only when the time is up.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tracing::debug;
 
 use sdtd_catalog::Probe;
 use sdtd_driver::ProbeAnswer;
@@ -16,7 +20,8 @@ use sdtd_plan_model::{InstanceView, Step, UnitChange, Wave};
 use crate::exec::Executor;
 use crate::exec::log_excerpt::{compile_patterns, select_log_lines};
 
-/// The first pause between two probes. It grows with the time that was waited, since services log each probe.
+/// The first pause between two probes. It grows with the time that was waited, since services log
+/// each probe.
 pub(super) const PAUSE: Duration = Duration::from_millis(150);
 /// The first pause between two attempts to connect to a port, which cost next to nothing.
 const KNOCK: Duration = Duration::from_millis(50);
@@ -28,10 +33,11 @@ const PAUSE_PART: u32 = 20;
 const REPORT_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a unit must fail before it counts as dead.
 ///
-/// A broker that was killed finds its old registration in the way for one session timeout, ends because of it, and
-/// starts properly the next time.
+/// A broker that was killed finds its old registration in the way for one session timeout, ends
+/// because of it, and starts properly the next time.
 const DEAD_AFTER: Duration = Duration::from_secs(25);
-/// The pause between two looks at a unit. Each costs its host a shell while a starting service needs the CPU.
+/// The pause between two looks at a unit. Each costs its host a shell, while a starting service
+/// needs the CPU.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// systemd's state of a unit that has not run its command yet, or waits to be restarted.
 const STARTS: &str = "activating";
@@ -42,31 +48,40 @@ const READ_LINES: usize = 2000;
 const BEFORE_WAIT: Duration = Duration::from_secs(30);
 
 impl Executor {
-    /// Waits until probes allow stopping an instance; fails on timeout, or a dead or unreachable member of its role.
-    ///
-    /// It also fails if a probe is broken, or the run is interrupted.
+    /// Waits until these probes allow stopping an instance.
     ///
     /// # Errors
-    /// With the last answer of the probe that does not hold.
+    /// `GateClosed`, with the last answer: if a probe is broken, a member of the role is dead or
+    /// unreachable, the time is up, or the run is interrupted.
     pub(super) async fn wait_for_gate(
         &self,
         wave: &Wave,
         probes: &[Probe],
         member: &InstanceView,
     ) -> Result<(), Problem> {
-        let away = |peer: &&InstanceView| !self.prober.view.is_host_reachable(peer);
-        if let Some(away) = self.prober.view.peers(member).find(away) {
+        let view = &self.prober.view;
+        if let Some(away) = view
+            .peers(member)
+            .find(|peer| !view.is_host_reachable(peer))
+        {
             let why = format!("{} is unreachable", away.id);
             return Err(self.closed_gate_problem(member, &why, None).await);
         }
-        let mut deadline = WaitDeadline::new(wave.within);
-        let mut unit_watches = BTreeMap::new();
-        // This gate is for restarting an unhealthy instance, so the instance's own failure must not close it.
+
+        // The gate for restarting an unhealthy instance must not be closed by that instance's own
+        // failure.
         let unhealthy_first = wave.unhealthy_first.as_ref();
         let is_unhealthy_restart = unhealthy_first.is_some_and(|spec| spec.before == probes);
         let excluded = is_unhealthy_restart.then_some(&member.id);
+
+        let mut deadline = WaitDeadline::new(wave.within);
+        let mut unit_watches = BTreeMap::new();
+        let names: Vec<String> = probes.iter().map(Probe::to_string).collect();
+        let mut log = AnswerLog::new(member, format!("gate: {}", names.join(", ")));
         loop {
-            let why = match self.probe_all(probes, member).await {
+            let answer = self.probe_all(probes, member).await;
+            log.note(&answer);
+            let why = match answer {
                 ProbeAnswer::Yes(_) => return Ok(()),
                 ProbeAnswer::Broken(why) => {
                     return Err(Problem::new(
@@ -77,6 +92,7 @@ impl Executor {
                 ProbeAnswer::NotYet(why) => why,
             };
             self.report_waiting(&mut deadline, wave, member, &why);
+
             let dead = self
                 .find_failed_role_member(&mut unit_watches, member, excluded)
                 .await;
@@ -87,7 +103,7 @@ impl Executor {
         }
     }
 
-    /// Runs probes on an instance, one after another. Returns the first answer that is not yes, or yes if all hold.
+    /// Returns the first answer that is not yes, or yes if all probes hold.
     pub(super) async fn probe_all(&self, probes: &[Probe], member: &InstanceView) -> ProbeAnswer {
         for probe in probes {
             let answer = self.prober.probe_instance(probe, member).await;
@@ -98,7 +114,6 @@ impl Executor {
         ProbeAnswer::Yes(None)
     }
 
-    /// Returns the problem that `member` was not changed as its service is unhealthy; fetches `dead`'s log, if any.
     async fn closed_gate_problem(
         &self,
         member: &InstanceView,
@@ -121,9 +136,8 @@ impl Executor {
         }
     }
 
-    /// Checks the units of `member`'s role, except `excluded`, and returns one failing for 25 s; may restart units.
-    ///
-    /// Some gates wait until all members are healthy.
+    /// Finds a dead member of the role. Some gates wait until all members are healthy, which will
+    /// never be if one is dead.
     async fn find_failed_role_member<'a>(
         &'a self,
         unit_watches: &mut BTreeMap<&'a InstanceId, FailingUnitWatch>,
@@ -140,10 +154,10 @@ impl Executor {
         None
     }
 
-    /// Waits until an instance passes the wave's readiness probes; fails if it crashes, or is not ready in time.
+    /// Waits until an instance passes the wave's readiness probes, one after another.
     ///
     /// # Errors
-    /// When it dies, or is not ready in time: with the last lines of its log.
+    /// `InstanceDied` or `InstanceNotReady`, with lines of its log.
     pub(super) async fn wait_until_ready(
         &self,
         wave: &Wave,
@@ -154,13 +168,14 @@ impl Executor {
             let is_port = matches!(probe, Probe::Tcp(_));
             let pause = if is_port { KNOCK } else { PAUSE };
             let run_probe = || self.prober.probe_instance(probe, member);
-            self.poll_until_yes(wave, member, &mut wait, pause, run_probe)
+            let log = AnswerLog::new(member, format!("ready: {probe}"));
+            self.poll_until_yes(wave, member, &mut wait, pause, log, run_probe)
                 .await?;
         }
         Ok(())
     }
 
-    /// Waits until the unit of an instance without readiness probes has started; fails if it crashes or time is up.
+    /// Waits until the unit of an instance without readiness probes has started.
     ///
     /// # Errors
     /// As [`Executor::wait_until_ready`].
@@ -177,31 +192,36 @@ impl Executor {
                 None => ProbeAnswer::NotYet("its host does not answer".to_owned()),
             }
         };
-        self.poll_until_yes(wave, member, &mut wait, PAUSE, probe_unit)
+        let log = AnswerLog::new(member, "ready: its unit runs".to_owned());
+        self.poll_until_yes(wave, member, &mut wait, PAUSE, log, probe_unit)
             .await
     }
 
-    /// Repeats `ask` until yes, reporting the wait; fails on a crash or timeout. Ok if a non-rolling wave is stopped.
     async fn poll_until_yes<F: Future<Output = ProbeAnswer>>(
         &self,
         wave: &Wave,
         member: &InstanceView,
         wait: &mut ReadinessWait,
         pause: Duration,
+        mut log: AnswerLog<'_>,
         ask: impl Fn() -> F,
     ) -> Result<(), Problem> {
         let ReadinessWait {
             deadline,
             unit_watch,
         } = wait;
+
         // Each probe starts with short pauses: once a port is open, the rest usually follows soon.
         let began = Instant::now();
         loop {
-            let why = match ask().await {
+            let answer = ask().await;
+            log.note(&answer);
+            let why = match answer {
                 ProbeAnswer::Yes(_) => return Ok(()),
                 ProbeAnswer::NotYet(why) | ProbeAnswer::Broken(why) => why,
             };
             self.report_waiting(deadline, wave, member, &why);
+
             if unit_watch.is_due() && self.check_unit_failure(unit_watch, member).await {
                 let cause = format!("{} crashes at start", member.id);
                 let since = Some(deadline.elapsed() + BEFORE_WAIT);
@@ -209,10 +229,12 @@ impl Executor {
                     .problem_with_log(member, ErrorCode::InstanceDied, cause, since)
                     .await);
             }
+
             if wave.width.is_none() && self.is_stopped() {
                 // It may be waiting for an instance that the interrupted run no longer starts.
                 return Ok(());
             }
+
             if deadline.is_expired() {
                 let cause = format!("{} is not ready after {} s: {why}", member.id, wave.within);
                 let since = Some(deadline.elapsed() + BEFORE_WAIT);
@@ -224,11 +246,12 @@ impl Executor {
                 }
                 return Err(problem);
             }
+
             tokio::time::sleep(pause_between_probes(began.elapsed(), pause)).await;
         }
     }
 
-    /// Sends an event with what is waited for, at most every two seconds.
+    /// Tells the user what is waited for, at most every [`REPORT_INTERVAL`].
     pub(super) fn report_waiting(
         &self,
         deadline: &mut WaitDeadline,
@@ -245,7 +268,7 @@ impl Executor {
         }
     }
 
-    /// Asks the host whether a unit has been failing for 25 s, tracked in `unit_watch`; without systemd, restarts it.
+    /// Whether an instance's unit has been failing for [`DEAD_AFTER`].
     async fn check_unit_failure(
         &self,
         unit_watch: &mut FailingUnitWatch,
@@ -255,49 +278,51 @@ impl Executor {
         let Some(unit) = self.fetch_unit_state(member).await else {
             return false;
         };
+
         let failing = !unit.active || unit.is_crash_looping();
         let since = *unit_watch.failing_since.get_or_insert_with(Instant::now);
         if !failing {
             unit_watch.failing_since = None;
             return false;
         }
+        debug!(instance = %member.id, state = %unit.state, "a unit is failing");
         if since.elapsed() > DEAD_AFTER {
             return true;
         }
+
+        // Without systemd, nothing else would start a process again that has ended.
         let role = self.prober.view.role_view(&member.id);
-        if !unit.active
-            && !role.is_some_and(|role| role.starts_once)
-            && self
-                .state_paths
-                .get(&member.id.host)
-                .is_some_and(|p| p.pidfiles)
-        {
+        let starts_once = role.is_some_and(|role| role.starts_once);
+        let state_paths = self.state_paths.get(&member.id.host);
+        let lacks_systemd = state_paths.is_some_and(|paths| paths.pidfiles);
+        if !unit.active && !starts_once && lacks_systemd {
             self.start_unit(member).await;
         }
         false
     }
 
-    /// Fetches the state of an instance's unit from its host; `None` if the host does not answer.
+    /// Returns `None` if the host does not answer.
     pub(super) async fn fetch_unit_state(&self, member: &InstanceView) -> Option<UnitFact> {
         let state_paths = self.state_paths.get(&member.id.host)?;
         let request = FactsRequest {
             state: state_paths.state.clone(),
+            // A look at one unit needs no list of the host's packages.
             store: "/nonexistent".to_owned(),
             units: [member.unit.clone()].into(),
             pidfiles: state_paths.pidfiles,
             ..FactsRequest::default()
         };
-        let mut facts = self
-            .prober
-            .connected_hosts
-            .get(&member.id.host)?
+
+        let remote = self.prober.connected_hosts.get(&member.id.host)?;
+        let mut facts = remote
             .collect_facts(&request)
             .await
+            .inspect_err(|error| debug!(instance = %member.id, %error, "could not read a unit"))
             .ok()?;
         Some(facts.units.remove(&member.unit).unwrap_or_default())
     }
 
-    /// Starts the unit of an instance, and ignores failures.
+    /// A failure is only logged: the next look at the unit finds it.
     async fn start_unit(&self, member: &InstanceView) {
         let (Some(state_paths), Some(remote)) = (
             self.state_paths.get(&member.id.host),
@@ -305,19 +330,24 @@ impl Executor {
         ) else {
             return;
         };
+
         let step = Step::Unit {
             unit: member.unit.clone(),
             to: UnitChange::Start,
             within: 30,
         };
-        let _ = remote
-            .run_steps(state_paths, 1, &[step], &mut |_, _| {})
+        let started = remote
+            .run_steps(state_paths, 1, &[step], &mut |_, result| {
+                debug!(instance = %member.id, ?result, "started a unit again");
+            })
             .await;
+        if let Err(error) = started {
+            debug!(instance = %member.id, %error, "could not start a unit again");
+        }
     }
 
-    /// Reads an instance's log from its host, and returns a problem with the lines that explain it best.
-    ///
-    /// Lines older than `since` are left out.
+    /// Returns a problem with the lines of the instance's log that explain it best. Lines older
+    /// than `since` are left out.
     async fn problem_with_log(
         &self,
         member: &InstanceView,
@@ -341,16 +371,41 @@ impl Executor {
                 LOG_LINES,
             );
         }
+
         problem.with_help(format!(
-            "see its log with `sdtd logs --only {}`, correct the cause, and run the same command again",
- member.id.host
+            "see its log with `sdtd logs --only {}`, correct the cause, and run the same command \
+             again",
+            member.id.host
         ))
     }
 }
 
-/// Returns the pause between two probes after waiting so long: a twentieth of it, from `shortest` to one second.
 fn pause_between_probes(waited: Duration, shortest: Duration) -> Duration {
     (waited / PAUSE_PART).clamp(shortest, LONGEST_PAUSE)
+}
+
+/// Writes the answers of a repeated probe to the debug log, each only if it differs from the last.
+struct AnswerLog<'a> {
+    instance: &'a InstanceId,
+    probe: String,
+    last: Option<ProbeAnswer>,
+}
+
+impl<'a> AnswerLog<'a> {
+    fn new(member: &'a InstanceView, probe: String) -> Self {
+        Self {
+            instance: &member.id,
+            probe,
+            last: None,
+        }
+    }
+
+    fn note(&mut self, answer: &ProbeAnswer) {
+        if self.last.as_ref() != Some(answer) {
+            debug!(instance = %self.instance, probe = self.probe, ?answer, "a probe answered");
+            self.last = Some(answer.clone());
+        }
+    }
 }
 
 /// The beginning and the deadline of a wait, and when the user was last told about it.
@@ -361,7 +416,6 @@ pub(super) struct WaitDeadline {
 }
 
 impl WaitDeadline {
-    /// Creates a deadline that many seconds from now.
     pub(super) fn new(seconds: u64) -> Self {
         let now = Instant::now();
         Self {
@@ -371,22 +425,19 @@ impl WaitDeadline {
         }
     }
 
-    /// Returns how long the wait has lasted.
     fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }
 
-    /// Returns the pause before the next probe, which grows with the time waited so far.
     pub(super) fn next_pause(&self, shortest: Duration) -> Duration {
         pause_between_probes(self.elapsed(), shortest)
     }
 
-    /// Whether the deadline has passed.
     pub(super) fn is_expired(&self) -> bool {
         Instant::now() >= self.until
     }
 
-    /// Whether a report is due, two seconds after the last one. If so, remembers that it is made now.
+    /// Whether a report is due. If so, it counts as made.
     fn should_report(&mut self) -> bool {
         let due = self.last_report.elapsed() >= REPORT_INTERVAL;
         if due {
@@ -396,14 +447,13 @@ impl WaitDeadline {
     }
 }
 
-/// The wait for one instance to become ready, which may span several probes: its deadline, and the watch on its unit.
+/// The wait for one instance to become ready. All its probes share one deadline.
 struct ReadinessWait {
     deadline: WaitDeadline,
     unit_watch: FailingUnitWatch,
 }
 
 impl ReadinessWait {
-    /// Begins a wait with the time limit of a wave.
     fn of_wave(wave: &Wave) -> Self {
         Self {
             deadline: WaitDeadline::new(wave.within),
@@ -420,7 +470,7 @@ struct FailingUnitWatch {
 }
 
 impl FailingUnitWatch {
-    /// Whether five seconds have passed since the last look at the unit, or since the first call if there was none.
+    /// The first look is not due at once, so an instance that starts quickly costs none.
     fn is_due(&mut self) -> bool {
         self.last_look.get_or_insert_with(Instant::now).elapsed() >= LOOK_EVERY
     }

@@ -1,15 +1,23 @@
-//! Runs a wave's batches in turns: chooses the next instance, and waits for its gate before and its readiness after.
+//! Runs a wave's batches in turns, so that its service stays available.
+//!
+//! 1. Only one wave rolls at a time.
+//! 2. Instances that serve no clients go first, behind a gate of their own. They are awaited
+//!    together, since they may need each other to become ready.
+//! 3. Every other turn begins with an open gate, and ends when its instances are ready.
+//! 4. Who goes last, such as a leader, is asked again before each turn.
+//! 5. The first failure ends the wave.
 
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use tokio::time::Instant;
+use tracing::debug;
 
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::UnhealthyRestartSpec;
 use sdtd_plan_model::{Batch, InstanceView, Plan, Wave};
 
-use crate::exec::{BatchFailure, Executor};
+use crate::exec::Executor;
 
 use super::completion::CompletionTracker;
 use super::readiness::{PAUSE, WaitDeadline};
@@ -17,14 +25,21 @@ use super::readiness::{PAUSE, WaitDeadline};
 /// How long an instance must serve no clients before it counts as unhealthy.
 const SILENT: Duration = Duration::from_secs(20);
 
-/// The batches of instances that serve no clients and so are changed first, with the gate probes for them.
+/// The instances that serve no clients, and so are changed first.
 struct UnhealthyInstances<'a> {
     batches: Vec<&'a Batch>,
     /// The gate probes that must hold before each of them is changed.
     before: &'a [Probe],
 }
 
-/// A wave whose instances are changed in turns, with its index in the plan and the tracker of what has ended.
+/// An instance that is still to be changed, and fails a probe of its health.
+struct SilentInstance<'a, 'b> {
+    batch: &'a Batch,
+    member: &'b InstanceView,
+    why: String,
+}
+
+/// A wave that is being rolled, with its index in the plan.
 #[derive(Clone, Copy)]
 struct RollingWave<'a> {
     wave: &'a Wave,
@@ -33,10 +48,8 @@ struct RollingWave<'a> {
 }
 
 impl Executor {
-    /// Changes a wave's instances in turns (unhealthy first), each gated and awaited, until a failure; counts failures.
-    ///
-    /// Each must pass the gate first. Unhealthy instances come first and together: they may need each other to become
-    /// ready. The first failure ends the wave.
+    /// Changes a wave's instances in turns, and returns how many failed. An interruption that
+    /// leaves some unchanged counts as one.
     pub(super) async fn run_rolling_wave(
         &self,
         plan: &Plan,
@@ -44,13 +57,16 @@ impl Executor {
         completion: &CompletionTracker,
     ) -> usize {
         let wave = &plan.waves[index];
-        // These waves may need the lock themselves. A batch notices their failure when its turn comes.
+
+        // Wait before taking the lock, which these waves may need themselves. A batch notices their
+        // failure when its turn comes.
         for batch in &wave.batches {
             completion
                 .wait_for_waves_on_host(&wave.after_on_host, &batch.host)
                 .await;
         }
         let _only_roll = self.rolls.lock().await;
+
         let rolling = RollingWave {
             wave,
             index,
@@ -59,10 +75,10 @@ impl Executor {
         let mut left: Vec<&Batch> = wave.batches.iter().collect();
         while !left.is_empty() && !self.is_stopped() {
             let (taken, failed) = match self.wait_until_all_serve_clients(wave, &left).await {
-                Some(down) => (
-                    down.batches.clone(),
-                    self.change_unhealthy_instances(rolling, &down).await,
-                ),
+                Some(down) => {
+                    let failed = self.change_unhealthy_instances(rolling, &down).await;
+                    (down.batches, failed)
+                }
                 None if self.is_stopped() => return 1,
                 None => self.run_next_turn(rolling, &left).await,
             };
@@ -74,7 +90,7 @@ impl Executor {
         usize::from(!left.is_empty())
     }
 
-    /// Changes unhealthy instances one by one until one fails, then waits until all are ready; returns how many failed.
+    /// Returns how many failed.
     async fn change_unhealthy_instances(
         &self,
         rolling: RollingWave<'_>,
@@ -83,20 +99,17 @@ impl Executor {
         let mut begun = Vec::new();
         let mut failed = 0;
         for batch in &down.batches {
-            match self.run_behind_gate(rolling, batch, down.before).await {
-                true => begun.push(*batch),
-                false => {
-                    failed += 1;
-                    break;
-                }
+            debug!(wave = %rolling.wave.title, host = %batch.host, "an unhealthy instance goes first");
+            if !self.run_behind_gate(rolling, batch, down.before).await {
+                failed += 1;
+                break;
             }
+            begun.push(*batch);
         }
         failed + self.wait_until_batches_ready(rolling, &begun).await
     }
 
-    /// Waits for the gate, changes the next instances, and awaits readiness; returns their batches and how many failed.
-    ///
-    /// It waits for the gate before, and until they are ready after. One that needs no change any more is skipped.
+    /// Returns the batches that had their turn, and how many of them failed.
     async fn run_next_turn<'a>(
         &self,
         rolling: RollingWave<'_>,
@@ -107,8 +120,10 @@ impl Executor {
         let Some(first) = left.get(next).copied() else {
             return (Vec::new(), 1);
         };
+
         if let Some(member) = self.instance_of_batch(first) {
             if !self.is_still_needed(wave, member).await {
+                debug!(wave = %wave.title, instance = %member.id, "the change is no longer needed");
                 let done = self.record_batch_result(first, Ok(0), rolling.completion);
                 rolling.completion.finish_batch(rolling.index, first, done);
                 return (vec![first], 0);
@@ -119,22 +134,31 @@ impl Executor {
                 return (vec![first], 1);
             }
         }
+
         let turn = self.find_batches_for_turn(wave, first, left).await;
+        let hosts: Vec<&str> = turn.iter().map(|batch| batch.host.as_str()).collect();
+        debug!(wave = %wave.title, ?hosts, "starting a turn");
+        // Their gates were checked while the turn was put together.
         let all = turn
             .iter()
             .map(|batch| self.run_behind_gate(rolling, batch, &[]));
         let done = join_all(all).await;
-        let begun = turn.iter().zip(&done).filter(|(_, done)| **done);
-        let begun: Vec<&Batch> = begun.map(|(batch, _)| *batch).collect();
+
+        let mut begun = Vec::new();
+        for (batch, has_succeeded) in turn.iter().zip(done) {
+            if has_succeeded {
+                begun.push(*batch);
+            }
+        }
         let failed = turn.len() - begun.len();
         let failed = failed + self.wait_until_batches_ready(rolling, &begun).await;
         (turn, failed)
     }
 
-    /// Returns `first` and the batches of `left` that probes allow to be down with it, up to the wave's width.
+    /// Returns `first`, whose gate is open already, and the batches that may be down with it.
     ///
-    /// These are as many as the wave's width allows, none that must go last, and only if enough members remain. The
-    /// gate of the first one is open already.
+    /// Their gates are asked once and not waited for: an instance that can't join gets a later
+    /// turn.
     async fn find_batches_for_turn<'a>(
         &self,
         wave: &Wave,
@@ -147,6 +171,7 @@ impl Executor {
         if width < 2 || self.must_go_last(wave, first).await {
             return turn;
         }
+
         for batch in left.iter().filter(|batch| !std::ptr::eq(**batch, first)) {
             let Some(member) = self.instance_of_batch(batch) else {
                 continue;
@@ -154,6 +179,7 @@ impl Executor {
             if turn.len() >= width {
                 break;
             }
+
             // Instances on the same host share files, so they are not changed together.
             if turn.iter().any(|other| other.host == batch.host) {
                 continue;
@@ -163,7 +189,8 @@ impl Executor {
             {
                 continue;
             }
-            let joint_probe = match &wave.before_next {
+            // Each gate alone may be open, while stopping all of them together is not safe.
+            let is_safe_together = match &wave.before_next {
                 Some(probe) => self
                     .prober
                     .probe_with_companions(probe, member, &members)
@@ -171,7 +198,7 @@ impl Executor {
                     .is_yes(),
                 None => true,
             };
-            if joint_probe {
+            if is_safe_together {
                 turn.push(batch);
                 members.push(member);
             }
@@ -179,7 +206,7 @@ impl Executor {
         turn
     }
 
-    /// Waits until the probes `before` hold, runs the batch, and records the result; returns whether it succeeded.
+    /// Returns whether the batch succeeded. Its instance may not be ready yet.
     async fn run_behind_gate(
         &self,
         rolling: RollingWave<'_>,
@@ -192,6 +219,7 @@ impl Executor {
             }
             _ => Ok(()),
         };
+
         let done = match gate {
             Ok(()) => {
                 self.run_batch_in_turn(rolling.wave, rolling.index, batch, rolling.completion)
@@ -207,22 +235,20 @@ impl Executor {
         done
     }
 
-    /// Waits until the changed instances are ready, records the results, and returns how many are not ready.
+    /// Returns how many did not become ready.
     async fn wait_until_batches_ready(&self, rolling: RollingWave<'_>, begun: &[&Batch]) -> usize {
         let ready = begun
             .iter()
             .map(|batch| self.wait_for_batch_ready(rolling.wave, batch));
         let mut failed = 0;
         for (batch, ready) in begun.iter().zip(join_all(ready).await) {
-            let ready = ready.map(|()| 0).map_err(BatchFailure::from);
-            let done = self.record_batch_result(batch, ready, rolling.completion);
+            let done = self.record_readiness(batch, ready, rolling.completion);
             rolling.completion.finish_batch(rolling.index, batch, done);
             failed += usize::from(!done);
         }
         failed
     }
 
-    /// Probes whether an instance still needs the wave's change; true if the wave has no probe for that.
     async fn is_still_needed(&self, wave: &Wave, member: &InstanceView) -> bool {
         match &wave.provided {
             Some(probe) => self.prober.probe_instance(probe, member).await.is_yes(),
@@ -230,7 +256,7 @@ impl Executor {
         }
     }
 
-    /// Probes for the first batch whose instance need not go last (as a leader must), and returns its index; 0 if none.
+    /// Returns the index of the first batch whose instance need not go last; 0 if all must.
     async fn find_next_batch(&self, wave: &Wave, left: &[&Batch]) -> usize {
         if left.len() == 1 {
             return 0;
@@ -239,11 +265,11 @@ impl Executor {
             if !self.must_go_last(wave, batch).await {
                 return n;
             }
+            debug!(wave = %wave.title, host = %batch.host, "this instance goes last");
         }
         0
     }
 
-    /// Probes whether a batch's instance must be changed after the others, such as a leader; false without a probe.
     async fn must_go_last(&self, wave: &Wave, batch: &Batch) -> bool {
         match (&wave.restarted_last, self.instance_of_batch(batch)) {
             (Some(last), Some(member)) => self.prober.probe_instance(last, member).await.is_yes(),
@@ -251,11 +277,11 @@ impl Executor {
         }
     }
 
-    /// Waits for the instances of `left` to serve clients; returns those that don't after 20 s, or `None` if all do.
+    /// Waits for the instances of `left` to serve clients, and returns those that still don't after
+    /// [`SILENT`]. Instances that are still starting get more time, up to the wave's deadline.
     ///
-    /// Also `None` if the wave has no `unhealthy_first`, or the wait ends early. Instances that are still
-    /// starting get more time, up to the wave's deadline. If no member of the role serves clients, no gate is needed:
-    /// there is nothing to protect.
+    /// Returns `None` if all serve clients, the wave has no `unhealthy_first`, the time is up, or
+    /// the run is interrupted.
     async fn wait_until_all_serve_clients<'a>(
         &self,
         wave: &'a Wave,
@@ -263,61 +289,81 @@ impl Executor {
     ) -> Option<UnhealthyInstances<'a>> {
         let restart_spec = wave.unhealthy_first.as_ref()?;
         let mut deadline = WaitDeadline::new(wave.within);
-        let (since, mut all) = (Instant::now(), true);
+        let began = Instant::now();
+        let mut was_role_always_silent = true;
         loop {
-            let (silent, is_role_silent) = self.find_unhealthy_batches(restart_spec, left).await;
-            all &= is_role_silent;
-            let (_, member, why) = silent.first()?;
-            if since.elapsed() >= SILENT {
+            let (silent, is_role_silent) = self.find_silent_instances(restart_spec, left).await;
+            was_role_always_silent &= is_role_silent;
+            let first = silent.first()?;
+
+            if began.elapsed() >= SILENT {
                 let mut batches = Vec::new();
-                for (batch, member, _) in &silent {
-                    batches.extend(self.had_time_to_start(member).await.then_some(*batch));
+                for instance in &silent {
+                    if self.had_time_to_start(instance.member).await {
+                        debug!(instance = %instance.member.id, why = instance.why, "it is unhealthy");
+                        batches.push(instance.batch);
+                    }
                 }
                 if !batches.is_empty() {
-                    let before = if all { &[][..] } else { &restart_spec.before };
+                    // If no member serves clients, a gate has nothing to protect.
+                    let before = if was_role_always_silent {
+                        &[][..]
+                    } else {
+                        &restart_spec.before
+                    };
                     return Some(UnhealthyInstances { batches, before });
                 }
             }
+
             if deadline.is_expired() || self.is_stopped() {
                 return None;
             }
-            self.report_waiting(&mut deadline, wave, member, why);
+            self.report_waiting(&mut deadline, wave, first.member, &first.why);
             tokio::time::sleep(deadline.next_pause(PAUSE)).await;
         }
     }
 
-    /// Probes a role; returns the batches of `left` with unhealthy instances and why, and whether all members are.
-    async fn find_unhealthy_batches<'a, 'b>(
+    /// Returns the silent instances of `left`, and whether all members of their role are silent.
+    async fn find_silent_instances<'a, 'b>(
         &'b self,
         restart_spec: &UnhealthyRestartSpec,
         left: &[&'a Batch],
-    ) -> (Vec<(&'a Batch, &'b InstanceView, String)>, bool) {
+    ) -> (Vec<SilentInstance<'a, 'b>>, bool) {
         let Some(first) = left.first().and_then(|batch| self.instance_of_batch(batch)) else {
             return (Vec::new(), true);
         };
+
         let peers: Vec<&InstanceView> = self.prober.view.peers(first).collect();
         let asked = peers
             .iter()
             .map(|peer| self.probe_all(&restart_spec.healthy, peer));
         let answers = join_all(asked).await;
         let is_role_silent = answers.iter().all(|answer| !answer.is_yes());
-        let silent = peers
-            .into_iter()
-            .zip(&answers)
-            .filter_map(|(peer, answer)| {
-                let batch = left.iter().find(|b| b.instance.as_ref() == Some(&peer.id));
-                Some((*batch?, peer, answer.reason()?.to_owned()))
-            });
-        (silent.collect(), is_role_silent)
+
+        let mut silent = Vec::new();
+        for (member, answer) in peers.into_iter().zip(&answers) {
+            let batch = left
+                .iter()
+                .find(|batch| batch.instance.as_ref() == Some(&member.id));
+            if let (Some(batch), Some(why)) = (batch, answer.reason()) {
+                silent.push(SilentInstance {
+                    batch,
+                    member,
+                    why: why.to_owned(),
+                });
+            }
+        }
+        (silent, is_role_silent)
     }
 
-    /// Asks the host whether an instance is past its time for starting, stopped, or crashing; false without an answer.
+    /// Whether waiting longer is of no use: the instance is stopped, crashing, or past its time for
+    /// starting. False if its host does not answer.
     async fn had_time_to_start(&self, member: &InstanceView) -> bool {
         let Some(unit) = self.fetch_unit_state(member).await else {
             return false;
         };
-        let within = self.prober.view.role_view(&member.id);
-        let within = within.map_or(0, |role| role.ready_within);
+        let role = self.prober.view.role_view(&member.id);
+        let within = role.map_or(0, |role| role.ready_within);
         !unit.active || unit.is_crash_looping() || unit.uptime_s.is_none_or(|up| up >= within)
     }
 }

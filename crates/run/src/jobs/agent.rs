@@ -5,6 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use tracing::{debug, trace};
 
 use sdtd_host::{InteractiveScript, hook_command};
 use sdtd_model::error_code::ErrorCode;
@@ -18,12 +19,13 @@ use crate::verify::Prober;
 const ANSWER_MARK: &str = "@sdtd ";
 /// How long an agent may run if its host never notices that sdtd has ended.
 const LIFETIME: Duration = Duration::from_secs(24 * 3600);
-/// How long an answer may take. A savepoint is the slowest, and engines give it up after ten minutes.
+/// How long an answer may take. A savepoint is the slowest; engines give it up after ten minutes.
 const ANSWER_WITHIN: Duration = Duration::from_secs(660);
 /// How many of the agent's log lines are shown if it ends.
 const LOG_LINES: usize = 10;
 
-/// A running hook script on a host, through which sdtd talks JSON to a job engine. It ends when this is dropped.
+/// A running hook on a host, through which sdtd talks to a job engine. It ends when this is
+/// dropped.
 pub struct HookAgent {
     engine: ServiceName,
     script: InteractiveScript,
@@ -31,15 +33,23 @@ pub struct HookAgent {
 }
 
 impl HookAgent {
-    /// Starts the agent on the first reachable host of an engine on which it works; else returns the first error.
+    /// Starts the agent on the first host of the engine on which it works.
+    ///
+    /// # Errors
+    /// The first agent's problem if none works, or `JobAgentLost` if none could be started.
     pub async fn start(prober: &Prober, engine: &ServiceName, hook: &str) -> Result<Self, Problem> {
         let mut first_problem = None;
         for instance in prober.view.instances_of_service(engine) {
             let Some(host) = prober.connected_hosts.get(&instance.id.host) else {
                 continue;
             };
+
             let command = format!("{} 2>&1", hook_command(instance, hook));
-            let Ok(Some(script)) = host.start_interactive_script(&command, LIFETIME).await else {
+            let script = host
+                .start_interactive_script(&command, LIFETIME)
+                .await
+                .inspect_err(|error| debug!(instance = %instance.id, %error, "no job agent here"));
+            let Ok(Some(script)) = script else {
                 continue;
             };
             let mut agent = Self {
@@ -47,53 +57,48 @@ impl HookAgent {
                 script,
                 answer_within: ANSWER_WITHIN * prober.patience,
             };
+
             // An agent greets with an answer to no request.
             match agent.read_answer().await {
-                Ok(()) => return Ok(agent),
-                Err(problem) => first_problem.get_or_insert(problem),
-            };
+                Ok(()) => {
+                    debug!(instance = %instance.id, "started a job agent");
+                    return Ok(agent);
+                }
+                Err(problem) => {
+                    debug!(instance = %instance.id, ?problem, "a job agent did not start");
+                    first_problem.get_or_insert(problem);
+                }
+            }
         }
         Err(first_problem.unwrap_or_else(|| lost_agent_problem(engine, "has no reachable host")))
     }
 
-    /// Reads the agent's next answer and returns its value or error; fails with its log if none comes in time.
     async fn read_answer<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
-        let (engine, mut log) = (&self.engine, Vec::new());
+        let engine = &self.engine;
         let deadline = tokio::time::Instant::now() + self.answer_within;
-        while let Ok(Ok(Some(line))) =
-            tokio::time::timeout_at(deadline, self.script.read_line()).await
-        {
-            match line
-                .strip_prefix(ANSWER_MARK)
-                .map(serde_json::from_str::<Result<T, Vec<String>>>)
-            {
-                Some(Ok(Ok(value))) => return Ok(value),
-                Some(Ok(Err(lines))) => {
-                    return Err(Problem::new(
-                        ErrorCode::JobRequestFailed,
-                        format!("{engine} reports an error"),
-                    )
-                    .with_log(lines));
+        let mut log = Vec::new();
+        loop {
+            let line = match tokio::time::timeout_at(deadline, self.script.read_line()).await {
+                Ok(Ok(Some(line))) => line,
+                ended => {
+                    debug!(%engine, ?ended, "no answer from the job agent");
+                    return Err(lost_agent_problem(engine, "does not answer").with_log(log));
                 }
-                Some(Err(error)) => {
-                    return Err(lost_agent_problem(
-                        engine,
-                        &format!("sent an invalid answer: {error}"),
-                    ));
-                }
-                None => log.push(line),
+            };
+
+            if let Some(answer) = line.strip_prefix(ANSWER_MARK) {
+                return parse_answer(engine, answer);
             }
+            log.push(line);
             if log.len() > LOG_LINES {
                 log.remove(0);
             }
         }
-        Err(lost_agent_problem(engine, "does not answer").with_log(log))
     }
 }
 
 #[async_trait]
 impl JobAgent for HookAgent {
-    /// Writes a request as a line of JSON to the hook's input, and returns the answer or error from its output.
     async fn send_request<T: DeserializeOwned>(
         &mut self,
         job: Option<&JobName>,
@@ -101,13 +106,40 @@ impl JobAgent for HookAgent {
     ) -> Result<T, Problem> {
         let mut document = json!(request);
         document["job"] = json!(job);
-        let sent = self.script.send_lines(&format!("{document}\n")).await;
-        sent.map_err(|_| lost_agent_problem(&self.engine, "has ended"))?;
+
+        // Only the kind of request is logged: the rest may be a job's file or its arguments.
+        let kind = document["do"].as_str().unwrap_or_default();
+        let name = job.map(JobName::as_str);
+        if matches!(request, AgentRequest::Status { .. }) {
+            trace!(engine = %self.engine, job = name, kind, "asking the job agent");
+        } else {
+            debug!(engine = %self.engine, job = name, kind, "asking the job agent");
+        }
+
+        if let Err(error) = self.script.send_lines(&format!("{document}\n")).await {
+            debug!(engine = %self.engine, %error, "could not write to the job agent");
+            return Err(lost_agent_problem(&self.engine, "has ended"));
+        }
         self.read_answer().await
     }
 }
 
-/// Creates the problem of an agent that can't be used, for a reason such as `has ended`.
+/// An answer is `{"Ok": value}` or `{"Err": [lines]}`.
+fn parse_answer<T: DeserializeOwned>(engine: &ServiceName, answer: &str) -> Result<T, Problem> {
+    match serde_json::from_str::<Result<T, Vec<String>>>(answer) {
+        Ok(Ok(value)) => Ok(value),
+        Ok(Err(lines)) => {
+            debug!(%engine, ?lines, "the job agent reports an error");
+            let cause = format!("{engine} reports an error");
+            Err(Problem::new(ErrorCode::JobRequestFailed, cause).with_log(lines))
+        }
+        Err(error) => {
+            let reason = format!("sent an invalid answer: {error}");
+            Err(lost_agent_problem(engine, &reason))
+        }
+    }
+}
+
 fn lost_agent_problem(engine: &ServiceName, reason: &str) -> Problem {
     Problem::new(
         ErrorCode::JobAgentLost,

@@ -1,4 +1,7 @@
-//! Starts, upgrades and stops jobs through the job agent in their engine's folder. See `docs/design/jobs.md`.
+//! Starts, upgrades and stops jobs through the job agent in their engine's folder.
+//!
+//! `protocol` has the requests, `agent` sends them to a hook on a host, and `rollout` decides which
+//! to send. See `docs/design/jobs.md`.
 
 mod agent;
 mod protocol;

@@ -10,8 +10,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
 use sdtd_plan_model::job_model::{EngineJobs, JobRecord, JobRun, ObservedJob};
 
-/// A request to a job agent: to access a job's record or files, or to check, submit, inspect, save or end a run.
-/// It is sent as one line of JSON, with the job's name under `job`.
+/// A request to a job agent. It is sent as one line of JSON, with the job's name under `job`.
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
 pub enum AgentRequest<'a> {
@@ -21,7 +20,8 @@ pub enum AgentRequest<'a> {
     Read,
     /// Replaces the job's record atomically.
     Write { record: &'a JobRecord },
-    /// Appends a part in base64 to a run's file. An empty part ends the file, which exists only from then on.
+    /// Appends a part in base64 to a run's file. An empty part ends the file, which exists only
+    /// from then on.
     Store { run: &'a JobRun, part: &'a str },
     /// Deletes the job's stored files, except that of this run.
     Prune { run: &'a JobRun },
@@ -41,23 +41,26 @@ pub enum AgentRequest<'a> {
     Log { run: &'a JobRun },
 }
 
-/// The client of a job agent, which stores the records and files of an engine's jobs and talks to the engine.
+/// The client of a job agent, which talks to an engine and stores the records and files of its
+/// jobs.
 #[async_trait]
 pub trait JobAgent: Send {
-    /// Sends a request and returns its answer. The error is `JobRequestFailed` if the agent can be asked again.
+    /// Sends a request and returns its answer.
+    ///
+    /// # Errors
+    /// `JobRequestFailed` if the agent can be asked again, else `JobAgentLost`.
     async fn send_request<T: DeserializeOwned>(
         &mut self,
         job: Option<&JobName>,
         request: AgentRequest<'_>,
     ) -> Result<T, Problem>;
 
-    /// Fetches the record and status of each deployed job by name, including stopped ones; fails at the first error.
+    /// Fetches the record and status of each deployed job, including stopped ones.
     async fn observe_jobs(&mut self) -> EngineJobs {
+        let names: Vec<JobName> = self.send_request(None, AgentRequest::List).await?;
+
         let mut jobs = BTreeMap::new();
-        for name in self
-            .send_request::<Vec<JobName>>(None, AgentRequest::List)
-            .await?
-        {
+        for name in names {
             let record: JobRecord = self.send_request(Some(&name), AgentRequest::Read).await?;
             let status = self
                 .send_request(Some(&name), AgentRequest::Status { run: &record.run })

@@ -2,7 +2,8 @@
 //!
 //! 1. A run is recorded before it is submitted, and only after the run before it has ended.
 //! 2. The state to continue from is looked up after a run has ended, never remembered.
-//! 3. The record of a new version names its fallback, so whoever finds an unfinished trial can finish it.
+//! 3. The record of a new version names its fallback, so whoever finds an unfinished trial can
+//!    finish it.
 
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::de::DeserializeOwned;
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
+use tracing::debug;
 
 use sdtd_model::digest::to_hex;
 use sdtd_model::error_code::ErrorCode;
@@ -28,7 +30,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const ENGINE_WITHIN: Duration = Duration::from_secs(150);
 /// How long a stop waits for a starting job, which can't write a savepoint yet.
 const STARTING_WITHIN: Duration = Duration::from_secs(30);
-/// How long a new version must keep running after its first checkpoint, which may precede its first record.
+/// How long a new version must keep running after its first checkpoint, which may precede its first
+/// record.
 const PROBATION: Duration = Duration::from_secs(10);
 /// How many bytes of a job's file are sent in one request.
 const PART_BYTES: usize = 1 << 20;
@@ -50,7 +53,8 @@ struct StartFailure {
 }
 
 impl StartFailure {
-    /// Converts the engine's refusal of a run; any other problem, such as a lost agent, is returned as the error.
+    /// Any problem but the engine's refusal, such as a lost agent, says nothing about the run, and
+    /// stays an error.
     fn from_refusal(problem: Problem) -> Result<Self, Problem> {
         if problem.code != Some(ErrorCode::JobRequestFailed) {
             return Err(problem);
@@ -61,7 +65,7 @@ impl StartFailure {
         })
     }
 
-    /// Converts the failure into the problem for the user; `consequence` says what runs now.
+    /// `consequence` says what runs now.
     fn into_problem(self, job: &JobName, consequence: &str) -> Problem {
         Problem::new(
             ErrorCode::JobDoesNotRun,
@@ -72,7 +76,8 @@ impl StartFailure {
 }
 
 impl<A: JobAgent> JobRollout<'_, A> {
-    /// Deploys or stops the job, or writes a savepoint, and returns a text for people, such as the savepoint's path.
+    /// Deploys or stops the job, or writes a savepoint. Returns a text for people, such as the
+    /// savepoint's path.
     pub async fn apply_action(&mut self, action: &JobAction) -> Result<String, Problem> {
         match (action, self.observe_job().await?) {
             (JobAction::Deploy(wanted, start), observed) => {
@@ -100,8 +105,6 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Finishes an interrupted upgrade, then resumes the job if its version and state stay, else replaces the version.
-    /// A job that has finished is not run again by a plain resume.
     async fn deploy_version(
         &mut self,
         wanted: &DesiredJob,
@@ -109,15 +112,15 @@ impl<A: JobAgent> JobRollout<'_, A> {
         mut observed: Option<ObservedJob>,
     ) -> Result<String, Problem> {
         let within = Duration::from_secs(wanted.ready_within) * self.patience;
-        if let Some(ObservedJob {
-            record:
-                JobRecord {
-                    run,
-                    phase: RolloutPhase::Trial { fallback },
-                },
-            ..
-        }) = observed
+
+        // An earlier command was interrupted during a trial (rule 3). Its failure is not this
+        // one's.
+        if let Some(ObservedJob { record, .. }) = &observed
+            && let RolloutPhase::Trial { fallback } = &record.phase
         {
+            debug!(job = %self.job, "finishing an interrupted trial");
+            let run = record.run.clone();
+            let fallback = fallback.clone();
             match self.try_version_or_fall_back(run, fallback, within).await {
                 Err(problem) if problem.code != Some(ErrorCode::JobDoesNotRun) => {
                     return Err(problem);
@@ -125,9 +128,11 @@ impl<A: JobAgent> JobRollout<'_, A> {
                 _ => observed = self.observe_job().await?,
             }
         }
+
         let is_resumed = uses_latest_state(start);
         match observed {
             Some(observed) if is_resumed && observed.has_accepted(&wanted.definition) => {
+                // A deploy must not make a finished job do its work again.
                 if *start == JobStart::Resume && observed.status.state == JobState::Finished {
                     return Ok("finished".to_owned());
                 }
@@ -137,8 +142,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Uploads and checks a job's new version, stops the present one, and starts the new; goes back if that fails.
-    /// If the check refuses the new version, it resumes the present one and fails.
+    /// Replaces the present version by a new one, and goes back if that fails. The new one is
+    /// checked first, so that a refusal does not stop the job.
     async fn replace_version(
         &mut self,
         wanted: &DesiredJob,
@@ -151,6 +156,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
             run.from = Some(path.clone());
         }
         self.store_file(wanted, &run).await?;
+
         // A finished job is no fallback: it would do its work again.
         let previous = present.clone().filter(|job| {
             job.record.phase == RolloutPhase::Accepted && job.status.state != JobState::Finished
@@ -167,6 +173,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
             };
             return Err(failure.into_problem(self.job, &consequence));
         }
+
         let restore_point = match present {
             Some(present) => self.stop_job(present.record).await?,
             None => None,
@@ -174,6 +181,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         if uses_latest_state(start) {
             run.from.clone_from(&restore_point);
         }
+
         let fallback =
             previous.map(|job| Box::new(create_run(&job.record.run.definition, restore_point)));
         self.write_record(
@@ -186,7 +194,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         self.try_version_or_fall_back(run, fallback, within).await
     }
 
-    /// Starts a recorded new version and accepts it if it stays up; else cancels it, starts the fallback, and fails.
+    /// Accepts a recorded new version if it stays up. Otherwise starts the fallback, and fails even
+    /// if that runs.
     async fn try_version_or_fall_back(
         &mut self,
         run: JobRun,
@@ -202,29 +211,41 @@ impl<A: JobAgent> JobRollout<'_, A> {
             }
             Err(failure) => failure,
         };
+
+        debug!(job = %self.job, reason = failure.reason, "the new version failed its trial");
         let ended = self.cancel_run(&run).await?;
         let Some(mut fallback) = fallback else {
             self.write_record(&run, RolloutPhase::Rejected).await?;
             return Err(failure.into_problem(self.job, "it does not run"));
         };
-        let (job, saved_state) = (self.job, fallback.from.clone());
-        // A checkpoint of the new version has committed output, which the savepoint before it would write again.
+
+        let saved_state = fallback.from.clone();
+        // A checkpoint of the new version has committed output, which the savepoint before it would
+        // write again.
         if fallback.from == run.from && ended.restore_point.is_some() {
             fallback.from = ended.restore_point;
             fallback.ignores_extra_state = true;
         }
+
         (self.report_progress)("going back to the previous version");
         let restored = self.start_accepted_run(&fallback, within).await;
+
+        let job = self.job;
         let help = saved_state.map(|path| match restored {
-            Ok(_) => format!("correct the job; if its saved state does not fit the new version, `sdtd jobs start {job} --fresh` starts without it"),
-            Err(_) => format!("`sdtd jobs start {job} --from {path}` starts from its state before this change"),
+            Ok(_) => format!(
+                "correct the job; if its saved state does not fit the new version, \
+                 `sdtd jobs start {job} --fresh` starts without it"
+            ),
+            Err(_) => format!(
+                "`sdtd jobs start {job} --from {path}` starts from its state before this change"
+            ),
         });
         Err(failure
             .into_problem(job, &describe_fallback(&restored))
             .with_optional_help(help))
     }
 
-    /// Unless the job is active, starts its recorded version from its latest state and waits; returns a status text.
+    /// Starts the recorded version from its latest state, unless the job is active.
     async fn resume_job(
         &mut self,
         observed: ObservedJob,
@@ -234,16 +255,17 @@ impl<A: JobAgent> JobRollout<'_, A> {
         if state.is_active() {
             return Ok(format!("{} already", state.as_str()));
         }
+
         let mut run = create_run(&observed.record.run.definition, observed.restore_point());
         if state == JobState::Absent {
-            // An interrupted submission may still arrive.
+            // An interrupted submission may still arrive. With the same ID, only one of them runs.
             run.id = observed.record.run.id;
         }
         self.start_accepted_run(&run, within).await
     }
 
-    /// Records and starts a run of a version that worked before; if it does not come up, fails without canceling it.
-    /// The engine then keeps trying.
+    /// Starts a version that worked before. If it does not come up, it is not canceled, so that the
+    /// engine keeps trying.
     async fn start_accepted_run(
         &mut self,
         run: &JobRun,
@@ -259,8 +281,9 @@ impl<A: JobAgent> JobRollout<'_, A> {
         })
     }
 
-    /// Submits a run if new; returns a status text once it finishes or stays up for `probation`, else `Ok(Err(why))`.
-    /// The outer error means that the outcome is unknown.
+    /// Submits a run, and waits until it has finished or stayed up for `probation`.
+    ///
+    /// The inner error means that the run failed, the outer one that its outcome is unknown.
     async fn start_run(
         &mut self,
         run: &JobRun,
@@ -273,6 +296,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         {
             return StartFailure::from_refusal(problem).map(Err);
         }
+
         let mut status = self
             .wait_while(run, within, |state| {
                 matches!(state, JobState::Absent | JobState::Starting)
@@ -283,6 +307,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
                 .wait_while(run, probation, |state| state == JobState::Running)
                 .await?;
         }
+
         let reason = match (status.state, &run.from) {
             (JobState::Running, Some(path)) => return Ok(Ok(format!("running from {path}"))),
             (JobState::Running | JobState::Finished, _) => {
@@ -302,7 +327,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }))
     }
 
-    /// Stops the recorded run with a savepoint if it runs, else cancels it; returns the path to resume from, if any.
+    /// Stops the recorded run, with a savepoint if it runs. Returns the path to resume from, if
+    /// any.
     async fn stop_job(&mut self, record: JobRecord) -> Result<Option<String>, Problem> {
         let run = &record.run;
         let status = self
@@ -310,6 +336,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
                 state == JobState::Starting
             })
             .await?;
+
         let status = if status.state == JobState::Running {
             (self.report_progress)("stopping it and saving its state");
             if record.phase != RolloutPhase::Accepted {
@@ -328,7 +355,6 @@ impl<A: JobAgent> JobRollout<'_, A> {
         Ok(ObservedJob { record, status }.restore_point())
     }
 
-    /// Cancels a run unless it has ended, and returns its status once it has ended.
     async fn cancel_run(&mut self, run: &JobRun) -> Result<JobStatus, Problem> {
         let state = self.fetch_status(run).await?.state;
         // The submission of an absent run may still arrive.
@@ -338,7 +364,6 @@ impl<A: JobAgent> JobRollout<'_, A> {
         self.wait_for_end(run).await
     }
 
-    /// Waits until a run has ended, and returns its status; fails if it stays active.
     async fn wait_for_end(&mut self, run: &JobRun) -> Result<JobStatus, Problem> {
         let status = self
             .wait_while(run, ENGINE_WITHIN * self.patience, JobState::is_active)
@@ -352,7 +377,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         Ok(status)
     }
 
-    /// Polls a run while its state meets a condition, but not longer than `within`, and returns the last status.
+    /// Returns the last status, which still meets the condition if the time is up.
     async fn wait_while(
         &mut self,
         run: &JobRun,
@@ -360,8 +385,12 @@ impl<A: JobAgent> JobRollout<'_, A> {
         condition: fn(JobState) -> bool,
     ) -> Result<JobStatus, Problem> {
         let deadline = Instant::now() + within;
+        let mut last_state = None;
         loop {
             let status = self.fetch_status(run).await?;
+            if last_state.replace(status.state) != Some(status.state) {
+                debug!(job = %self.job, run = run.id, state = status.state.as_str(), "a job's state");
+            }
             if !condition(status.state) || Instant::now() >= deadline {
                 return Ok(status);
             }
@@ -387,7 +416,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Fetches the job's record and the status of its run; `None` if it was never deployed.
+    /// Returns `None` if the job was never deployed.
     async fn observe_job(&mut self) -> Result<Option<ObservedJob>, Problem> {
         let Some(record) = self
             .ask_agent::<Option<JobRecord>>(AgentRequest::Read)
@@ -399,9 +428,12 @@ impl<A: JobAgent> JobRollout<'_, A> {
         Ok(Some(ObservedJob { record, status }))
     }
 
-    /// Uploads a job's program file to the agent in parts; fails if its checksum is no longer the planned one.
     async fn store_file(&mut self, wanted: &DesiredJob, run: &JobRun) -> Result<(), Problem> {
-        let bytes = tokio::fs::read(&wanted.file).await.unwrap_or_default();
+        // A file that can't be read fails the comparison below.
+        let bytes = tokio::fs::read(&wanted.file)
+            .await
+            .inspect_err(|error| debug!(file = ?wanted.file, %error, "could not read a job's file"))
+            .unwrap_or_default();
         if to_hex(&Sha256::digest(&bytes)) != run.definition.sha256 {
             return Err(Problem::new(
                 ErrorCode::PlanOutdated,
@@ -411,6 +443,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
                 ),
             ));
         }
+
         (self.report_progress)("sending its file");
         for part in bytes.chunks(PART_BYTES) {
             self.ask_agent::<()>(AgentRequest::Store {
@@ -422,7 +455,6 @@ impl<A: JobAgent> JobRollout<'_, A> {
         self.ask_agent(AgentRequest::Store { run, part: "" }).await
     }
 
-    /// Has the agent replace the job's stored record with this run and rollout phase.
     async fn write_record(&mut self, run: &JobRun, phase: RolloutPhase) -> Result<(), Problem> {
         let record = &JobRecord {
             run: run.clone(),
@@ -431,7 +463,6 @@ impl<A: JobAgent> JobRollout<'_, A> {
         self.ask_agent(AgentRequest::Write { record }).await
     }
 
-    /// Sends a request about the job to the agent, and returns the answer.
     async fn ask_agent<T: DeserializeOwned>(
         &mut self,
         request: AgentRequest<'_>,
@@ -440,12 +471,11 @@ impl<A: JobAgent> JobRollout<'_, A> {
     }
 }
 
-/// Whether a job starts from its own latest state, and not without state or from a given savepoint.
+/// Whether a job starts from its own latest state, not from none or from a given savepoint.
 fn uses_latest_state(start: &JobStart) -> bool {
     matches!(start, JobStart::Resume | JobStart::ResumeOrRepeat)
 }
 
-/// Creates a run with a new random ID, which starts from the saved state `from`.
 fn create_run(definition: &JobDefinition, from: Option<String>) -> JobRun {
     JobRun {
         id: uuid::Uuid::new_v4().simple().to_string(),
@@ -455,7 +485,6 @@ fn create_run(definition: &JobDefinition, from: Option<String>) -> JobRun {
     }
 }
 
-/// Says for people whether the previous version of a job runs, given the result of its start.
 fn describe_fallback(started: &Result<String, Problem>) -> String {
     match started {
         Ok(_) => "the previous version goes on".to_owned(),

@@ -1,4 +1,8 @@
 //! Checks running instances and services: by probes, quorums and drivers.
+//!
+//! A [`Prober`] asks once, and answers yes, not yet or broken. Waiting and repeating are up to its
+//! caller. "Broken" means that waiting will not help, so a host or port that does not answer is
+//! only "not yet".
 
 mod probe;
 mod quorum;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use regex_lite::Regex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tracing::{debug, trace};
 
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::HttpMethod;
@@ -43,7 +44,7 @@ pub struct Prober {
 }
 
 impl Prober {
-    /// Creates a prober for the instances of a cluster view; with TLS, it issues itself a client certificate.
+    /// Creates a prober for a view of the cluster. With TLS, it issues itself a client certificate.
     #[must_use]
     pub fn new(
         view: Arc<ClusterView>,
@@ -55,7 +56,7 @@ impl Prober {
         Self::from_credentials(view, connected_hosts, drivers, credentials)
     }
 
-    /// Creates a prober that connects with these credentials, instead of issuing a certificate for itself.
+    /// Creates a prober that connects with these credentials, instead of issuing a certificate.
     #[must_use]
     pub fn from_credentials(
         view: Arc<ClusterView>,
@@ -64,7 +65,7 @@ impl Prober {
         credentials: Credentials,
     ) -> Self {
         let credentials = Arc::new(credentials);
-        let dial = Arc::new(ClusterDialer {
+        let dialer = Arc::new(ClusterDialer {
             view: Arc::clone(&view),
             credentials: Arc::clone(&credentials),
             connected_hosts: Arc::clone(&connected_hosts),
@@ -74,14 +75,14 @@ impl Prober {
             view,
             connected_hosts,
             drivers,
-            dialer: dial,
+            dialer,
             shared: None,
             credentials,
             patience: 1,
         }
     }
 
-    /// Returns the prober with its time limits for hooks and network answers multiplied by `patience`.
+    /// Multiplies the time limits for hooks and network answers by `patience`.
     #[must_use]
     pub fn with_patience(self, patience: u32) -> Self {
         let dialer = Arc::new(ClusterDialer {
@@ -100,17 +101,17 @@ impl Prober {
     /// Returns a prober with the same hosts and drivers for another view of the cluster.
     #[must_use]
     pub fn with_view(&self, view: ClusterView) -> Self {
-        let (connected_hosts, drivers) = (Arc::clone(&self.connected_hosts), self.drivers.clone());
         Self::new(
             Arc::new(view),
-            connected_hosts,
-            drivers,
+            Arc::clone(&self.connected_hosts),
+            self.drivers.clone(),
             self.credentials.secrets.clone(),
         )
         .with_patience(self.patience)
     }
 
-    /// Returns a prober whose probes share the answers of services, instead of asking the same question several times.
+    /// Returns a prober that asks a service each question once, and shares the answer among its
+    /// probes.
     ///
     /// It is for one look at the cluster, and not for gates, which need new answers.
     #[must_use]
@@ -121,8 +122,14 @@ impl Prober {
         }
     }
 
-    /// Runs a probe (TCP, HTTP, hook, quorum, driver, ...) once on an instance; answers yes, not yet or broken.
+    /// Runs a probe once on an instance.
     pub async fn probe_instance(&self, probe: &Probe, member: &InstanceView) -> ProbeAnswer {
+        let answer = self.run_probe(probe, member).await;
+        trace!(instance = %member.id, %probe, ?answer, "a probe answered");
+        answer
+    }
+
+    async fn run_probe(&self, probe: &Probe, member: &InstanceView) -> ProbeAnswer {
         match probe {
             Probe::Tcp(port) => self.probe_tcp(member, port).await,
             Probe::Http {
@@ -142,14 +149,14 @@ impl Prober {
                 text: sent,
                 pattern,
             } => {
-                let answer = self.send_and_read(member, port, sent.as_bytes()).await;
-                let judge_answer = |text: String| {
-                    match_pattern(&text, pattern).unwrap_or_else(|| {
-                        let said = text.lines().next().unwrap_or("nothing").to_owned();
-                        ProbeAnswer::NotYet(format!("`{probe}` answers `{said}`"))
-                    })
+                let text = match self.send_and_read(member, port, sent.as_bytes()).await {
+                    Ok(text) => text,
+                    Err(why) => return ProbeAnswer::NotYet(why),
                 };
-                answer.map_or_else(ProbeAnswer::NotYet, judge_answer)
+                match_pattern(&text, pattern).unwrap_or_else(|| {
+                    let said = text.lines().next().unwrap_or("nothing");
+                    ProbeAnswer::NotYet(format!("`{probe}` answers `{said}`"))
+                })
             }
             Probe::Exec { hook, within } => self.probe_hook(member, hook, *within).await,
             Probe::Quorum => self.probe_quorum_healthy(member).await,
@@ -165,7 +172,7 @@ impl Prober {
         }
     }
 
-    /// Runs several probes on an instance until one answers yes; otherwise returns the first answer.
+    /// If none answers yes, the first one's answer counts.
     async fn probe_any_of(&self, probes: &[Probe], member: &InstanceView) -> ProbeAnswer {
         let mut first = None;
         for probe in probes {
@@ -178,14 +185,15 @@ impl Prober {
         first.unwrap_or(ProbeAnswer::Yes(None))
     }
 
-    /// Returns yes if a probe holds on any member of `role` in the instance's service; broken if all are, else not yet.
+    /// Yes if the probe holds on any member of `role`; broken only if it is broken on all.
     async fn probe_any_of_role(
         &self,
         role: &RoleName,
         probe: &Probe,
         member: &InstanceView,
     ) -> ProbeAnswer {
-        let (mut not_yet, mut broken) = (None, None);
+        let mut not_yet = None;
+        let mut broken = None;
         let members = self.view.instances_of_service(&member.id.service);
         for other in members.filter(|other| &other.id.role == role) {
             match Box::pin(self.probe_instance(probe, other)).await {
@@ -194,6 +202,7 @@ impl Prober {
                 ProbeAnswer::Broken(why) => broken.get_or_insert(format!("{}: {why}", other.id)),
             };
         }
+
         match (not_yet, broken) {
             (Some(why), _) => ProbeAnswer::NotYet(why),
             (None, Some(why)) => ProbeAnswer::Broken(why),
@@ -201,7 +210,7 @@ impl Prober {
         }
     }
 
-    /// Runs a probe on the other members of an instance's role; returns yes, or the first answer that is not yes.
+    /// Yes if the probe holds on all other members of the instance's role.
     async fn probe_peers(&self, probe: &Probe, member: &InstanceView) -> ProbeAnswer {
         let peers = self
             .view
@@ -221,41 +230,46 @@ impl Prober {
         ProbeAnswer::Yes(None)
     }
 
-    /// Runs a probe for a whole service: a driver probe by its driver, any other on the first instance.
+    /// Runs a probe for a whole service: a driver's probe by its driver, any other on the first
+    /// instance.
     pub async fn probe_service(&self, probe: &Probe, service: &ServiceName) -> ProbeAnswer {
-        match probe {
+        let answer = match probe {
             Probe::Driver(_) => self.probe_driver(probe, service, None).await,
             other => match self.view.instances_of_service(service).next() {
                 Some(first) => self.probe_instance(other, first).await,
                 None => ProbeAnswer::Broken(format!("{service} has no instances")),
             },
-        }
+        };
+        debug!(%service, %probe, ?answer, "a probe answered");
+        answer
     }
 
-    /// Runs a probe on an instance that will be stopped together with `companions`; only driver probes consider them.
+    /// Runs a probe on an instance that will be stopped together with `companions`. Only a driver's
+    /// probe considers them.
     pub async fn probe_with_companions(
         &self,
         probe: &Probe,
         member: &InstanceView,
         companions: &[&InstanceView],
     ) -> ProbeAnswer {
-        let driver = match probe {
-            Probe::Driver(action) => Some((action, self.drivers.get(&action.driver))),
-            _ => None,
-        };
-        let Some((action, Some(driver))) = driver else {
+        let Probe::Driver(action) = probe else {
             return self.probe_instance(probe, member).await;
         };
+        let Some(driver) = self.drivers.get(&action.driver) else {
+            return self.probe_instance(probe, member).await;
+        };
+
         let driver_request = self.driver_request(&action.action, &member.id.service, Some(member));
-        driver
+        let answer = driver
             .probe(DriverRequest {
                 companions,
                 ..driver_request
             })
-            .await
+            .await;
+        debug!(instance = %member.id, %probe, ?answer, "a probe with companions answered");
+        answer
     }
 
-    /// Runs a driver probe on a service or one of its instances; broken for other probes or an unknown driver.
     async fn probe_driver(
         &self,
         probe: &Probe,
@@ -302,6 +316,7 @@ impl Prober {
             .connected_hosts
             .get(&member.id.host)
             .ok_or("its host is not connected")?;
+
         let dialled = tokio::time::timeout(
             WITHIN * self.patience,
             remote.dial(&member.local_address, number),
@@ -317,7 +332,6 @@ impl Prober {
         }
     }
 
-    /// Returns yes if the instance's port accepts connections, else not yet.
     async fn probe_tcp(&self, member: &InstanceView, port: &str) -> ProbeAnswer {
         match self.open_port(member, port).await {
             Err(why) => ProbeAnswer::NotYet(why),
@@ -370,37 +384,41 @@ impl Prober {
         self.send_and_read(member, port, request.as_bytes()).await
     }
 
-    /// Returns a hook's time limit: `seconds` multiplied by the `--patience` factor.
     fn hook_time_limit(&self, seconds: u64) -> Duration {
         Duration::from_secs(seconds) * self.patience
     }
 
-    /// Runs a hook script of an instance: exit code 0 is yes, 1 is not yet, others are broken.
+    /// Exit code 0 is yes, 1 is not yet, and any other is broken. The hook's last line is the value
+    /// or the reason.
     async fn probe_hook(&self, member: &InstanceView, hook: &str, within: u64) -> ProbeAnswer {
         let Some(remote) = self.connected_hosts.get(&member.id.host) else {
             return ProbeAnswer::NotYet("its host is not connected".to_owned());
         };
+
         let within = self.hook_time_limit(within);
-        match remote.run_hook(member, hook, within).await {
-            Err(error @ HostError::TimedOut(_)) => ProbeAnswer::NotYet(format!("{hook}: {error}")),
-            Err(error) => ProbeAnswer::NotYet(error.to_string()),
-            Ok(answer) => {
-                let last = answer.lines.last().cloned();
-                match answer.code {
-                    Some(0) => ProbeAnswer::Yes(last),
-                    Some(1) => ProbeAnswer::NotYet(
-                        last.unwrap_or_else(|| format!("{hook} reports that it is not ready yet")),
-                    ),
-                    code => ProbeAnswer::Broken(
-                        last.unwrap_or_else(|| format!("{hook} ended with {code:?}")),
-                    ),
-                }
+        let answer = match remote.run_hook(member, hook, within).await {
+            Ok(answer) => answer,
+            Err(error @ HostError::TimedOut(_)) => {
+                return ProbeAnswer::NotYet(format!("{hook}: {error}"));
+            }
+            Err(error) => return ProbeAnswer::NotYet(error.to_string()),
+        };
+
+        let last = answer.lines.last().cloned();
+        match answer.code {
+            Some(0) => ProbeAnswer::Yes(last),
+            Some(1) => ProbeAnswer::NotYet(
+                last.unwrap_or_else(|| format!("{hook} reports that it is not ready yet")),
+            ),
+            code => {
+                debug!(instance = %member.id, hook, code, output = ?answer.lines, "a hook is broken");
+                ProbeAnswer::Broken(last.unwrap_or_else(|| format!("{hook} ended with {code:?}")))
             }
         }
     }
 }
 
-/// Returns yes with the first group or the whole match, broken for an invalid pattern, `None` if nothing matches.
+/// Yes has the first group as its value, or else the whole match. `None` if nothing matches.
 pub(super) fn match_pattern(text: &str, pattern: &str) -> Option<ProbeAnswer> {
     let pattern = match Regex::new(pattern) {
         Ok(pattern) => pattern,
@@ -410,6 +428,7 @@ pub(super) fn match_pattern(text: &str, pattern: &str) -> Option<ProbeAnswer> {
             )));
         }
     };
+
     let found = pattern.captures(text)?;
     let value = found
         .get(1)
@@ -460,7 +479,8 @@ fn check_http_response(text: &str, status: u16, pattern: Option<&str>) -> ProbeA
     }
 }
 
-/// Connects to the addresses that services advertise, through the hosts that they run on, with TLS on TLS ports.
+/// Connects to the addresses that services advertise, which this machine may not reach itself. So
+/// it goes through the hosts that they run on, with TLS on TLS ports.
 struct ClusterDialer {
     credentials: Arc<Credentials>,
     view: Arc<ClusterView>,
@@ -470,7 +490,6 @@ struct ClusterDialer {
 
 #[async_trait]
 impl Dialer for ClusterDialer {
-    /// Connects through the host of the member with this address, else through any host; starts TLS on a TLS port.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
         let mut all = self.view.members.iter().chain(&self.view.leaving);
         let member = all.find(|m| m.address == host);
@@ -484,6 +503,7 @@ impl Dialer for ClusterDialer {
             Some((remote, address)) => remote.dial(address, port).await,
             None => self.dial_from_any(host, port).await,
         }?;
+
         // An address of no member may be an earlier one of any.
         let mut candidates = self
             .view
@@ -503,10 +523,10 @@ impl Dialer for ClusterDialer {
 }
 
 impl ClusterDialer {
-    /// Tries to connect to an address from each host in turn, until the connection is accepted or refused.
+    /// Tries each host in turn. A refusal ends the search: that host has reached the address.
     async fn dial_from_any(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let mut first = None;
-        for remote in self.connected_hosts.values() {
+        for (host, remote) in self.connected_hosts.iter() {
             let dialled =
                 tokio::time::timeout(WITHIN * self.patience, remote.dial(address, port)).await;
             let error = match dialled {
@@ -517,13 +537,14 @@ impl ClusterDialer {
                 Ok(Err(error)) => error,
                 Err(_) => io::ErrorKind::TimedOut.into(),
             };
+            debug!(%host, address, port, %error, "could not connect from this host");
             first.get_or_insert(error);
         }
-        let unresolved_error = || {
+
+        Err(first.unwrap_or_else(|| {
             let cause = format!("no host can resolve {address}");
             io::Error::new(io::ErrorKind::NotConnected, cause)
-        };
-        Err(first.unwrap_or_else(unresolved_error))
+        }))
     }
 }
 

@@ -9,18 +9,19 @@ use sdtd_plan_model::InstanceView;
 use crate::verify::Prober;
 
 impl Prober {
-    /// Returns the spec for probing who leads and follows in an instance's role; `None` if it is no static quorum.
+    /// Returns `None` if the instance's role is no static quorum.
     fn quorum_spec(&self, member: &InstanceView) -> Option<&QuorumStateSpec> {
         self.view
             .role_view(&member.id)
             .and_then(|role| role.quorum.as_ref())
     }
 
-    /// Checks that most members of an instance's quorum are reachable, and that these have one leader and are in sync.
+    /// Checks that most members are reachable, and that these have one leader and are in sync.
     pub(super) async fn probe_quorum_healthy(&self, member: &InstanceView) -> ProbeAnswer {
         let Some(quorum) = self.quorum_spec(member) else {
             return ProbeAnswer::Broken(format!("{} has no quorum", member.id));
         };
+
         let all = self.view.peers(member);
         let (members, absent): (Vec<&InstanceView>, Vec<&InstanceView>) =
             all.partition(|m| self.view.is_host_reachable(m));
@@ -30,37 +31,43 @@ impl Prober {
         self.probe_agreement(quorum, &members, &[0]).await
     }
 
-    /// Checks that the other members of a quorum are a healthy majority, so that this one can be stopped.
+    /// Checks that the other members are a healthy majority, so that this one can be stopped.
     pub(super) async fn probe_quorum_without(&self, member: &InstanceView) -> ProbeAnswer {
         let Some(quorum) = self.quorum_spec(member) else {
             return ProbeAnswer::Broken(format!("{} has no quorum", member.id));
         };
+
         let all = self.view.peers(member);
         let (own_member, other_members): (Vec<&InstanceView>, Vec<&InstanceView>) =
             all.partition(|m| m.id == member.id);
         if other_members.len() <= (other_members.len() + own_member.len()) / 2 {
             return ProbeAnswer::Broken("the other members are no majority".to_owned());
         }
-        // The leader also counts this member while it follows. If it does not answer, it may follow or not.
+
+        // The leader also counts this member while it follows. If it does not answer, it may follow
+        // or not.
         let mode = Box::pin(self.probe_instance(&quorum.probe, member)).await;
-        let more: &[usize] = match mode.value() {
+        let extra_followers: &[usize] = match mode.value() {
             Some(mode) if mode == quorum.follower => &[1],
             Some(_) => &[0],
             None => &[0, 1],
         };
-        self.probe_agreement(quorum, &other_members, more).await
+        self.probe_agreement(quorum, &other_members, extra_followers)
+            .await
     }
 
-    /// Probes that `members` are one leader and its followers in sync; `more` lists allowed counts of extra followers.
+    /// Checks that `members` are one leader and its followers, in sync. `extra_followers` lists how
+    /// many others the leader may count besides them.
     async fn probe_agreement(
         &self,
         quorum: &QuorumStateSpec,
         members: &[&InstanceView],
-        more: &[usize],
+        extra_followers: &[usize],
     ) -> ProbeAnswer {
         let modes = members
             .iter()
             .map(|one| Box::pin(self.probe_instance(&quorum.probe, one)));
+
         let mut leader = None;
         for (one, answer) in members.iter().zip(join_all(modes).await) {
             let mode = answer.value().unwrap_or_default();
@@ -81,30 +88,35 @@ impl Prober {
                 return ProbeAnswer::NotYet(format!("{}: {why}", one.id));
             }
         }
+
         let Some(leader) = leader else {
             return ProbeAnswer::NotYet("no member is the leader".to_owned());
         };
-        let followers = members.len() - 1 + more.first().copied().unwrap_or(0);
+
+        let followers = members.len() - 1 + extra_followers.first().copied().unwrap_or(0);
         if let Some(probe) = &quorum.synced {
             let answer = Box::pin(self.probe_instance(probe, leader)).await;
             let synced = answer
                 .value()
                 .and_then(|n| n.parse::<usize>().ok())
                 .unwrap_or(0);
-            if !more.iter().any(|more| synced == members.len() - 1 + more) {
+            if !extra_followers
+                .iter()
+                .any(|extra| synced == members.len() - 1 + extra)
+            {
                 return ProbeAnswer::NotYet(format!(
                     "{synced} of {followers} followers of {} are in sync",
                     leader.id
                 ));
             }
         }
+
         ProbeAnswer::Yes(Some(format!(
             "{} is the leader, followers in sync: {followers}",
             leader.id
         )))
     }
 
-    /// Probes whether an instance leads its quorum: `NotYet` if it reports another mode, `Broken` without a quorum.
     pub(super) async fn probe_quorum_leader(&self, member: &InstanceView) -> ProbeAnswer {
         let Some(quorum) = self.quorum_spec(member) else {
             return ProbeAnswer::Broken(format!("{} has no quorum", member.id));

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use sdtd_catalog::Probe;
 use sdtd_catalog::descriptor::StatusProbes;
@@ -40,18 +41,21 @@ impl InstanceStatus {
 }
 
 impl Prober {
-    /// Probes an instance for its role, version and health. It is unhealthy after 10 seconds times `--patience`.
+    /// Probes an instance for its role, version and health. One that needs more than 10 seconds,
+    /// times `--patience`, counts as unhealthy.
     pub async fn probe_status(&self, member: &InstanceView) -> InstanceStatus {
         let Some(role) = self.view.role_view(&member.id) else {
             return InstanceStatus::unavailable("unknown role");
         };
+
         let deadline = DEADLINE * self.patience;
-        let status = tokio::time::timeout(deadline, self.run_status_probes(&role.status, member));
-        let status = status.await;
-        status.unwrap_or_else(|_| InstanceStatus::unavailable("no answer in time"))
+        let probes = self.run_status_probes(&role.status, member);
+        tokio::time::timeout(deadline, probes)
+            .await
+            .inspect_err(|_| debug!(instance = %member.id, ?deadline, "no status in time"))
+            .unwrap_or_else(|_| InstanceStatus::unavailable("no answer in time"))
     }
 
-    /// Probes an instance's role, version and health; the first health probe that fails makes it unhealthy.
     async fn run_status_probes(
         &self,
         probes: &StatusProbes,
@@ -61,6 +65,7 @@ impl Prober {
             is_healthy: true,
             ..InstanceStatus::default()
         };
+
         if let Some(probe) = &probes.role {
             let answer = self.probe_instance(probe, member).await;
             let captured = answer.value().unwrap_or("-");
@@ -68,15 +73,18 @@ impl Prober {
             name.map_or(captured, String::as_str)
                 .clone_into(&mut status.role);
         }
+
         if let Some(probe) = &probes.version {
             let answer = self.probe_instance(probe, member).await;
             status.version = answer.value().map(str::to_owned);
         }
+
         for probe in &probes.health {
             match self.probe_instance(probe, member).await {
                 ProbeAnswer::Yes(value) => status.health = describe_health(probe, value, probes),
                 ProbeAnswer::NotYet(reason) | ProbeAnswer::Broken(reason) => {
-                    (status.is_healthy, status.health) = (false, reason);
+                    status.is_healthy = false;
+                    status.health = reason;
                     break;
                 }
             }
@@ -85,7 +93,7 @@ impl Prober {
     }
 }
 
-/// Describes a healthy instance: by a count such as `12 regions`, by the probe's answer, or as `ok`.
+/// Describes a healthy instance: by a count such as `12 regions`, by the answer, or as `ok`.
 fn describe_health(probe: &Probe, value: Option<String>, status: &StatusProbes) -> String {
     let number = value.as_deref().and_then(|value| value.parse().ok());
     if let (Some(noun), Some(number)) = (&status.counted, number) {
@@ -96,7 +104,7 @@ fn describe_health(probe: &Probe, value: Option<String>, status: &StatusProbes) 
         .unwrap_or_else(|| "ok".to_owned())
 }
 
-/// Whether a probe is or contains an `Http` or `Send` probe, whose raw answer is not shown as an instance's health.
+/// Whether a probe's value is a word of a protocol, such as `true`, which tells people nothing.
 fn reads_raw_answer(probe: &Probe) -> bool {
     match probe {
         Probe::Http { .. } | Probe::Send { .. } => true,

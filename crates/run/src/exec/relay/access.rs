@@ -1,17 +1,22 @@
-//! Gives hosts access to each other for a run, by a script on each host that removes it again when the run ends.
+//! Gives hosts SSH access to each other for one run.
+//!
+//! `hold.sh` runs on each host, reports what the host is, gets its instructions, and waits. When
+//! its input ends, for whatever reason, it removes all that it was given. So a run that is killed
+//! leaves no key behind.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
+use tracing::debug;
 
-use sdtd_host::InteractiveScript;
 use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{InteractiveScript, RemoteHost};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 
@@ -29,7 +34,7 @@ const LASTS: u64 = 600;
 /// The speed in bytes per second at which all packages can still be sent before the key expires.
 const SLOWEST: u64 = 200_000;
 
-/// The hosts' temporary SSH access to each other: the scripts that keep it, host details, and who downloads from whom.
+/// The hosts' temporary SSH access to each other, and who downloads from whom.
 #[derive(Default)]
 pub(super) struct RelayAccess {
     /// The scripts that run on the hosts. When one ends, it removes the run's keys from its host.
@@ -40,12 +45,12 @@ pub(super) struct RelayAccess {
 }
 
 impl RelayAccess {
-    /// Returns the peer that a host of a chain downloads from; `None` if it gets the package from this machine.
+    /// Returns `None` if the host gets the chain's package from this machine.
     pub(super) fn upstream_peer(&self, chain: usize, host: &HostName) -> Option<&HostName> {
         self.upstream_peers.get(chain)?.get(host)
     }
 
-    /// Returns what a host reported about itself; `None` if it did not answer.
+    /// Returns `None` if the host did not answer.
     pub(super) fn answer_of(&self, host: &HostName) -> Option<&RelayHostAnswer> {
         self.answers.get(host)
     }
@@ -60,20 +65,22 @@ impl RelayAccess {
 }
 
 impl PackageRelay {
-    /// Gives the hosts of all chains SSH access to each other at the first call, and returns that access.
+    /// The first call sets up the access for the hosts of all chains.
     pub(super) async fn ensure_access(&self, executor: &Executor) -> &RelayAccess {
         self.access
             .get_or_init(|| self.prepare_hosts(executor))
             .await
     }
 
-    /// Starts the hosts' relay scripts, picks who downloads from whom, installs SSH keys, and drops damaged parts.
-    ///
-    /// Damaged partial packages are removed first. Without `ssh-keygen`, no host gets access.
     async fn prepare_hosts(&self, executor: &Executor) -> RelayAccess {
-        let Some(pair) = SshKeyPair::generate().await else {
-            return RelayAccess::default();
+        let pair = match SshKeyPair::generate().await {
+            Ok(pair) => pair,
+            Err(error) => {
+                debug!(%error, "no key from ssh-keygen; hosts pass no packages on");
+                return RelayAccess::default();
+            }
         };
+
         let mut started = self.start_scripts(executor).await;
         let answers: BTreeMap<HostName, RelayHostAnswer> = started
             .iter()
@@ -81,11 +88,13 @@ impl PackageRelay {
             .collect();
         let damaged = self.find_damaged_parts(executor, &answers).await;
         let mut upstream_peers = choose_upstream_peers(&self.chains, &answers);
+
         let mut tasks = JoinSet::new();
         for host in answers.keys() {
             let Some((script, _)) = started.remove(host) else {
                 continue;
             };
+
             let drops = damaged.get(host).into_iter().flatten();
             let mut text: String = drops.map(|sum| format!("drop {sum}\n")).collect();
             text.extend(pair.private.lines().map(|line| format!("key {line}\n")));
@@ -99,8 +108,12 @@ impl PackageRelay {
             text.extend(line.map(|line| format!("line {line}\n")));
             text.push_str("go\n");
             let host = host.clone();
-            tasks.spawn(async move { (host, give_instructions(script, &text).await) });
+            tasks.spawn(async move {
+                let given = give_instructions(&host, script, &text).await;
+                (host, given)
+            });
         }
+
         let mut serving = BTreeSet::new();
         let mut scripts = Vec::new();
         for (host, given) in tasks.join_all().await {
@@ -110,9 +123,13 @@ impl PackageRelay {
             serving.extend(serves.then_some(host));
             scripts.push(script);
         }
+
+        // A host whose peer could not install the key gets its package from this machine.
         for chain in &mut upstream_peers {
             chain.retain(|_, peer| serving.contains(peer));
         }
+        debug!(?upstream_peers, "chose who downloads from whom");
+
         RelayAccess {
             scripts: Mutex::new(scripts),
             answers,
@@ -120,44 +137,43 @@ impl PackageRelay {
         }
     }
 
-    /// Starts the relay's script on all hosts at once. Returns the scripts and answers of those that answer in time.
+    /// Returns the scripts and answers of the hosts that answer in time.
     async fn start_scripts(
         &self,
         executor: &Executor,
     ) -> BTreeMap<HostName, (InteractiveScript, RelayHostAnswer)> {
         let bytes: u64 = self.chains.iter().map(|chain| chain.size).sum();
         let lasts = LASTS + bytes / SLOWEST;
+
         let mut tasks = JoinSet::new();
         for host in self.peer_addresses.keys() {
             let Some(state_paths) = executor.state_paths.get(host) else {
                 continue;
             };
             let script_text = self.host_script(host, state_paths, lasts);
-            let (host, connected_hosts) = (host.clone(), executor.prober.connected_hosts.clone());
+            let host = host.clone();
+            let connected_hosts = executor.prober.connected_hosts.clone();
             tasks.spawn(async move {
                 let remote = connected_hosts.get(&host)?;
-                let asked = async {
-                    let mut script = remote
-                        .start_interactive_script(&script_text, Duration::from_secs(lasts))
-                        .await
-                        .ok()??;
-                    let mut answer = RelayHostAnswer::default();
-                    while !answer.read_line(&script.read_line().await.ok()??) {}
-                    Some((script, answer))
-                };
-                Some((host, timeout(WITHIN, asked).await.ok()??))
+                let asked = start_script(&host, remote, &script_text, Duration::from_secs(lasts));
+                let started = timeout(WITHIN, asked)
+                    .await
+                    .inspect_err(|_| debug!(%host, "the relay's script did not answer in time"))
+                    .ok()??;
+                Some((host, started))
             });
         }
         tasks.join_all().await.into_iter().flatten().collect()
     }
 
-    /// Returns the script that gives peers SSH access to a host until its input ends, for at most `lasts` seconds.
+    /// The script ends with its input, or after `lasts` seconds.
     fn host_script(&self, host: &HostName, state_paths: &HostStatePaths, lasts: u64) -> String {
         let chains = self
             .chains
             .iter()
             .filter(|chain| chain.hosts.contains(host));
         let sums: Vec<&str> = chains.map(|chain| chain.sha256.as_str()).collect();
+
         let variables = [
             ("state", state_paths.state.as_str()),
             ("incoming", &state_paths.incoming),
@@ -167,11 +183,11 @@ impl PackageRelay {
             ("sums", &sums.join(" ")),
         ];
         let assignments = variables.map(|(name, value)| format!("{name}={}\n", quote(value)));
-        let (keys, hold) = (sdtd_host::PEER_KEYS, include_str!("hold.sh"));
-        format!("{}{keys}{hold}", assignments.concat())
+        let hold = include_str!("hold.sh");
+        format!("{}{}{hold}", assignments.concat(), sdtd_host::PEER_KEYS)
     }
 
-    /// Returns the `authorized_keys` line that lets peers download from a host; `None` if none does, or none can.
+    /// Returns `None` if no peer downloads from this host, or none can.
     fn authorized_key_line_for(
         &self,
         executor: &Executor,
@@ -180,17 +196,17 @@ impl PackageRelay {
         upstream_peers: &[BTreeMap<HostName, HostName>],
         public_key: &str,
     ) -> Option<String> {
-        let of_host = |(child, peer): (&HostName, &HostName)| {
-            (peer == host).then(|| answers.get(child)).flatten()
-        };
         let children: Vec<&RelayHostAnswer> = upstream_peers
             .iter()
             .flatten()
-            .filter_map(of_host)
+            .filter(|(_, peer)| *peer == host)
+            .filter_map(|(child, _)| answers.get(child))
             .collect();
+
         if children.is_empty() || !answers.get(host)?.serves {
             return None;
         }
+
         let (address, _) = self.peer_addresses.get(host)?;
         let incoming = &executor.state_paths.get(host)?.incoming;
         let key = RelayPublicKey {
@@ -201,7 +217,8 @@ impl PackageRelay {
         authorized_key_line(address, incoming, &children, key)
     }
 
-    /// Compares the hosts' partial packages with the local files; returns the SHA-256 of those that differ, by host.
+    /// Finds the partial packages of earlier runs that are no beginning of the real file. They
+    /// would be passed on down the chain. Returns the packages' SHA-256, by host.
     async fn find_damaged_parts(
         &self,
         executor: &Executor,
@@ -219,8 +236,12 @@ impl PackageRelay {
             if sizes.is_empty() {
                 continue;
             }
+
             let sums = tokio::task::spawn_blocking(move || prefix_checksums(&file, &sizes)).await;
-            let sums = sums.ok().and_then(Result::ok).unwrap_or_default();
+            let sums = sums
+                .unwrap_or_else(|error| Err(io::Error::other(error)))
+                .inspect_err(|error| debug!(%error, "could not check partial packages"))
+                .unwrap_or_default();
             for (host, (size, sum)) in parts {
                 if sums.get(size) != Some(sum) {
                     damaged
@@ -234,30 +255,70 @@ impl PackageRelay {
     }
 }
 
-/// Sends a host's script its keys and tasks. Returns it, and whether peers can download there; `None` if that fails.
+/// Starts `hold.sh` on a host, and reads what the host reports about itself.
+async fn start_script(
+    host: &HostName,
+    remote: &RemoteHost,
+    script_text: &str,
+    lasts: Duration,
+) -> Option<(InteractiveScript, RelayHostAnswer)> {
+    let mut script = remote
+        .start_interactive_script(script_text, lasts)
+        .await
+        .inspect_err(|error| debug!(%host, %error, "could not start the relay's script"))
+        .ok()??;
+
+    let mut answer = RelayHostAnswer::default();
+    while !answer.read_line(&read_line(host, &mut script).await?) {}
+    Some((script, answer))
+}
+
+/// Returns `None` if the script has ended.
+async fn read_line(host: &HostName, script: &mut InteractiveScript) -> Option<String> {
+    script
+        .read_line()
+        .await
+        .inspect_err(|error| debug!(%host, %error, "lost the relay's script"))
+        .ok()?
+}
+
+/// Returns the script, and whether peers can download from its host now. `text` has a private key.
 async fn give_instructions(
+    host: &HostName,
     mut script: InteractiveScript,
     text: &str,
 ) -> Option<(InteractiveScript, bool)> {
     let given = async {
-        script.send_lines(text).await.ok()?;
+        script
+            .send_lines(text)
+            .await
+            .inspect_err(|error| debug!(%host, %error, "lost the relay's script"))
+            .ok()?;
+
         let mut serves = false;
         loop {
-            match script.read_line().await.ok()??.as_str() {
+            match read_line(host, &mut script).await?.as_str() {
                 "@fan serving" => serves = true,
                 "@fan ready" => return Some(serves),
                 _ => {}
             }
         }
     };
-    let serves = timeout(WITHIN, given).await.ok()??;
+
+    let serves = timeout(WITHIN, given)
+        .await
+        .inspect_err(|_| debug!(%host, "the relay's script did not get ready in time"))
+        .ok()??;
     Some((script, serves))
 }
 
-/// Returns the SHA-256 of the first `size` bytes of a file for each of these sizes, except those beyond its end.
+/// Returns the SHA-256 of the first `size` bytes for each size up to the file's, in one pass.
 fn prefix_checksums(file: &Path, sizes: &BTreeSet<u64>) -> io::Result<BTreeMap<u64, String>> {
     let mut file = io::BufReader::new(std::fs::File::open(file)?);
-    let (mut hash, mut at, mut sums) = (Sha256::new(), 0, BTreeMap::new());
+    let mut hash = Sha256::new();
+    let mut at = 0;
+    let mut sums = BTreeMap::new();
+
     for size in sizes {
         let n = io::copy(
             &mut file.by_ref().take(size - at),
@@ -276,13 +337,11 @@ fn prefix_checksums(file: &Path, sizes: &BTreeSet<u64>) -> io::Result<BTreeMap<u
 struct HashWriter<'a>(&'a mut Sha256);
 
 impl io::Write for HashWriter<'_> {
-    /// Adds the bytes to the hash.
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.update(bytes);
         Ok(bytes.len())
     }
 
-    /// Does nothing: there is no buffer.
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
@@ -295,21 +354,24 @@ struct SshKeyPair {
 }
 
 impl SshKeyPair {
-    /// Generates a key pair with this machine's `ssh-keygen`; `None` if that fails.
-    async fn generate() -> Option<Self> {
-        let folder = tempfile::tempdir().ok()?;
-        let file: PathBuf = folder.path().join("key");
-        let mut keygen = tokio::process::Command::new("ssh-keygen");
-        keygen
+    async fn generate() -> io::Result<Self> {
+        let folder = tempfile::tempdir()?;
+        let file = folder.path().join("key");
+
+        let generated = tokio::process::Command::new("ssh-keygen")
             .args(["-q", "-t", "ed25519", "-N", "", "-C", "", "-f"])
-            .arg(&file);
-        keygen.stdin(std::process::Stdio::null());
-        let generated = keygen.output().await.ok()?;
-        let read_text = |path: &Path| std::fs::read_to_string(path).ok();
-        let public = read_text(&file.with_extension("pub"))?.trim().to_owned();
-        generated.status.success().then_some(Self {
-            private: read_text(&file)?,
-            public,
+            .arg(&file)
+            .stdin(std::process::Stdio::null())
+            .output()
+            .await?;
+        if !generated.status.success() {
+            return Err(io::Error::other(String::from_utf8_lossy(&generated.stderr)));
+        }
+
+        let public = std::fs::read_to_string(file.with_extension("pub"))?;
+        Ok(Self {
+            private: std::fs::read_to_string(&file)?,
+            public: public.trim().to_owned(),
         })
     }
 }

@@ -1,12 +1,12 @@
-//! What hosts report about themselves before they pass packages on, and what follows from it: which host downloads
-//! from which, and the keys for that. Does no I/O.
+//! What hosts report about themselves before they pass packages on, and what follows from it: which
+//! host downloads from which, and the keys for that. Does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::id::HostName;
 use sdtd_plan::relay_chains::RelayChain;
 
-/// What a host reports before packages are passed on: SSH user and port, addresses, keys, abilities, partial packages.
+/// What a host reports about itself before packages are passed on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RelayHostAnswer {
     /// The user that sdtd logs in as.
@@ -26,13 +26,18 @@ pub struct RelayHostAnswer {
 }
 
 impl RelayHostAnswer {
-    /// Adds one line of a host's output to the answer, and returns whether it was the last. Ignores unknown lines.
+    /// Adds a line of `hold.sh` to the answer, and returns whether it was the last.
+    ///
+    /// Addresses and keys end up in files of other hosts, so malformed ones are ignored, like
+    /// unknown lines.
     pub fn read_line(&mut self, line: &str) -> bool {
         let fields: Vec<&str> = line.split(' ').collect();
         match fields[..] {
             ["@fan", "user", name] => self.user = name.to_owned(),
             ["@fan", "port", port] => self.port = port.parse().ok(),
-            ["@fan", "address", a] if is_ip_address(a) => _ = self.addresses.insert(a.to_owned()),
+            ["@fan", "address", address] if is_ip_address(address) => {
+                self.addresses.insert(address.to_owned());
+            }
             ["@fan", "client"] => self.client = true,
             ["@fan", "serves"] => self.serves = true,
             ["@fan", "key", kind, key]
@@ -50,7 +55,7 @@ impl RelayHostAnswer {
         false
     }
 
-    /// Returns the host's own addresses from which it may connect to `to`; loopback ones only if `to` is loopback.
+    /// The addresses from which the host may connect to `to`: loopback ones only if `to` is one.
     fn source_addresses(&self, to: &str) -> impl Iterator<Item = &str> {
         let local = to.starts_with("127.") || to == "localhost";
         let all = self.addresses.iter().map(String::as_str);
@@ -58,45 +63,51 @@ impl RelayHostAnswer {
     }
 }
 
-/// Whether a text is an IP address.
 fn is_ip_address(text: &str) -> bool {
     text.parse::<std::net::IpAddr>().is_ok()
 }
 
-/// Whether a text is not empty and has only characters that a public SSH key or its type may have.
 fn has_only_key_characters(text: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-.@+/=".contains(c);
     !text.is_empty() && text.chars().all(is_allowed)
 }
 
-/// Chooses for each chain which peer each host downloads from. Hosts without a peer, such as the first, are left out.
-///
-/// The peer is the nearest host before it in the chain that can send.
+/// Chooses for each chain which peer each host downloads from: the nearest host before it that can
+/// send. Hosts without a peer, such as the first, are left out.
 #[must_use]
 pub fn choose_upstream_peers(
     chains: &[RelayChain],
     answers: &BTreeMap<HostName, RelayHostAnswer>,
 ) -> Vec<BTreeMap<HostName, HostName>> {
-    let choose_peers = |chain: &RelayChain| {
-        let mut peers = BTreeMap::new();
-        let mut before: Option<&HostName> = None;
-        for host in &chain.hosts {
-            let Some(answer) = answers.get(host) else {
-                continue;
-            };
-            if let (true, Some(before)) = (answer.client, before) {
-                peers.insert(host.clone(), before.clone());
-            }
-            if answer.serves && !answer.keys.is_empty() && !answer.user.is_empty() {
-                before = Some(host);
-            }
-        }
-        peers
-    };
-    chains.iter().map(choose_peers).collect()
+    chains
+        .iter()
+        .map(|chain| choose_peers_in_chain(chain, answers))
+        .collect()
 }
 
-/// Returns the shell command that sends a package to a peer that connects with the run's key.
+fn choose_peers_in_chain(
+    chain: &RelayChain,
+    answers: &BTreeMap<HostName, RelayHostAnswer>,
+) -> BTreeMap<HostName, HostName> {
+    let mut peers = BTreeMap::new();
+    let mut last_sender: Option<&HostName> = None;
+    for host in &chain.hosts {
+        let Some(answer) = answers.get(host) else {
+            continue;
+        };
+        if answer.client
+            && let Some(sender) = last_sender
+        {
+            peers.insert(host.clone(), sender.clone());
+        }
+        if answer.serves && !answer.keys.is_empty() && !answer.user.is_empty() {
+            last_sender = Some(host);
+        }
+    }
+    peers
+}
+
+/// Returns `serve.sh` as one line, which is all that a command in `authorized_keys` can be.
 fn serve_command(incoming: &str, run: &str) -> String {
     let text = include_str!("serve.sh").replace("INCOMING", incoming);
     let text = text.replace("RUN", run);
@@ -104,7 +115,7 @@ fn serve_command(incoming: &str, run: &str) -> String {
     lines.collect::<Vec<_>>().join(" ")
 }
 
-/// The public key with which hosts download from their peers, and the cluster and run to which it belongs.
+/// The public key with which hosts download from their peers during one run.
 #[derive(Debug, Clone, Copy)]
 pub struct RelayPublicKey<'a> {
     /// The key as OpenSSH writes it.
@@ -115,9 +126,11 @@ pub struct RelayPublicKey<'a> {
     pub run: &'a str,
 }
 
-/// Returns the `authorized_keys` line that lets `children` download packages; `None` if none has a usable address.
+/// Returns the `authorized_keys` line that lets `children` download packages; `None` if none has a
+/// usable address.
 ///
-/// The key works from their addresses only, and for one command. The host itself adds when it expires.
+/// The key works from their addresses only, and for one command. The host itself adds when it
+/// expires.
 #[must_use]
 pub fn authorized_key_line(
     address: &str,
@@ -125,7 +138,11 @@ pub fn authorized_key_line(
     children: &[&RelayHostAnswer],
     key: RelayPublicKey<'_>,
 ) -> Option<String> {
-    let (public, cluster, run) = (key.text, key.cluster, key.run);
+    let RelayPublicKey {
+        text: public,
+        cluster,
+        run,
+    } = key;
     let from: BTreeSet<&str> = children
         .iter()
         .flat_map(|child| child.source_addresses(address))
@@ -133,9 +150,11 @@ pub fn authorized_key_line(
     if from.is_empty() {
         return None;
     }
+
     let from = from.into_iter().collect::<Vec<_>>().join(",");
     let command = serve_command(incoming_folder, run);
     Some(format!(
-        "restrict,from=\"{from}\",command=\"exec sh -c '{command}'\" {public} sdtd-fan-out {cluster} {run}"
+        "restrict,from=\"{from}\",command=\"exec sh -c '{command}'\" \
+         {public} sdtd-fan-out {cluster} {run}"
     ))
 }

@@ -1,8 +1,11 @@
 //! Packages that hosts pass on to each other, so that each leaves the operator's machine once.
 //!
-//! Each host of a chain downloads a package from the host before it, over SSH, while that one still receives it. The
-//! key for that is valid during this run only. If anything goes wrong, a host gets the rest from the operator's
-//! machine: a relay can only save uploads. The file that arrives and its check are the same in both cases.
+//! 1. Each host of a chain downloads a package from the host before it, over SSH, while that one
+//!    still receives it (`transfer`).
+//! 2. The key for that is valid during this run only (`access`).
+//! 3. If anything goes wrong or is slow (`speed_check`), a host gets the rest from the operator's
+//!    machine. So a relay can only save uploads, and its errors are logged, never returned.
+//! 4. The file that arrives and its check are the same in both cases.
 
 mod access;
 mod host_answer;
@@ -30,7 +33,7 @@ use sdtd_plan_model::Plan;
 /// The address at which other hosts reach a host, and its SSH port if the inventory sets one.
 type PeerAddress = (String, Option<u16>);
 
-/// When hosts pass packages on to each other instead of getting each from this machine: when faster, always or never.
+/// When hosts pass packages on to each other, instead of getting each from this machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum RelayPolicy {
     /// If this machine alone would upload for a long time.
@@ -61,7 +64,8 @@ pub struct PackageRelay {
 }
 
 impl PackageRelay {
-    /// Creates the relay by which hosts pass on a plan's packages; `None` if the policy forbids it or none is worth it.
+    /// Creates the relay for a plan's packages; `None` if the policy forbids it, or no package is
+    /// worth a chain.
     #[must_use]
     pub fn for_plan(
         plan: &Plan,
@@ -74,50 +78,53 @@ impl PackageRelay {
                 plan_relay_chains(&plan.waves, cluster)
             }
         };
-        let ssh_address_of = |host: &HostName| {
-            let listed = cluster.hosts.get(host)?;
+        if chains.is_empty() {
+            return None;
+        }
+
+        let mut peer_addresses = BTreeMap::new();
+        for host in chains.iter().flat_map(|chain| &chain.hosts) {
+            let Some(listed) = cluster.hosts.get(host) else {
+                continue;
+            };
             let port = match listed.connection {
                 HostConnection::Ssh { port, .. } => port,
                 HostConnection::Local { .. } => None,
             };
-            Some((host.clone(), (listed.address.clone(), port)))
-        };
-        let speed_check =
-            |chain: &RelayChain| Mutex::new(RelaySpeedCheck::new(chain.size, chain.hosts.len()));
-        (!chains.is_empty()).then(|| {
-            Arc::new(Self {
-                peer_addresses: chains
-                    .iter()
-                    .flat_map(|chain| &chain.hosts)
-                    .filter_map(ssh_address_of)
-                    .collect(),
-                cluster: cluster.name.to_string(),
-                run: uuid::Uuid::new_v4().simple().to_string(),
-                began: Instant::now(),
-                relay_policy,
-                is_worthwhile: OnceCell::new(),
-                access: OnceCell::new(),
-                speed_checks: chains.iter().map(speed_check).collect(),
-                uplink: Mutex::default(),
-                hosts_left: AtomicUsize::new(chains.iter().map(|chain| chain.hosts.len()).sum()),
-                chains,
-            })
-        })
+            peer_addresses.insert(host.clone(), (listed.address.clone(), port));
+        }
+
+        let speed_checks = chains
+            .iter()
+            .map(|chain| Mutex::new(RelaySpeedCheck::new(chain.size, chain.hosts.len())))
+            .collect();
+        Some(Arc::new(Self {
+            peer_addresses,
+            cluster: cluster.name.to_string(),
+            run: uuid::Uuid::new_v4().simple().to_string(),
+            began: Instant::now(),
+            relay_policy,
+            is_worthwhile: OnceCell::new(),
+            access: OnceCell::new(),
+            speed_checks,
+            uplink: Mutex::default(),
+            hosts_left: AtomicUsize::new(chains.iter().map(|chain| chain.hosts.len()).sum()),
+            chains,
+        }))
     }
 
-    /// Returns the index of the relay chain that passes the package with this SHA-256 to a host, if there is one.
+    /// Returns the index of the chain that passes this package to this host.
     fn find_chain(&self, sha256: &str, host: &HostName) -> Option<usize> {
-        let is_chain_of_host =
-            |chain: &RelayChain| chain.sha256 == sha256 && chain.hosts.contains(host);
-        self.chains.iter().position(is_chain_of_host)
+        self.chains
+            .iter()
+            .position(|chain| chain.sha256 == sha256 && chain.hosts.contains(host))
     }
 
-    /// Locks and returns the tracker of download speeds of the relay chain with this index.
     fn speed_check(&self, chain: usize) -> MutexGuard<'_, RelaySpeedCheck> {
         lock_ignoring_poison(&self.speed_checks[chain])
     }
 
-    /// Returns the time since the relay was created.
+    /// The clock of all speed checks: the time since the relay was created.
     pub(super) fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }
@@ -144,7 +151,7 @@ impl PackageRelay {
         }
     }
 
-    /// Counts one download from a peer as ended. After the last one, the run's SSH keys are removed from all hosts.
+    /// After the last download, the run's keys are removed at once: the run may go on for hours.
     fn finish_download(self: &Arc<Self>) {
         if self.hosts_left.fetch_sub(1, Ordering::SeqCst) == 1 {
             let this = Arc::clone(self);
@@ -160,7 +167,6 @@ impl PackageRelay {
     }
 }
 
-/// Locks a mutex, even after a panic in another thread.
 fn lock_ignoring_poison<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
     what.lock().unwrap_or_else(PoisonError::into_inner)
 }

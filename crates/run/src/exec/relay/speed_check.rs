@@ -1,5 +1,5 @@
-//! Decides whether a host should go on downloading from its peer, or get the rest from the operator's machine. It reads
-//! no clock and does no I/O: callers pass the times.
+//! Decides whether a host should go on downloading from its peer, or get the rest from the
+//! operator's machine. It reads no clock and does no I/O: callers pass the times.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use sdtd_model::id::HostName;
 use sdtd_plan::relay_chains::RelayChain;
 
-/// How long a host may take to connect to its peer while there is something to get: small hosts are slow.
+/// How long a host may take to connect to a peer that has something for it. Small hosts are slow.
 const LOGIN: Duration = Duration::from_secs(12);
 /// How long a connected host gets before its speed is judged.
 const GRACE: Duration = Duration::from_secs(5);
@@ -15,7 +15,8 @@ const GRACE: Duration = Duration::from_secs(5);
 const WINDOW: Duration = Duration::from_secs(4);
 /// How long nothing may arrive before the host stops waiting for its peer.
 const SILENT: Duration = Duration::from_secs(8);
-/// How many more bytes the peer must have: otherwise it waits as well, and the fault is further up the chain.
+/// How many more bytes the peer must have. Otherwise it waits as well, and the fault is further up
+/// the chain.
 const AHEAD: u64 = 1 << 20;
 /// The peer must also be ahead by what it gets in so many seconds.
 const LAG: u64 = 2;
@@ -24,10 +25,11 @@ const SOON: u64 = 3;
 /// A direct upload must be so many times as fast: speeds vary.
 const CLEARLY: u64 = 2;
 
-/// The seconds up to which this machine uploads alone: preparing a relay takes a login on every host.
+/// The seconds up to which this machine uploads alone: a relay costs a login on every host.
 const ALONE: u64 = 15;
 
-/// Whether uploading all packages to all hosts takes 15 seconds or more at `uplink` bytes/s; true for 0 (unknown).
+/// Whether this machine alone would upload for too long. `uplink` is in bytes per second, or 0 if
+/// unknown.
 #[must_use]
 pub fn is_large_upload(chains: &[RelayChain], uplink: u64) -> bool {
     let all = chains
@@ -36,7 +38,7 @@ pub fn is_large_upload(chains: &[RelayChain], uplink: u64) -> bool {
     uplink == 0 || all.sum::<u64>() / uplink >= ALONE
 }
 
-/// Why a host stops downloading from its peer: it is silent, it is slow, or too many other hosts have switched.
+/// Why a host stops downloading from its peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerSwitchReason {
     /// Nothing arrives.
@@ -58,28 +60,44 @@ impl PeerSwitchReason {
     }
 }
 
-/// Tracks the highest speed at which this machine has uploaded packages in this run; simultaneous uploads add up.
+/// The highest speed at which this machine has uploaded packages in this run.
 #[derive(Debug, Default)]
 pub struct UplinkSpeed {
     best: u64,
-    burst: Option<(Duration, Duration, u64)>,
+    burst: Option<UploadBurst>,
+}
+
+/// The run's first upload and those that began with it. They share the uplink, so they add up.
+#[derive(Debug, Clone, Copy)]
+struct UploadBurst {
+    began: Duration,
+    ended: Duration,
+    bytes: u64,
 }
 
 impl UplinkSpeed {
-    /// Raises the highest speed if this upload was faster. Uploads that begin within a second of the first add up.
+    /// Raises the highest speed if this upload was faster, alone or in its burst.
     pub fn note_upload(&mut self, bytes: u64, from: Duration, to: Duration) {
         self.best = self
             .best
             .max(bytes_per_second(bytes, to.saturating_sub(from)));
-        let is_simultaneous = |began: Duration| from.abs_diff(began) < Duration::from_secs(1);
+
         let burst = match self.burst {
-            Some((began, ended, sum)) if is_simultaneous(began) => {
-                (began.min(from), ended.max(to), sum + bytes)
-            }
-            Some(other) => other,
-            None => (from, to, bytes),
+            Some(burst) if from.abs_diff(burst.began) < Duration::from_secs(1) => UploadBurst {
+                began: burst.began.min(from),
+                ended: burst.ended.max(to),
+                bytes: burst.bytes + bytes,
+            },
+            Some(burst) => burst,
+            None => UploadBurst {
+                began: from,
+                ended: to,
+                bytes,
+            },
         };
-        self.best = self.best.max(bytes_per_second(burst.2, burst.1 - burst.0));
+        self.best = self
+            .best
+            .max(bytes_per_second(burst.bytes, burst.ended - burst.began));
         self.burst = Some(burst);
     }
 
@@ -90,13 +108,12 @@ impl UplinkSpeed {
     }
 }
 
-/// Computes a speed in bytes per second.
 fn bytes_per_second(bytes: u64, took: Duration) -> u64 {
     let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX).max(1);
     bytes.saturating_mul(1000) / millis
 }
 
-/// A host's download of a package: recent byte counts, when it connected and fell behind, and whether the host failed.
+/// One host's download of a package.
 #[derive(Debug, Default)]
 struct RelayHostProgress {
     /// When it connected to its peer.
@@ -112,21 +129,18 @@ struct RelayHostProgress {
 }
 
 impl RelayHostProgress {
-    /// Returns how many bytes have arrived.
     fn arrived_bytes(&self) -> u64 {
         self.arrivals.back().map_or(0, |(_, bytes)| *bytes)
     }
 
     /// Returns the speed of the last seconds in bytes per second.
     fn recent_speed(&self, now: Duration) -> u64 {
-        let first = self.arrivals.front().copied().unwrap_or_default();
-        bytes_per_second(self.arrived_bytes() - first.1, now.saturating_sub(first.0))
+        let (then, bytes_then) = self.arrivals.front().copied().unwrap_or_default();
+        bytes_per_second(self.arrived_bytes() - bytes_then, now.saturating_sub(then))
     }
 }
 
-/// Decides which hosts of a chain stop downloading from their peers and get the rest of a package from this machine.
-///
-/// It reads no clock and does no I/O.
+/// Decides which hosts of a chain stop downloading from their peers.
 #[derive(Debug)]
 pub struct RelaySpeedCheck {
     size: u64,
@@ -137,7 +151,7 @@ pub struct RelaySpeedCheck {
 }
 
 impl RelaySpeedCheck {
-    /// Creates the speed check for a package of `size` bytes; `all` is the number of hosts in the chain.
+    /// `size` is the package's in bytes, and `all` the number of hosts in the chain.
     #[must_use]
     pub fn new(size: u64, all: usize) -> Self {
         Self {
@@ -148,13 +162,14 @@ impl RelaySpeedCheck {
         }
     }
 
-    /// Records a sample of how many bytes a host has, never fewer than before, and drops samples that are too old.
+    /// Records how many bytes a host has by now. A number lower than the last counts as that one.
     pub fn note_arrived(&mut self, host: &HostName, now: Duration, arrived: u64) {
         let progress = self.hosts.entry(host.clone()).or_default();
         let arrived = arrived.min(self.size).max(progress.arrived_bytes());
         if arrived > progress.arrived_bytes() {
             progress.last_arrival = now;
         }
+
         progress.arrivals.push_back((now, arrived));
         while progress.arrivals.len() > 2 && progress.arrivals[1].0 + WINDOW <= now {
             progress.arrivals.pop_front();
@@ -176,10 +191,10 @@ impl RelaySpeedCheck {
         self.switches += 1;
     }
 
-    /// Notes whether a host lags behind `peer`, and returns why it should stop downloading there; `None` to go on.
+    /// Returns why a host should stop downloading from `peer`; `None` to go on.
     ///
-    /// `uplink` is the speed of this machine in bytes per second. Only a host that lags behind its peer is judged: one
-    /// that waits together with its peer is not to blame.
+    /// `uplink` is the speed of this machine in bytes per second. Only a host that lags behind its
+    /// peer is judged: one that waits together with its peer is not to blame.
     pub fn find_switch_reason(
         &mut self,
         host: &HostName,
@@ -187,39 +202,41 @@ impl RelaySpeedCheck {
         now: Duration,
         uplink: u64,
     ) -> Option<PeerSwitchReason> {
-        let (size, all) = (self.size, self.all);
+        let size = self.size;
         let waiting = self
             .hosts
             .values()
-            .filter(|r| r.arrived_bytes() < size)
+            .filter(|progress| progress.arrived_bytes() < size)
             .count();
         let source = self.hosts.get(peer);
-        let (there, lag, excluded) = source.map_or((0, 0, false), |source| {
-            (
-                source.arrived_bytes(),
-                source.recent_speed(now) * LAG,
-                source.excluded,
-            )
-        });
+        let peer_bytes = source.map_or(0, RelayHostProgress::arrived_bytes);
+        let lag = source.map_or(0, |source| source.recent_speed(now) * LAG);
+        let has_peer_failed = source.is_some_and(|source| source.excluded);
+
         let progress = self.hosts.get_mut(host)?;
         let arrived = progress.arrived_bytes();
         if arrived >= size {
             return None;
         }
-        if self.switches > 2.max(all / 4) {
+
+        if self.switches > 2.max(self.all / 4) {
             return Some(PeerSwitchReason::TooManySwitches);
         }
-        if excluded && there < size {
+        if has_peer_failed && peer_bytes < size {
             return Some(PeerSwitchReason::Silent);
         }
-        let ahead = there >= size || there >= arrived + AHEAD.max(lag);
-        progress.behind_since = ahead.then(|| progress.behind_since.unwrap_or(now));
-        progress.compare_with_direct_upload(now, uplink / (waiting as u64).max(1), size - arrived)
+
+        let is_behind = peer_bytes >= size || peer_bytes >= arrived + AHEAD.max(lag);
+        progress.behind_since = is_behind.then(|| progress.behind_since.unwrap_or(now));
+
+        // If all waiting hosts switched, they would share the uplink.
+        let direct_speed = uplink / (waiting as u64).max(1);
+        progress.compare_with_direct_upload(now, direct_speed, size - arrived)
     }
 }
 
 impl RelayHostProgress {
-    /// Returns why a lagging host should leave its peer: silent, or under half of `direct_speed` bytes/s; else `None`.
+    /// `direct_speed` is in bytes per second, and `left` in bytes.
     fn compare_with_direct_upload(
         &self,
         now: Duration,
@@ -230,6 +247,7 @@ impl RelayHostProgress {
         let Some(connected_at) = self.connected_at else {
             return (now >= behind_since + LOGIN).then_some(PeerSwitchReason::Silent);
         };
+
         let since = behind_since.max(connected_at);
         if now < since + GRACE {
             return None;
@@ -237,6 +255,7 @@ impl RelayHostProgress {
         if now >= since.max(self.last_arrival) + SILENT {
             return Some(PeerSwitchReason::Silent);
         }
+
         let rate = self.recent_speed(now);
         let soon = left < rate.saturating_mul(SOON);
         (rate * CLEARLY < direct_speed && !soon).then_some(PeerSwitchReason::Slow)

@@ -1,7 +1,10 @@
-//! A host downloads a package from the host before it in the chain, and from this machine if that is faster.
+//! A host downloads a package from the host before it in the chain, until this machine would be
+//! faster. What has arrived by then stays, and the usual upload sends the rest.
 
 use std::sync::Arc;
 use std::time::Duration;
+
+use tracing::debug;
 
 use sdtd_host::{PackageUpload, RemoteHost};
 use sdtd_model::event::EventKind;
@@ -25,22 +28,24 @@ const LEAST_STARTER: u64 = 64 << 10;
 /// These first uploads are together at most this part of a package.
 const STARTERS: u64 = 4;
 
-/// A package that a host of a chain needs: the chain, the host, and the package's name, SHA-256 and size.
+/// A package that one host of a chain needs.
 struct RelayedPackage<'a> {
     /// The index of the chain.
     chain: usize,
     host: &'a HostName,
+    /// Its name and version, for people.
     what: String,
     sha256: &'a str,
     size: u64,
 }
 
 impl Executor {
-    /// Lets a batch's host download its packages from peers; true only if the batch has packages and all arrived.
+    /// Returns true only if the batch has packages, and all have arrived from peers.
     pub(in crate::exec) async fn fetch_packages_from_peers(&self, batch: &Batch) -> bool {
         let Some(relay) = &self.relay else {
             return false;
         };
+
         let mut is_complete = true;
         for step in &batch.steps {
             if let Step::Package {
@@ -60,7 +65,7 @@ impl Executor {
         is_complete && batch.needs_package()
     }
 
-    /// Lets a host download a package from its peer if that is worth it; false if an upload is still needed.
+    /// Returns false if an upload is still needed.
     async fn fetch_from_peer(
         &self,
         relay: &Arc<PackageRelay>,
@@ -75,6 +80,7 @@ impl Executor {
         ) else {
             return false;
         };
+
         let package = RelayedPackage {
             chain,
             host,
@@ -82,19 +88,17 @@ impl Executor {
             sha256,
             size,
         };
-        let ended = if self
+
+        let has_arrived = self
             .probe_and_choose_peer_transfer(relay, &package, remote)
             .await
-        {
-            self.try_upstream_peer(relay, &package, remote).await
-        } else {
-            None
-        };
+            && self.try_upstream_peer(relay, &package, remote).await;
         relay.finish_download();
-        matches!(ended, Some(Ok(())))
+        has_arrived
     }
 
-    /// Returns whether hosts should download from peers, decided once per run; may upload a sample to test the uplink.
+    /// Whether hosts should download from peers. It is decided once in a run, from the speed of a
+    /// first upload.
     async fn probe_and_choose_peer_transfer(
         &self,
         relay: &PackageRelay,
@@ -104,41 +108,48 @@ impl Executor {
         if relay.is_worthwhile.get().is_none() {
             self.upload_first_bytes(relay, package, remote).await;
         }
+
         let decide_on_relay = || async {
             if relay.relay_policy == RelayPolicy::Always {
                 return true;
             }
+            // The first uploads to the other hosts add to the speed.
             tokio::time::sleep(TOGETHER).await;
-            is_large_upload(
-                &relay.chains,
-                super::lock_ignoring_poison(&relay.uplink).bytes_per_second(),
-            )
+            let uplink = super::lock_ignoring_poison(&relay.uplink).bytes_per_second();
+            let is_worthwhile = is_large_upload(&relay.chains, uplink);
+            debug!(
+                uplink,
+                is_worthwhile, "decided whether hosts pass packages on"
+            );
+            is_worthwhile
         };
         *relay.is_worthwhile.get_or_init(decide_on_relay).await
     }
 
-    /// Sets up SSH between hosts once, and lets one download from its peer, noting a failure; `None` without a peer.
+    /// Returns false if the host has no peer, or did not get the whole package there.
     async fn try_upstream_peer(
         &self,
         relay: &PackageRelay,
         package: &RelayedPackage<'_>,
         remote: &RemoteHost,
-    ) -> Option<Result<(), String>> {
-        let peer = relay
-            .ensure_access(self)
-            .await
-            .upstream_peer(package.chain, package.host)?;
+    ) -> bool {
+        let RelayedPackage { host, what, .. } = package;
+        let access = relay.ensure_access(self).await;
+        let Some(peer) = access.upstream_peer(package.chain, host) else {
+            return false;
+        };
+
+        debug!(%host, %peer, package = what, "downloading from a peer");
         let pulled = self.pull_from_peer(relay, package, peer, remote).await;
         if let Err(why) = &pulled {
-            let (host, what) = (package.host, &package.what);
             self.events.emit_note(format!(
                 "{host}: the rest of {what} comes from this machine, not from {peer}: {why}"
             ));
         }
-        Some(pulled)
+        pulled.is_ok()
     }
 
-    /// Runs a host's download from its peer and emits progress; fails with the reason if it breaks, stalls or is slow.
+    /// The error is the reason, for people.
     async fn pull_from_peer(
         &self,
         relay: &PackageRelay,
@@ -149,6 +160,7 @@ impl Executor {
         let Some(script) = self.pull_script(relay, package, peer) else {
             return Err("its address or key is unknown".to_owned());
         };
+
         let mut said = String::new();
         let mut handle_line = |line: &str| {
             if let Some(Ok(done)) = line.strip_prefix("@at ").map(str::parse) {
@@ -161,15 +173,18 @@ impl Executor {
                 text.clone_into(&mut said);
             }
         };
+
         let within = Duration::from_secs(60 + package.size / 50_000);
         let work = remote.run_script(&script, within, &mut handle_line);
         let ended = tokio::select! {
             ended = work => ended,
             why = self.wait_for_peer_switch(relay, package, peer) => return Err(why),
         };
+
         match ended {
             Ok(Some(0)) => Ok(()),
-            _ => {
+            ended => {
+                debug!(host = %package.host, %peer, ?ended, said, "a download from a peer failed");
                 relay.speed_check(package.chain).note_switch();
                 Err(if said.is_empty() {
                     "it ended early".to_owned()
@@ -180,7 +195,7 @@ impl Executor {
         }
     }
 
-    /// Waits until a download from a peer is too slow or silent (counted as a switch), or is interrupted; returns why.
+    /// Returns only when the host should leave its peer, with the reason for people.
     async fn wait_for_peer_switch(
         &self,
         relay: &PackageRelay,
@@ -192,6 +207,7 @@ impl Executor {
             if self.is_stopped() {
                 return "the run was interrupted".to_owned();
             }
+
             let uplink = super::lock_ignoring_poison(&relay.uplink).bytes_per_second();
             let mut speed_check = relay.speed_check(package.chain);
             if let Some(why) =
@@ -203,7 +219,6 @@ impl Executor {
         }
     }
 
-    /// Records how many bytes have arrived on a host, and sends an event with the progress.
     fn report_arrived(
         &self,
         relay: &PackageRelay,
@@ -223,7 +238,7 @@ impl Executor {
         });
     }
 
-    /// Returns the script by which a host downloads a package from its peer; `None` if the peer's address is unknown.
+    /// Returns `None` if the peer did not answer, or its address is unknown.
     fn pull_script(
         &self,
         relay: &PackageRelay,
@@ -233,6 +248,7 @@ impl Executor {
         let answer = relay.access.get()?.answer_of(peer)?;
         let (address, port) = relay.peer_addresses.get(peer)?;
         let port = answer.port.or(*port).unwrap_or(22);
+
         let known: Vec<String> = answer
             .keys
             .iter()
@@ -250,6 +266,7 @@ impl Executor {
             ("address", address),
         ];
         let assignments = variables.map(|(name, value)| format!("{name}={}\n", quote(value)));
+
         // In a subshell, so that the exit code after it is reported.
         Some(format!(
             "({}{}\n)",
@@ -258,8 +275,7 @@ impl Executor {
         ))
     }
 
-    /// Uploads up to 8 MiB of a package to measure the uplink, unless its speed is known or the package is too small.
-    ///
+    /// Measures the uplink by uploading the beginning of a package, so the bytes are not wasted.
     /// The other hosts of the chain get theirs at the same time.
     async fn upload_first_bytes(
         &self,
@@ -279,14 +295,17 @@ impl Executor {
         if known || size < LEAST_STARTER {
             return;
         }
+
         let upload = PackageUpload {
             file,
             sha256: package.sha256,
             size,
         };
         let from = relay.elapsed();
-        if let Ok(bytes @ 1..) = remote.upload_package(state_paths, upload, &|_| {}).await {
-            relay.note_uploaded(bytes, from);
+        match remote.upload_package(state_paths, upload, &|_| {}).await {
+            Ok(0) => {}
+            Ok(bytes) => relay.note_uploaded(bytes, from),
+            Err(error) => debug!(host = %package.host, %error, "could not measure the uplink"),
         }
     }
 }
