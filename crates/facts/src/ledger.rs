@@ -1,22 +1,23 @@
 //! The ledger of a host: everything that sdtd made there for one cluster.
 //!
-//! A host keeps it beside its record, as text to which steps only append: `+ KIND "NAME"` right before a thing is made,
-//! `- KIND "NAME"` once it is removed. So a run that is cut off leaves nothing behind that no ledger names, and what no
-//! ledger names is not sdtd's: it is never overwritten, taken over or deleted.
+//! A host keeps it beside its record, as text to which steps only append: `+ KIND "NAME"` right
+//! before a thing is made, `- KIND "NAME"` once it is removed. So a run that is cut off leaves
+//! nothing behind that no ledger names.
+//!
+//! What no ledger names is not sdtd's: it is never overwritten, taken over or deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use serde::{Deserialize, Serialize};
 
-/// How a path belongs to a cluster: as a file, a folder, a whole tree, or a borrowed folder that existed before.
-/// This decides how it is removed with the cluster.
+/// How a path belongs to a cluster, which decides how it is removed with the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PathClaim {
     /// A file or a link that sdtd created.
     File,
-    /// A folder that sdtd created and in which others may put things: it is removed once it is empty.
+    /// A folder that sdtd created and that others may use: it is removed once it is empty.
     Folder,
     /// A folder that services write into: it is removed with everything below it.
     Tree,
@@ -29,7 +30,7 @@ pub enum PathClaim {
     },
 }
 
-/// The paths, system users, and marked blocks in others' files that sdtd created on a host for one cluster.
+/// What sdtd created on a host for one cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ledger {
     /// Files, links and folders.
@@ -46,11 +47,13 @@ impl Ledger {
     #[must_use]
     pub fn parse(text: &str) -> Self {
         let mut ledger = Self::default();
-        text.lines().for_each(|line| ledger.apply_line(line));
+        for line in text.lines() {
+            ledger.apply_line(line);
+        }
         ledger
     }
 
-    /// Adds or removes the entry that one line of the ledger file describes; ignores an incomplete line.
+    /// Adds or removes the entry of one line of the ledger file; ignores an incomplete line.
     pub fn apply_line(&mut self, line: &str) {
         // Without its closing quote a line may name only the first part of a path.
         let Some((head, name)) = line
@@ -62,7 +65,9 @@ impl Ledger {
         if name.contains('"') {
             return;
         }
-        // An entry may follow a truncated one, as in `+ tree "/var/li+ file`: it begins at the last `+` or `-`.
+
+        // An entry may follow a truncated one, as in `+ tree "/var/li+ file`. It begins at the last
+        // `+` or `-` that starts a known entry, since an owner's name may have a `-` too.
         let signs = head.rmatch_indices(['+', '-']);
         for (at, _) in signs {
             if self.apply_entry(&head[at..], name) {
@@ -71,7 +76,7 @@ impl Ledger {
         }
     }
 
-    /// Applies an entry such as `+ file` to `name`; `- path` also drops all paths below. Returns false if unknown.
+    /// Applies an entry such as `+ file` to `name`. Returns false if it is unknown.
     fn apply_entry(&mut self, sign_and_kind: &str, name: &str) -> bool {
         let name = name.to_owned();
         match sign_and_kind.split(' ').collect::<Vec<_>>()[..] {
@@ -79,7 +84,8 @@ impl Ledger {
             ["+", "folder"] => _ = self.paths.entry(name).or_insert(PathClaim::Folder),
             ["+", "tree"] => _ = self.paths.insert(name, PathClaim::Tree),
             ["+", "borrowed", mode, owner] => {
-                let (mode, owner) = (format!("{mode:0>4}"), owner.to_owned());
+                let mode = format!("{mode:0>4}");
+                let owner = owner.to_owned();
                 self.paths
                     .entry(name)
                     .or_insert(PathClaim::Borrowed { mode, owner });
@@ -98,7 +104,7 @@ impl Ledger {
         true
     }
 
-    /// Returns the text of the ledger file, with one line for each path, user and block in the ledger.
+    /// Returns the text of a ledger file with these entries.
     #[must_use]
     pub fn to_text(&self) -> String {
         let mut text = String::new();
@@ -114,13 +120,13 @@ impl Ledger {
         text
     }
 
-    /// Whether a path was created for the cluster, or lies in a folder that its services write into.
+    /// Whether a path was created for the cluster, or lies in a folder that its services write to.
     #[must_use]
     pub fn owns_path(&self, path: &str) -> bool {
         self.paths.contains_key(path) || self.owned_tree_above(path).is_some()
     }
 
-    /// Returns the outermost ancestor of a path that the cluster owns with all its contents; `None` if there is none.
+    /// Returns the outermost ancestor of a path that the cluster owns with all its contents.
     #[must_use]
     pub fn owned_tree_above<'a>(&self, path: &'a str) -> Option<&'a str> {
         let above = path.match_indices('/').filter(|(at, _)| *at > 0);
@@ -146,7 +152,7 @@ impl PathClaim {
     }
 }
 
-/// Another cluster that sdtd deployed to the same host: its name prefix, ledger, units and ports.
+/// Another cluster that sdtd deployed to the same host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NeighborCluster {
     /// The prefix of its folder, link and unit names, if it has one.

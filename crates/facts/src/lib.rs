@@ -1,4 +1,16 @@
 //! The present state of hosts: the script that asks for it, and the parser of its output.
+//!
+//! A [`FactsRequest`] names what to look at, and becomes one shell script (`facts.sh`). Whoever has
+//! a connection runs it, and [`parse_facts`] turns its output into [`HostFacts`]. This crate does
+//! no I/O, and takes no answer on trust: one without its first and last line is refused.
+//!
+//! Besides the state of the system, the facts have what sdtd keeps on each host:
+//!
+//! - the [`HostRecord`]: the cluster's instances, numbers, versions and fixed values, with a
+//!   [`ServiceFootprint`] for each service;
+//! - the [`Ledger`]: everything that sdtd created there, and so may remove.
+//!
+//! Other versions of sdtd read both, so the names of their fields must not change.
 
 #[cfg(test)]
 mod facts_script_tests;
@@ -14,6 +26,5 @@ pub use model::{
     DirFact, DiskSpace, FINALIZED_FORMAT, Facts, FileFact, HostAccess, HostFacts, HostRecord,
     ListeningPort, PLAINTEXT_FORMAT, RECORD_FORMAT, UnitFact,
 };
-pub use parse::{FactsError, parse_facts};
-pub use parse::{parse_record, split_off_ledgers};
+pub use parse::{FactsError, parse_facts, parse_record, split_off_ledgers};
 pub use request::FactsRequest;

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use sdtd_model::id::CpuArchitecture;
-use sdtd_model::id::{HostName, InstanceId, ServiceName};
+use sdtd_model::id::{CpuArchitecture, HostName, InstanceId, ServiceName};
 use sdtd_model::security::SecurityRecord;
 use sdtd_model::{OutsideAddress, TopicKeys};
 
@@ -16,7 +15,7 @@ use super::ledger::{Ledger, NeighborCluster};
 /// The facts of the reachable hosts, by name.
 pub type Facts = BTreeMap<HostName, HostFacts>;
 
-/// The state of a host as its facts script reports it: system, files, units, ports, record and ledger.
+/// The state of a host, as its facts script reports it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HostFacts {
     /// The host name that the system has for itself.
@@ -27,7 +26,7 @@ pub struct HostFacts {
     pub arch: CpuArchitecture,
     /// Its system, for people, such as `Debian GNU/Linux 13 (trixie)`.
     pub os: String,
-    /// The code name of the release that its packages are from, such as `trixie`; empty if it has none.
+    /// The code name of its packages' release, such as `trixie`; empty if it has none.
     #[serde(default)]
     pub release: String,
     /// Its memory in MiB.
@@ -61,7 +60,8 @@ pub struct HostFacts {
     /// The packages in the store that units of other clusters use.
     #[serde(default)]
     pub used: BTreeSet<String>,
-    /// Files in the store that differ from the package as it was sent, by package. Empty unless packages were verified.
+    /// Files in the store that differ from the package as it was sent, by package. Empty unless
+    /// packages were verified.
     #[serde(default)]
     pub damaged: BTreeMap<String, BTreeSet<String>>,
     /// The requested marker files that exist, such as those of completed initialization steps.
@@ -72,17 +72,20 @@ pub struct HostFacts {
     pub listening: Vec<ListeningPort>,
     /// The IPv4 addresses that the host finds for requested host names, and for its own.
     pub resolves: BTreeMap<String, String>,
-    /// Whether the host could look up names: one that is missing in [`Self::resolves`] is unknown to it.
+    /// Whether the host could look up names. If so, it does not know one that is missing in
+    /// [`Self::resolves`].
     #[serde(default)]
     pub looks_up: bool,
     /// `vm.swappiness`; `None` if it can't be read, or has no effect because the host has no swap.
     pub swappiness: Option<u32>,
     /// The host's record of the cluster, if it has one.
     pub record: Option<HostRecord>,
-    /// What sdtd created on the host for this cluster; `None` without a ledger, as on hosts of earlier versions.
+    /// What sdtd created on the host for this cluster; `None` on hosts of earlier versions, which
+    /// kept no ledger.
     #[serde(default)]
     pub ledger: Option<Ledger>,
-    /// Whether the ledger was derived from a record of an earlier version, and still has to be written to the host.
+    /// Whether the ledger was derived from a record of an earlier version, and still has to be
+    /// written to the host.
     #[serde(default)]
     pub is_ledger_derived: bool,
     /// The other clusters that sdtd deployed to the host, by name.
@@ -91,7 +94,8 @@ pub struct HostFacts {
 }
 
 impl HostFacts {
-    /// Creates the facts of a host on which nothing is installed, for tests and for plans made without any host.
+    /// Creates the facts of a host on which nothing is installed, for tests and for plans that are
+    /// made without any host.
     #[must_use]
     pub fn bare(hostname: &str, arch: CpuArchitecture, memory_mb: u64) -> Self {
         Self {
@@ -127,10 +131,8 @@ impl HostFacts {
             neighbours: BTreeMap::new(),
         }
     }
-}
 
-impl HostFacts {
-    /// Whether sdtd created a path on the host for this cluster, or the cluster's services write there.
+    /// Whether sdtd created a path for this cluster, or the cluster's services write there.
     #[must_use]
     pub fn owns_path(&self, path: &str) -> bool {
         self.ledger
@@ -182,8 +184,7 @@ pub struct DirFact {
     pub owner: String,
 }
 
-/// The state of a unit: whether it is active and enabled, its process, restarts and configuration fingerprint.
-/// It is a systemd unit, or an instance that a control script runs on a local host.
+/// The state of a systemd unit, or of an instance that a control script runs on a local host.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnitFact {
     /// Whether its process runs or is being started.
@@ -205,8 +206,8 @@ pub struct UnitFact {
 }
 
 impl UnitFact {
-    /// Whether the unit keeps crashing: systemd is starting it, or has restarted it less than a minute ago.
-    /// Stopping it loses nothing.
+    /// Whether the unit keeps crashing: systemd is starting it, or has restarted it less than a
+    /// minute ago. Stopping it loses nothing.
     #[must_use]
     pub fn is_crash_looping(&self) -> bool {
         let young = self.uptime_s.is_none_or(|s| s < YOUNG);
@@ -217,7 +218,7 @@ impl UnitFact {
 /// Seconds for which an instance must run after an automatic restart to count as stable.
 const YOUNG: u64 = 60;
 
-/// A TCP port on which a program listens, with its address and, if visible, the ID and name of the process.
+/// A TCP port on which a program listens.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ListeningPort {
     /// The address to which it is bound.
@@ -232,13 +233,13 @@ pub struct ListeningPort {
 
 /// The newest record format that this version can read: a record with a newer one is refused.
 pub const RECORD_FORMAT: u32 = 3;
-/// The record format of a cluster without security: versions of sdtd that know no security can read it.
+/// The record format of a cluster without security. An sdtd that knows no security can read it.
 pub const PLAINTEXT_FORMAT: u32 = 2;
-/// The record format while every service is finalized: versions of sdtd that know no finalization can read it.
+/// The record format while every service is finalized. An sdtd that knows no finalization can read
+/// it.
 pub const FINALIZED_FORMAT: u32 = 1;
 
-/// The contents of a host's `record.json`: the cluster's instances, versions, fixed values and hosts.
-/// All records together describe the present cluster.
+/// The contents of a host's `record.json`. All records together describe the present cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostRecord {
     /// Format version ([`RECORD_FORMAT`]).
@@ -259,7 +260,8 @@ pub struct HostRecord {
     /// The last finalized version of each service whose present version is not finalized yet.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub finalized: BTreeMap<String, String>,
-    /// Values that can't change after the first deploy, by `<service>.<setting>` or `<instance> <name>`.
+    /// Values that can't change after the first deploy, by `<service>.<setting>` or `<instance>
+    /// <name>`.
     #[serde(default)]
     pub fixed: Arc<BTreeMap<String, String>>,
     /// The security phase and the certificate authorities.
@@ -275,21 +277,23 @@ pub struct HostRecord {
     pub data: BTreeSet<String>,
     /// The units of the cluster on this host.
     pub units: BTreeSet<String>,
-    /// The ports of this host's instances. Other clusters must not use them, even while nothing listens there.
+    /// The ports of this host's instances. Other clusters must not use them, even while nothing
+    /// listens there.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub ports: BTreeSet<u16>,
-    /// The prefix of the cluster's folder, link and unit names, if it shares hosts with other clusters.
+    /// The prefix of the cluster's folder, link and unit names, if it shares hosts with others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prefix: Option<String>,
-    /// How each host of the cluster is reached, so that a host can be cleaned after the inventory drops it.
-    /// Missing in records of earlier versions.
+    /// How each host of the cluster is reached, so that a host can be cleaned after the inventory
+    /// drops it. Missing in records of earlier versions.
     #[serde(default, skip_serializing_if = "has_no_hosts")]
     pub hosts: Arc<BTreeMap<HostName, HostAccess>>,
     /// Replaced hosts with their replacements, until the old host is known to be clean.
     /// If it comes back, it must not run what its replacement runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub replaced: BTreeMap<HostName, HostName>,
-    /// The new names of renamed hosts, by old name: hosts that were unreachable then still use the old ones.
+    /// The new names of renamed hosts, by old name. Hosts that were unreachable at that time still
+    /// use the old ones.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<HostName, HostName>,
     /// The topics of the inventory, so that a plan can say when one of them has left it.
@@ -312,12 +316,12 @@ impl HostRecord {
     }
 }
 
-/// Whether a record lists no hosts, so that its field is omitted in JSON.
 fn has_no_hosts(hosts: &Arc<BTreeMap<HostName, HostAccess>>) -> bool {
     hosts.is_empty()
 }
 
-/// How a host of the cluster is reached, with its rack and memory. Settings of an operator's machine are left out.
+/// How a host of the cluster is reached, with its rack and memory. Settings of an operator's
+/// machine are left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostAccess {
     /// The address for other hosts and for clients.

@@ -1,6 +1,15 @@
-//! Parses the output of the facts script. Pure; it accepts no malformed answer.
+//! Parses the output of the facts script.
+//!
+//! 1. The answer lies between the lines `begin` and `end`. What a login shell prints before is
+//!    skipped, and an answer without either line is refused.
+//! 2. A fact is a line of fields with tabs between them. Unknown lines are ignored.
+//! 3. The text of a file follows its line, with `|` before each of its own, so that no file can
+//!    pass for a fact.
+//! 4. The output of a tool lies unchanged between `raw` and `end-raw`.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
 
 use sdtd_model::id::CpuArchitecture;
 
@@ -9,12 +18,13 @@ use crate::model::{
     DirFact, DiskSpace, FileFact, HostFacts, HostRecord, ListeningPort, RECORD_FORMAT, UnitFact,
 };
 
-/// Why a host's facts can't be used: a torn answer, an unsupported architecture, or an unreadable or newer record.
+/// Why a host's facts can't be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FactsError {
     /// The answer is incomplete, or is no answer of the facts script.
     #[error(
-        "its answer is incomplete ({0}): the login shell prints something itself, or the connection was lost"
+        "its answer is incomplete ({0}): the login shell prints something itself, or the \
+         connection was lost"
     )]
     Torn(String),
     /// No packages exist for the host's architecture.
@@ -25,17 +35,18 @@ pub enum FactsError {
     Record(String),
     /// A newer sdtd wrote the host's record.
     #[error(
-        "sdtd's record on the host has format {0}, but this sdtd knows formats up to {RECORD_FORMAT}: use a newer sdtd"
+        "sdtd's record on the host has format {0}, but this sdtd knows formats up to \
+         {RECORD_FORMAT}: use a newer sdtd"
     )]
     Newer(u32),
 }
 
-/// Parses the output of the facts script, see [`super::FactsRequest::to_script`], into the facts of a host.
+/// Parses the output of [`super::FactsRequest::to_script`].
 ///
 /// # Errors
-/// When the answer is torn, the architecture is unknown, or the record is of a newer format.
+/// A [`FactsError`] if the answer is torn, the architecture is not supported, or the record is
+/// unreadable or of a newer format.
 pub fn parse_facts(answer: &str) -> Result<HostFacts, FactsError> {
-    let mut reader = FactsReader::default();
     let mut lines = answer
         .split('\n')
         .skip_while(|line| *line != "begin\t1")
@@ -43,35 +54,32 @@ pub fn parse_facts(answer: &str) -> Result<HostFacts, FactsError> {
     if lines.next().is_none() {
         return Err(FactsError::Torn("the beginning is missing".to_owned()));
     }
-    let mut ended = false;
+
+    let mut reader = FactsReader::default();
     while let Some(line) = lines.next() {
         let fields: Vec<&str> = line.split('\t').collect();
         let mut text = Vec::new();
         while let Some(next) = lines.next_if(|next| next.starts_with('|')) {
             text.push(&next[1..]);
         }
-        if fields[0] == "end" {
-            ended = true;
-            break;
-        }
+
         match fields[..] {
-            ["raw", of, ref asked @ ..] => {
+            ["end", ..] => return reader.finish(),
+            ["raw", kind, ref asked @ ..] => {
                 let said: Vec<&str> = lines.by_ref().take_while(|l| *l != "end-raw").collect();
-                reader.read_tool_output(of, asked, &said);
+                reader.read_tool_output(kind, asked, &said);
             }
             _ => reader.read_line(&fields, &text),
         }
     }
-    if !ended {
-        return Err(FactsError::Torn("the end is missing".to_owned()));
-    }
-    reader.finish()
+    Err(FactsError::Torn("the end is missing".to_owned()))
 }
 
-/// The path whose modification time is the host's present time: the process of `stat` itself, which has just started.
+/// The process of `stat` itself. It has just started, so its modification time is the host's
+/// present time.
 const OWN_PROCESS: &str = "/proc/self/";
 
-/// The unparsed fields that `stat` printed about a path: its mode, owner, size and link target.
+/// What `stat` printed about a path.
 struct StatFields<'a> {
     /// The mode in hexadecimal, with the kind of file in the upper bits.
     mode: &'a str,
@@ -82,7 +90,7 @@ struct StatFields<'a> {
     shown: &'a str,
 }
 
-/// The unparsed fields that the facts script printed about a unit: state, process ID, restarts, enabled, fingerprint.
+/// What the facts script printed about a unit.
 struct UnitFields<'a> {
     state: &'a str,
     pid: &'a str,
@@ -92,15 +100,34 @@ struct UnitFields<'a> {
     running: &'a str,
 }
 
+/// What `/proc` says of the main process of a unit.
+struct ProcessUsage {
+    uptime_s: u64,
+    memory_mb: u64,
+}
+
+/// What tells the architecture. Any of these may be empty.
+#[derive(Default)]
+struct ArchitectureFields {
+    /// The kernel's name for the machine, such as `aarch64`.
+    machine: String,
+    /// `32` or `64`, for the programs.
+    bits: String,
+    /// Debian's name, such as `arm64`.
+    debian: String,
+}
+
 /// Collects the facts of a host while the lines of its answer are parsed.
 #[derive(Default)]
 struct FactsReader {
+    /// The facts that are a single value, by name.
     values: BTreeMap<String, String>,
-    kernel: (String, String, String),
+    kernel: ArchitectureFields,
     disks: BTreeMap<String, DiskSpace>,
     users: BTreeSet<String>,
     files: BTreeMap<String, FileFact>,
-    sizes: BTreeMap<String, usize>,
+    /// In bytes. They tell whether a file's last line ends with a newline.
+    file_sizes: BTreeMap<String, usize>,
     dirs: BTreeMap<String, DirFact>,
     empty: BTreeSet<String>,
     folder_sizes: BTreeMap<String, u64>,
@@ -109,17 +136,21 @@ struct FactsReader {
     used: BTreeSet<String>,
     markers: BTreeSet<String>,
     units: BTreeMap<String, UnitFact>,
-    processes: BTreeMap<u32, (u64, u64)>,
+    processes: BTreeMap<u32, ProcessUsage>,
     listening: Vec<ListeningPort>,
     resolves: BTreeMap<String, String>,
 }
 
 impl FactsReader {
-    /// Stores the facts of one line of the answer; `text` is the file content that follows it. Ignores unknown lines.
+    /// `text` is the content of a file that follows the line.
     fn read_line(&mut self, fields: &[&str], text: &[&str]) {
         match *fields {
             ["kernel", machine, bits, debian] => {
-                self.kernel = (machine.to_owned(), bits.to_owned(), debian.to_owned());
+                self.kernel = ArchitectureFields {
+                    machine: machine.to_owned(),
+                    bits: bits.to_owned(),
+                    debian: debian.to_owned(),
+                };
             }
             ["path", OWN_PROCESS, _, _, _, time, _] => {
                 self.values.insert("time".to_owned(), time.to_owned());
@@ -134,16 +165,17 @@ impl FactsReader {
                 self.read_path(path, &stat);
             }
             ["text", path] => {
-                let size = self.sizes.get(path).copied().unwrap_or_default();
+                let size = self.file_sizes.get(path).copied().unwrap_or_default();
                 if let Some(file) = self.files.get_mut(path) {
                     file.text = join_file_lines(text, size);
                 }
             }
             ["empty", path] => _ = self.empty.insert(path.to_owned()),
             ["size", path, kib] => {
-                let bytes = kib.parse::<u64>().ok().map(|kib| kib.saturating_mul(1024));
-                self.folder_sizes
-                    .extend(bytes.map(|bytes| (path.to_owned(), bytes)));
+                if let Ok(kib) = kib.parse::<u64>() {
+                    self.folder_sizes
+                        .insert(path.to_owned(), kib.saturating_mul(1024));
+                }
             }
             ["store", name] => _ = self.store.insert(name.to_owned()),
             ["used", name] => _ = self.used.insert(name.to_owned()),
@@ -162,10 +194,12 @@ impl FactsReader {
                 self.resolves.insert(name.to_owned(), address.to_owned());
             }
             ["process", pid, uptime, anon_kb] => {
-                let parse_number = |t: &str| t.parse::<u64>().unwrap_or(0);
                 if let Ok(pid) = pid.parse() {
-                    self.processes
-                        .insert(pid, (parse_number(uptime), parse_number(anon_kb) / 1024));
+                    let usage = ProcessUsage {
+                        uptime_s: uptime.parse().unwrap_or(0),
+                        memory_mb: anon_kb.parse::<u64>().unwrap_or(0) / 1024,
+                    };
+                    self.processes.insert(pid, usage);
                 }
             }
             ["listen", local, ref who @ ..] => {
@@ -180,36 +214,36 @@ impl FactsReader {
         }
     }
 
-    /// Parses `df` or `getent` output, and stores disk space, existing users or resolved addresses, as `kind` says.
-    /// `asked` has the paths or names that the tool was given.
+    /// Reads what `df` or `getent` said about the paths or names in `asked`.
     fn read_tool_output(&mut self, kind: &str, asked: &[&str], said: &[&str]) {
-        let fields = said
-            .iter()
-            .map(|line| line.split_whitespace().collect::<Vec<_>>());
         match kind {
-            // Below its title, `df` has a line for each path. If one is missing, it is unknown which.
+            // Below its title, `df` has a line for each path. If one is missing, it is unknown
+            // which.
             "disks" if said.len() == asked.len() + 1 => {
-                let disks = fields.skip(1).map(|columns| parse_df_line(&columns));
-                let paths = asked.iter().map(|path| (*path).to_owned());
-                self.disks.extend(
-                    paths
-                        .zip(disks)
-                        .filter_map(|(path, disk)| Some((path, disk?))),
-                );
+                for (path, line) in asked.iter().zip(&said[1..]) {
+                    if let Some(disk) = parse_df_line(line) {
+                        self.disks.insert((*path).to_owned(), disk);
+                    }
+                }
+            }
+            "disks" if !asked.is_empty() => {
+                debug!(?asked, ?said, "`df` did not answer for each path")
             }
             "users" => {
-                let parse_name = |line: &str| Some(line.split_once(':')?.0.to_owned());
-                self.users
-                    .extend(said.iter().copied().filter_map(parse_name));
+                for line in said {
+                    if let Some((name, _)) = line.split_once(':') {
+                        self.users.insert(name.to_owned());
+                    }
+                }
             }
-            // `getent` prints several lines for each name; only the first has three fields. If a name is missing,
-            // it is unknown which: the script then reports each name separately.
+            // If a name is missing, it is unknown which. The script then reports each name
+            // separately.
             "names" => {
-                let parse_address = |columns: Vec<&str>| match columns[..] {
-                    [address, "STREAM", _] => Some(address.to_owned()),
-                    _ => None,
-                };
-                let found: Vec<String> = fields.filter_map(parse_address).collect();
+                let found: Vec<String> = said
+                    .iter()
+                    .copied()
+                    .filter_map(parse_first_address)
+                    .collect();
                 if found.len() == asked.len() {
                     let names = asked.iter().map(|name| (*name).to_owned());
                     self.resolves.extend(names.zip(found));
@@ -219,19 +253,22 @@ impl FactsReader {
         }
     }
 
-    /// Stores a path as a file or folder with mode and owner, or as a link with its target, from its `stat` fields.
     fn read_path(&mut self, path: &str, stat: &StatFields<'_>) {
         let Ok(bits) = u32::from_str_radix(stat.mode, 16) else {
             return;
         };
-        let (path, owner) = (path.to_owned(), stat.owner.to_owned());
+        let path = path.to_owned();
+        let owner = stat.owner.to_owned();
         let mode = format!("{:04o}", bits & 0o7777);
+
+        // The kinds of files of inode(7): a folder, a regular file, a link.
         match bits & 0o170_000 {
             0o040_000 => _ = self.dirs.insert(path, DirFact { mode, owner }),
             0o100_000 => {
+                // Its text comes in a later line.
                 let text = String::new();
                 let size = stat.size.parse().unwrap_or(0);
-                self.sizes.insert(path.clone(), size);
+                self.file_sizes.insert(path.clone(), size);
                 self.files.insert(path, FileFact { text, mode, owner });
             }
             0o120_000 => {
@@ -242,7 +279,6 @@ impl FactsReader {
         }
     }
 
-    /// Parses a unit's state, process ID, restarts, enablement and configuration fingerprint, and stores them by name.
     fn read_unit(&mut self, name: &str, unit: &UnitFields<'_>) {
         let UnitFields {
             state,
@@ -263,14 +299,14 @@ impl FactsReader {
         self.units.insert(name.to_owned(), fact);
     }
 
-    /// Builds the facts with record and ledgers; fails on a bad record or architecture, or without memory or time.
     fn finish(mut self) -> Result<HostFacts, FactsError> {
         for unit in self.units.values_mut() {
-            if let Some((uptime, memory)) = unit.pid.and_then(|pid| self.processes.get(&pid)) {
-                unit.uptime_s = Some(*uptime);
-                unit.memory_mb = Some(*memory);
+            if let Some(process) = unit.pid.and_then(|pid| self.processes.get(&pid)) {
+                unit.uptime_s = Some(process.uptime_s);
+                unit.memory_mb = Some(process.memory_mb);
             }
         }
+
         let arch = self.architecture()?;
         let record = self.host_record()?;
         let swappiness = self.swappiness();
@@ -278,24 +314,20 @@ impl FactsReader {
             Some(path) => split_off_ledgers(&mut self.files, path.trim_end_matches("/record.json")),
             None => (None, BTreeMap::new()),
         };
-        let number_value = |name: &str| self.values.get(name).and_then(|v| v.parse::<i64>().ok());
-        let text_value = |name: &str| self.values.get(name).cloned().unwrap_or_default();
-        let missing_value_error = |name: &str| FactsError::Torn(format!("{name} is missing"));
+
+        let memory_kb = self.required_number("memory")?;
+        let time = self.required_number("time")?;
+        let cpus = self.values.get("cpus").and_then(|cpus| cpus.parse().ok());
         Ok(HostFacts {
-            hostname: text_value("hostname"),
-            machine_id: text_value("machine"),
+            hostname: self.text_value("hostname"),
+            machine_id: self.text_value("machine"),
             arch,
-            os: text_value("os"),
-            release: text_value("release"),
-            memory_mb: number_value("memory")
-                .ok_or_else(|| missing_value_error("memory"))?
-                .unsigned_abs()
-                / 1024,
-            cpus: number_value("cpus")
-                .and_then(|n| u32::try_from(n).ok())
-                .unwrap_or(1),
-            time: number_value("time").ok_or_else(|| missing_value_error("time"))?,
-            user: text_value("user"),
+            os: self.text_value("os"),
+            release: self.text_value("release"),
+            memory_mb: memory_kb.unsigned_abs() / 1024,
+            cpus: cpus.unwrap_or(1),
+            time,
+            user: self.text_value("user"),
             systemd: self.values.contains_key("systemd"),
             looks_up: self.values.contains_key("looks-up"),
             record,
@@ -320,27 +352,42 @@ impl FactsReader {
         })
     }
 
+    fn text_value(&self, name: &str) -> String {
+        self.values.get(name).cloned().unwrap_or_default()
+    }
+
+    fn required_number(&self, name: &str) -> Result<i64, FactsError> {
+        self.values
+            .get(name)
+            .and_then(|value| value.parse().ok())
+            .ok_or_else(|| FactsError::Torn(format!("{name} is missing")))
+    }
+
     /// Returns `vm.swappiness` if the host has swap: without any, the setting has no effect.
     fn swappiness(&self) -> Option<u32> {
         self.values.get("swap")?;
         self.values.get("swappiness")?.parse().ok()
     }
 
-    /// Parses the host's record; `None` if it has none.
     fn host_record(&self) -> Result<Option<HostRecord>, FactsError> {
         let path = self.values.get("record-path");
         let file = path.and_then(|path| self.files.get(path));
         file.map(|file| parse_record(&file.text)).transpose()
     }
 
-    /// Returns the architecture of the host's programs, not of its kernel; fails for unsupported ones such as `armv6`.
-    /// The programs may have 32 bits on a 64-bit kernel.
+    /// Returns the architecture of the host's programs, which may have 32 bits on a 64-bit kernel.
     fn architecture(&self) -> Result<CpuArchitecture, FactsError> {
-        let (machine, bits, debian) = &self.kernel;
+        let ArchitectureFields {
+            machine,
+            bits,
+            debian,
+        } = &self.kernel;
+
         // Debian's Java does not run there, and Raspberry Pi OS calls it armhf all the same.
         if machine.starts_with("armv6") {
             return Err(FactsError::Arch(machine.clone()));
         }
+
         if !debian.is_empty() {
             return CpuArchitecture::from_debian(debian)
                 .ok_or_else(|| FactsError::Arch(debian.clone()));
@@ -354,7 +401,7 @@ impl FactsReader {
     }
 }
 
-/// Returns the target of a link from `a -> b`, without the quotes that some tools add; `None` if it is no link.
+/// Returns the target of a link from `a -> b`, without the quotes that some tools add.
 fn parse_link_target(path: &str, shown: &str) -> Option<String> {
     let (from, to) = shown.split_once(" -> ")?;
     if from == path {
@@ -365,20 +412,31 @@ fn parse_link_target(path: &str, shown: &str) -> Option<String> {
     Some(plain.to_owned())
 }
 
-/// Parses the total and free space, in MiB, from the fields of a `df -Pk` line; `None` if they are not valid.
-fn parse_df_line(fields: &[&str]) -> Option<DiskSpace> {
+/// `getent` prints several lines for each name. Only the first has three fields.
+fn parse_first_address(line: &str) -> Option<String> {
+    match line.split_whitespace().collect::<Vec<_>>()[..] {
+        [address, "STREAM", _] => Some(address.to_owned()),
+        _ => None,
+    }
+}
+
+/// Parses a line of `df -Pk`.
+fn parse_df_line(line: &str) -> Option<DiskSpace> {
     // The device's name may have blanks. After the sizes comes a percentage, or `-` if there is none.
-    let is_percentage = |field: &str| field.ends_with('%') || field == "-";
-    let sizes = fields.windows(4).find(|four| is_percentage(four[3]))?;
-    let parse_kib_as_mib = |kb: &str| Some(kb.parse::<u64>().ok()? / 1024);
+    let fields: Vec<&str> = line.split_whitespace().collect();
+    let sizes = fields
+        .windows(4)
+        .find(|four| four[3].ends_with('%') || four[3] == "-")?;
     Some(DiskSpace {
-        total_mb: parse_kib_as_mib(sizes[0])?,
-        free_mb: parse_kib_as_mib(sizes[2])?,
+        total_mb: sizes[0].parse::<u64>().ok()? / 1024,
+        free_mb: sizes[2].parse::<u64>().ok()? / 1024,
     })
 }
 
-/// Removes all ledgers and other clusters' records from `files`. Returns this cluster's ledger, and the other clusters.
-/// `state` is the folder of this cluster's state.
+/// Removes all ledgers and other clusters' records from `files`. Returns this cluster's ledger, and
+/// the other clusters by name.
+///
+/// `state` is the folder of this cluster's state. Those of the others are beside it.
 pub fn split_off_ledgers(
     files: &mut BTreeMap<String, FileFact>,
     state: &str,
@@ -393,15 +451,19 @@ pub fn split_off_ledgers(
         ports: BTreeSet<u16>,
         prefix: Option<String>,
     }
+
     let Some((all, own)) = state.rsplit_once('/') else {
         return (None, BTreeMap::new());
     };
+
     let cluster_file = |path: &str| {
         let (cluster, name) = path.strip_prefix(all)?.strip_prefix('/')?.split_once('/')?;
-        let is_sdtd_file = name == "ledger" || name == "record.json" && cluster != own;
+        let is_sdtd_file = name == "ledger" || (name == "record.json" && cluster != own);
         is_sdtd_file.then(|| (cluster.to_owned(), name.to_owned()))
     };
-    let (mut ledger, mut neighbours) = (None, BTreeMap::<String, NeighborCluster>::new());
+
+    let mut ledger = None;
+    let mut neighbours = BTreeMap::<String, NeighborCluster>::new();
     for (path, file) in files.extract_if(.., |path, _| cluster_file(path).is_some()) {
         let Some((cluster, name)) = cluster_file(&path) else {
             continue;
@@ -410,36 +472,42 @@ pub fn split_off_ledgers(
             ledger = Some(Ledger::parse(&file.text));
             continue;
         }
+
         let neighbour = neighbours.entry(cluster).or_default();
         if name == "ledger" {
-            file.text
-                .lines()
-                .for_each(|line| neighbour.ledger.apply_line(line));
+            for line in file.text.lines() {
+                neighbour.ledger.apply_line(line);
+            }
             continue;
         }
+
         // An unreadable record still shows that another cluster is there.
-        let record: ForeignRecord = serde_json::from_str(&file.text).unwrap_or_default();
+        let record: ForeignRecord = serde_json::from_str(&file.text)
+            .inspect_err(|error| debug!(path, %error, "could not read another cluster's record"))
+            .unwrap_or_default();
         let files = record.owns.into_iter().map(|path| (path, PathClaim::File));
         let data = record.data.into_iter().map(|path| (path, PathClaim::Tree));
         for (path, claim) in files.chain(data) {
             neighbour.ledger.paths.entry(path).or_insert(claim);
         }
-        (neighbour.units, neighbour.ports) = (record.units, record.ports);
+        neighbour.units = record.units;
+        neighbour.ports = record.ports;
         neighbour.prefix = record.prefix;
     }
     (ledger, neighbours)
 }
 
-/// Parses a host's record; refuses one that a newer sdtd wrote.
+/// Parses a host's record.
 ///
 /// # Errors
-/// When the text is not a valid record, or has a newer format.
+/// [`FactsError::Newer`] if a newer sdtd wrote it, [`FactsError::Record`] if it is not valid.
 pub fn parse_record(text: &str) -> Result<HostRecord, FactsError> {
-    /// The format number of a record, which is read before the rest.
+    /// The format is read first: the rest of a newer record may not parse.
     #[derive(serde::Deserialize)]
     struct Format {
         format: u32,
     }
+
     let record_error = |error: serde_json::Error| FactsError::Record(error.to_string());
     let format: Format = serde_json::from_str(text).map_err(record_error)?;
     if format.format > RECORD_FORMAT {
@@ -448,7 +516,7 @@ pub fn parse_record(text: &str) -> Result<HostRecord, FactsError> {
     serde_json::from_str(text).map_err(record_error)
 }
 
-/// Joins the lines of a file, and adds the final newline if the file's `size` shows that it has one.
+/// The script's lines don't show whether the last one ended with a newline; the file's `size` does.
 fn join_file_lines(lines: &[&str], size: usize) -> String {
     let mut text = lines.join("\n");
     if !lines.is_empty() && size > text.len() {
@@ -457,24 +525,23 @@ fn join_file_lines(lines: &[&str], size: usize) -> String {
     text
 }
 
-/// Parses an `ss` address such as `127.0.0.1:22`, and the process name and ID in `who`; `None` without a valid port.
-/// `who` looks like `users:(("sshd",pid=1,fd=3))`.
+/// Parses a line of `ss`. `local` is like `127.0.0.1:22`, `who` like `users:(("sshd",pid=1,fd=3))`.
 fn parse_ss_listener(local: &str, who: &str) -> Option<ListeningPort> {
     let (address, port) = local.rsplit_once(':')?;
+
     let process = who.split('"').nth(1).map(str::to_owned);
-    let leading_digits = |t: &str| {
-        t.chars()
-            .take_while(char::is_ascii_digit)
-            .collect::<String>()
-    };
-    let pid = who
-        .split_once("pid=")
-        .and_then(|(_, rest)| leading_digits(rest).parse().ok());
+    let pid = who.split_once("pid=").and_then(|(_, rest)| {
+        let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
+        digits.parse().ok()
+    });
+
+    // An address may be in brackets, and may name its interface after a `%`.
     let address = address
         .trim_matches(['[', ']'])
         .split('%')
         .next()?
         .to_owned();
+
     Some(ListeningPort {
         address,
         port: port.parse().ok()?,
@@ -483,7 +550,7 @@ fn parse_ss_listener(local: &str, who: &str) -> Option<ListeningPort> {
     })
 }
 
-/// Parses a listening port from `/proc/net/tcp`, such as `0100007F:0016`. Its process is unknown; IPv6 becomes `*`.
+/// Parses an address of `/proc/net/tcp`, such as `0100007F:0016`. One of IPv6 becomes `*`.
 fn parse_proc_listener(local: &str) -> Option<ListeningPort> {
     let (address, port) = local.split_once(':')?;
     let address = match u32::from_str_radix(address, 16) {
@@ -525,7 +592,11 @@ mod tests {
             ("riscv64", "64", "riscv64", None),
             ("mips", "32", "", None),
         ] {
-            let kernel = (machine.to_owned(), bits.to_owned(), debian.to_owned());
+            let kernel = ArchitectureFields {
+                machine: machine.to_owned(),
+                bits: bits.to_owned(),
+                debian: debian.to_owned(),
+            };
             let reader = FactsReader {
                 kernel,
                 ..FactsReader::default()

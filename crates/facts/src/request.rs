@@ -37,7 +37,7 @@ pub struct FactsRequest {
 }
 
 impl FactsRequest {
-    /// Adds the paths, users, units and other sets of another request; ignores its `state`, `store` and `pidfiles`.
+    /// Adds what another request asks for. Its `state`, `store` and `pidfiles` are ignored.
     pub fn merge(&mut self, other: Self) {
         self.paths.extend(other.paths);
         self.shared_files.extend(other.shared_files);
@@ -49,10 +49,15 @@ impl FactsRequest {
         self.names.extend(other.names);
     }
 
-    /// Returns the shell script that prints these facts: the request as variables, then the common part.
+    /// Returns the shell script that prints these facts: the request as variables, then `facts.sh`.
     #[must_use]
     pub fn to_script(&self) -> String {
         let mut script = String::new();
+        let pidfiles = if self.pidfiles { "yes" } else { "''" };
+        let _ = writeln!(script, "state={}", quote(&self.state));
+        let _ = writeln!(script, "store={}", quote(&self.store));
+        let _ = writeln!(script, "pidfiles={pidfiles}");
+
         let lists = [
             ("paths", &self.paths),
             ("shared_files", &self.shared_files),
@@ -63,18 +68,6 @@ impl FactsRequest {
             ("markers", &self.markers),
             ("names", &self.names),
         ];
-        let single = [
-            ("state", self.state.as_str()),
-            ("store", self.store.as_str()),
-        ];
-        for (name, value) in single {
-            let _ = writeln!(script, "{name}={}", quote(value));
-        }
-        let _ = writeln!(
-            script,
-            "pidfiles={}",
-            if self.pidfiles { "yes" } else { "''" }
-        );
         for (name, values) in lists {
             let all = values
                 .iter()
@@ -83,6 +76,7 @@ impl FactsRequest {
                 .join("\n");
             let _ = writeln!(script, "{name}={}", quote(&all));
         }
+
         script.push_str(include_str!("facts.sh"));
         script
     }

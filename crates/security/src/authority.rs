@@ -1,4 +1,5 @@
-//! The certificate authority. All keys are P-256 in unencrypted PKCS #8, which Java and OpenSSL both read from PEM.
+//! The certificate authority. All keys are P-256 in unencrypted PKCS #8, which Java and OpenSSL
+//! both read from PEM.
 
 use std::time::Duration;
 
@@ -11,9 +12,10 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::security::{AuthorityCertificate, CertificateSpec, DAY};
 use sdtd_model::unix_time_seconds;
 
-/// The life of an authority in seconds. sdtd has no daemon, so it must outlast a cluster that nobody touches.
+/// The life of an authority in seconds: 20 years. sdtd has no daemon, so it must outlast a cluster
+/// that nobody touches.
 const AUTHORITY_LIFE: u64 = 7305 * DAY;
-/// For how many seconds certificates are valid before they were issued, for clocks that are behind.
+/// For how many seconds certificates are valid before they were issued, for clocks that lag.
 const BACKDATING: u64 = DAY;
 
 /// A certificate authority with its private key.
@@ -34,13 +36,16 @@ pub struct IssuedCertificate {
 }
 
 impl CertificateAuthority {
-    /// Generates a self-signed authority with a new key and a random ID, valid for 20 years.
+    /// Generates a self-signed authority with a new key and a random ID.
     pub fn generate() -> Result<Self, rcgen::Error> {
         let id = format!("ca-{:08x}", uuid::Uuid::new_v4().as_fields().0);
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-        let (mut params, now) = (authority_params(&id), unix_time_seconds());
+
+        let mut params = authority_params(&id);
+        let now = unix_time_seconds();
         let expires_at = now + AUTHORITY_LIFE;
         set_validity(&mut params, now, expires_at);
+
         let pem = params.self_signed(&key)?.pem();
         Ok(Self {
             certificate: AuthorityCertificate {
@@ -62,6 +67,7 @@ impl CertificateAuthority {
             KeyPair::from_pem(&self.key)?,
         );
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+
         let mut params = CertificateParams::new(Vec::from_iter(spec.names.iter().cloned()))?;
         params.distinguished_name = common_name(&spec.subject);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -71,6 +77,7 @@ impl CertificateAuthority {
         ];
         params.use_authority_key_identifier_extension = true;
         set_validity(&mut params, spec.issued_at, spec.expires_at());
+
         Ok(IssuedCertificate {
             certificate: params.signed_by(&key, &issuer)?.pem(),
             key: key.serialize_pem(),
@@ -78,7 +85,6 @@ impl CertificateAuthority {
     }
 }
 
-/// Returns the subject and the extensions of the authority with this ID.
 fn authority_params(id: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = common_name(&format!("sdtd {id}"));
@@ -87,14 +93,13 @@ fn authority_params(id: &str) -> CertificateParams {
     params
 }
 
-/// Returns a subject that has only a common name.
 fn common_name(name: &str) -> DistinguishedName {
     let mut subject = DistinguishedName::new();
     subject.push(DnType::CommonName, name);
     subject
 }
 
-/// Makes a certificate valid from a day before `issued_at` until `expires_at`, both in seconds since 1970.
+/// Both times are in seconds since 1970.
 fn set_validity(params: &mut CertificateParams, issued_at: u64, expires_at: u64) {
     let epoch = date_time_ymd(1970, 1, 1);
     params.not_before = epoch + Duration::from_secs(issued_at.saturating_sub(BACKDATING));

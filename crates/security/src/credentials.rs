@@ -13,6 +13,7 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
 use tokio_rustls::TlsConnector;
+use tracing::debug;
 
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::event::Problem;
@@ -28,7 +29,7 @@ const IDENTITY_LIFE: u64 = 90 * DAY;
 /// Why certificates or keys can't be parsed.
 type TlsSetupError = Box<dyn std::error::Error + Send + Sync>;
 
-/// sdtd's TLS client certificate and key, with the certificates of the authorities that it trusts.
+/// sdtd's TLS client certificate and key, with the authorities that it trusts.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct ClientIdentity {
     /// The certificate with the subject `CN=sdtd`, and its key.
@@ -38,46 +39,50 @@ pub struct ClientIdentity {
 }
 
 impl ClientIdentity {
-    /// Starts TLS on a stream, and verifies that the server has a certificate of the cluster for this name.
+    /// Starts TLS on a stream. The server must have a certificate of the cluster for this name.
     ///
     /// # Errors
     /// When the handshake fails; for a bad certificate the error says what to do.
     pub async fn start_tls(&self, stream: BoxedStream, name: &str) -> io::Result<BoxedStream> {
-        let connector =
-            TlsConnector::from(Arc::new(self.client_config().map_err(io::Error::other)?));
+        let config = self.client_config().map_err(io::Error::other)?;
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        Ok(Box::pin(
-            connector
-                .connect(name, stream)
-                .await
-                .map_err(explain_handshake_error)?,
-        ))
+
+        let stream = TlsConnector::from(Arc::new(config))
+            .connect(name, stream)
+            .await
+            .map_err(explain_handshake_error)?;
+        Ok(Box::pin(stream))
     }
 
-    /// Whether a text is no certificate, or one that no trusted authority has signed. An expired one is not foreign.
+    /// Whether a text is no certificate, or one that no trusted authority has signed. An expired
+    /// one is not foreign.
     #[must_use]
     pub fn is_foreign_certificate(&self, pem: &str) -> bool {
-        let verify_signature = || -> Result<Result<(), rustls::Error>, TlsSetupError> {
-            let certificate = CertificateDer::from_pem_slice(pem.as_bytes())?;
-            Ok(verify_server_cert_signed_by_trust_anchor(
-                &ParsedCertificate::try_from(&certificate)?,
-                &self.trusted_roots()?,
-                &[],
-                UnixTime::now(),
-                default_provider().signature_verification_algorithms.all,
-            ))
+        let Err(error) = self.verify_certificate(pem) else {
+            return false;
         };
+        debug!(%error, "a certificate is not valid");
         !matches!(
-            verify_signature(),
-            Ok(Ok(())
-                | Err(rustls::Error::InvalidCertificate(
-                    CertificateError::ExpiredContext { .. }
-                        | CertificateError::NotValidYetContext { .. }
-                )))
+            error.downcast_ref(),
+            Some(rustls::Error::InvalidCertificate(
+                CertificateError::ExpiredContext { .. }
+                    | CertificateError::NotValidYetContext { .. }
+            ))
         )
     }
 
-    /// Parses the certificates of the trusted authorities.
+    fn verify_certificate(&self, pem: &str) -> Result<(), TlsSetupError> {
+        let certificate = CertificateDer::from_pem_slice(pem.as_bytes())?;
+        verify_server_cert_signed_by_trust_anchor(
+            &ParsedCertificate::try_from(&certificate)?,
+            &self.trusted_roots()?,
+            &[],
+            UnixTime::now(),
+            default_provider().signature_verification_algorithms.all,
+        )?;
+        Ok(())
+    }
+
     fn trusted_roots(&self) -> Result<RootCertStore, TlsSetupError> {
         let mut roots = RootCertStore::empty();
         for authority in CertificateDer::pem_slice_iter(self.trust.as_bytes()) {
@@ -86,7 +91,6 @@ impl ClientIdentity {
         Ok(roots)
     }
 
-    /// Parses the certificates and the key into the settings of a TLS client.
     fn client_config(&self) -> Result<ClientConfig, TlsSetupError> {
         let chain = vec![CertificateDer::from_pem_slice(
             self.own.certificate.as_bytes(),
@@ -100,13 +104,14 @@ impl ClientIdentity {
     }
 }
 
-/// Replaces an error about the server's certificate by its cause and remedy; returns other errors as they are.
+/// Replaces an error about the server's certificate by its cause and remedy.
 fn explain_handshake_error(error: io::Error) -> io::Error {
     let Some(rustls::Error::InvalidCertificate(cause)) =
         error.get_ref().and_then(|inner| inner.downcast_ref())
     else {
         return error;
     };
+
     let text = match cause {
         CertificateError::ExpiredContext { .. } => {
             "its certificate has expired; if this machine's clock is right, run `sdtd deploy`"
@@ -136,7 +141,8 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// Keeps the secrets, and issues sdtd's client certificate if the cluster has TLS; an error is kept for later use.
+    /// Issues sdtd's client certificate if the cluster has TLS. If that fails, the error comes when
+    /// the certificate is needed.
     #[must_use]
     pub fn new(secrets: ClusterSecrets, state: &SecurityState) -> Self {
         let identity = (!state.authorities.is_empty()).then(|| {
@@ -155,7 +161,8 @@ impl Credentials {
         Self { secrets, identity }
     }
 
-    /// Creates credentials without secrets, from the certificate of an instance; `None` for a cluster without TLS.
+    /// Creates credentials without secrets, from the certificate of an instance; `None` for a
+    /// cluster without TLS.
     #[must_use]
     pub fn from_identity(identity: Option<ClientIdentity>) -> Self {
         Self {
@@ -164,10 +171,10 @@ impl Credentials {
         }
     }
 
-    /// Returns sdtd's certificate, or the reason why it could not be issued; `None` if the cluster has no TLS.
+    /// Returns sdtd's certificate; `None` if the cluster has no TLS.
     ///
     /// # Errors
-    /// When the key of the cluster's authority is missing.
+    /// `AuthorityKeyMissing` or `SecretsUnusable` if it could not be issued.
     pub fn identity(&self) -> Result<Option<&ClientIdentity>, Problem> {
         self.identity
             .as_ref()
@@ -175,10 +182,10 @@ impl Credentials {
             .transpose()
     }
 
-    /// Starts TLS with sdtd's certificate on a stream to an instance; fails if the cluster has no TLS.
+    /// Starts TLS with sdtd's certificate on a stream to an instance.
     ///
     /// # Errors
-    /// When sdtd has no certificate, or the handshake fails.
+    /// When the cluster has no TLS, sdtd has no certificate, or the handshake fails.
     pub async fn start_tls(&self, stream: BoxedStream) -> io::Result<BoxedStream> {
         let identity = self
             .identity()

@@ -4,12 +4,14 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::process::Command;
 
+use tracing::debug;
+
 /// Whether git tracks the file with this name in a folder.
 pub(crate) fn is_tracked(folder: &Path, name: &str) -> bool {
     run_git(folder, &["ls-files", "--error-unmatch", "--", name]).is_some()
 }
 
-/// Adds a file's name to git's `info/exclude`; does nothing outside a repository, or if git ignores the file already.
+/// Adds a file's name to the repository's `info/exclude`, unless git ignores the file already.
 pub(crate) fn exclude_file(folder: &Path, name: &str) -> io::Result<()> {
     let Some(list) = run_git(folder, &["rev-parse", "--git-path", "info/exclude"]) else {
         return Ok(());
@@ -17,23 +19,24 @@ pub(crate) fn exclude_file(folder: &Path, name: &str) -> io::Result<()> {
     if run_git(folder, &["check-ignore", "--", name]).is_some() {
         return Ok(());
     }
+
     let list = folder.join(list.trim_end());
     std::fs::create_dir_all(list.parent().unwrap_or(folder))?;
-    writeln!(
-        std::fs::File::options()
-            .create(true)
-            .append(true)
-            .open(list)?,
-        "\n{name}"
-    )
+    debug!(?list, name, "excluding the secrets from git");
+    let mut file = std::fs::File::options()
+        .create(true)
+        .append(true)
+        .open(list)?;
+    writeln!(file, "\n{name}")
 }
 
-/// Runs git in a folder, and returns its output; `None` if it fails.
+/// Returns `None` if git fails, which is also how it answers no.
 fn run_git(folder: &Path, args: &[&str]) -> Option<String> {
     let output = Command::new("git")
         .args(args)
         .current_dir(folder)
         .output()
+        .inspect_err(|error| debug!(%error, "could not run git"))
         .ok()?;
     output
         .status

@@ -1,5 +1,15 @@
-//! Everything that touches the operator's secrets: their file, the certificate authority, and TLS to services.
-//! The planner does not depend on this crate, so no key can get into a plan. See `docs/design/security.md`.
+//! Everything that touches the operator's secrets: their file, the certificate authority, and TLS
+//! to services. See `docs/design/security.md`.
+//!
+//! - A [`SecretStore`] reads and saves the [`ClusterSecrets`], in a private file that is kept out
+//!   of git, or through commands of the user.
+//! - The secrets have the keys of the certificate authorities, and issue each
+//!   [`IssuedCertificate`].
+//! - [`Credentials`] are the secrets with sdtd's own [`ClientIdentity`], by which it starts TLS on
+//!   a stream.
+//!
+//! The planner does not depend on this crate, so no key can get into a plan. No type with a secret
+//! has `Debug`, and no message or log line quotes one.
 
 mod authority;
 mod credentials;

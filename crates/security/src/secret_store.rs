@@ -1,5 +1,9 @@
 //! Reads and saves a cluster's secrets: in a private file, or through commands of the user.
-//! No message here quotes what was read.
+//!
+//! 1. A file that others can access, or that git tracks, is refused.
+//! 2. Saving never overwrites secrets that have changed since they were read.
+//! 3. What was saved is read back, since a key that is lost can't be made again.
+//! 4. No message here quotes what was read. That includes the errors of the YAML parser.
 
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -7,6 +11,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use rustix::process::{Resource, Rlimit, setrlimit};
+use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -15,9 +20,8 @@ use sdtd_model::security::SecretsSource;
 use crate::git_protection::{exclude_file, is_tracked};
 use crate::secrets::ClusterSecrets;
 
-/// The first line of saved secrets.
-const HEAD: &str = "# The secrets of a cluster. Back this file up, and keep it out of git. sdtd rewrites it, without your comments.\n";
-/// The fewest characters of a password.
+const HEAD: &str = "# The secrets of a cluster. Back this file up, and keep it out of git. \
+                    sdtd rewrites it, without your comments.\n";
 const SHORTEST_PASSWORD: usize = 8;
 
 /// Keeps this process and its children from writing core files, which would contain secrets.
@@ -32,7 +36,7 @@ pub fn forbid_core_files() {
     );
 }
 
-/// Reads and saves a cluster's secrets, in a file or through the user's commands, and remembers what was last stored.
+/// The place of a cluster's secrets, with what was last read or saved there.
 #[derive(Clone)]
 pub struct SecretStore {
     source: SecretsSource,
@@ -40,11 +44,11 @@ pub struct SecretStore {
 }
 
 impl SecretStore {
-    /// Reads the secrets from a file or a command; refuses a file that others can access or that git tracks.
-    /// A file that does not exist has none.
+    /// Reads the secrets from a file or a command. A file that does not exist has none.
     ///
     /// # Errors
-    /// When others can read the file, git tracks it, the command fails, or the secrets are not valid.
+    /// `SecretsUnusable` if others can access the file, git tracks it, the command fails, or the
+    /// secrets are not valid.
     pub fn open(source: SecretsSource) -> Result<Self, Problem> {
         Ok(Self {
             stored: read_secrets(&source)?,
@@ -64,15 +68,17 @@ impl SecretStore {
         &self.source
     }
 
-    /// Saves changed secrets and reads them back; refuses if the stored ones have changed since they were read.
+    /// Saves the secrets, unless they are stored already.
     ///
     /// # Errors
-    /// When the stored ones have changed since they were read, or the new ones can't be saved.
+    /// `SecretsUnusable` if the stored ones have changed since they were read, or the new ones
+    /// can't be saved and read back.
     pub fn save(&mut self, secrets: &ClusterSecrets) -> Result<(), Problem> {
         let source = &self.source;
         if *secrets == self.stored {
             return Ok(());
         }
+
         if read_secrets(source)? != self.stored {
             return Err(secrets_problem(
                 source,
@@ -80,10 +86,13 @@ impl SecretStore {
                 "run the same command again",
             ));
         }
+
+        debug!(%source, "saving the secrets");
         let help = "check `secrets:` in the inventory, and that its folder is writable";
         write_secrets(source, secrets).map_err(|error| {
             secrets_problem(source, format!("they can't be saved: {error}"), help)
         })?;
+
         if read_secrets(source)? != *secrets {
             return Err(secrets_problem(
                 source,
@@ -91,13 +100,14 @@ impl SecretStore {
                 help,
             ));
         }
+
         self.stored = secrets.clone();
         Ok(())
     }
 }
 
-/// Reads the secrets from a command or a private file (none if it is missing); refuses short or unusable passwords.
 fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
+    debug!(%source, "reading the secrets");
     let text = match source {
         SecretsSource::File(path) if matches!(path.try_exists(), Ok(false)) => Ok(String::new()),
         SecretsSource::File(path) => {
@@ -108,6 +118,7 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
     };
     let text =
         text.map_err(|error| secrets_problem(source, error, "check `secrets:` in the inventory"))?;
+
     let secrets: Option<ClusterSecrets> = serde_yaml::from_str(&text).map_err(|error| {
         let line = error.location().map_or(1, |location| location.line());
         secrets_problem(
@@ -117,14 +128,11 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
         )
     })?;
     let secrets = secrets.unwrap_or_default();
+
     for (login, password) in &secrets.passwords {
-        // Clients don't agree on how SCRAM encodes other characters (SASLprep, RFC 4013), and kcat drops backslashes.
-        if password.len() < SHORTEST_PASSWORD
-            || !password
-                .bytes()
-                .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
-        {
-            let help = "use at least 8 ASCII characters without blanks and backslashes, or remove it: sdtd then generates one";
+        if !is_usable_password(password) {
+            let help = "use at least 8 ASCII characters without blanks and backslashes, or \
+                        remove it: sdtd then generates one";
             return Err(secrets_problem(
                 source,
                 format!("the password of `{login}` can't be used"),
@@ -135,7 +143,15 @@ fn read_secrets(source: &SecretsSource) -> Result<ClusterSecrets, Problem> {
     Ok(secrets)
 }
 
-/// Fails if other users have any permission on a secrets file, or if git tracks it.
+/// Clients don't agree on how SCRAM encodes other characters (SASLprep, RFC 4013), and kcat drops
+/// backslashes.
+fn is_usable_password(password: &str) -> bool {
+    password.len() >= SHORTEST_PASSWORD
+        && password
+            .bytes()
+            .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
+}
+
 fn check_file_is_private(source: &SecretsSource, path: &Path) -> Result<(), Problem> {
     if path
         .metadata()
@@ -147,17 +163,18 @@ fn check_file_is_private(source: &SecretsSource, path: &Path) -> Result<(), Prob
             &format!("run `chmod 600 {}`", path.display()),
         ));
     }
+
     let (folder, name) = split_path(path);
     if is_tracked(folder, name) {
         let help = format!(
-            "run `git rm --cached {name}`, and add it to .gitignore; if it was pushed, change the passwords and run `sdtd security replace-ca`"
+            "run `git rm --cached {name}`, and add it to .gitignore; if it was pushed, change the \
+             passwords and run `sdtd security replace-ca`"
         );
         return Err(secrets_problem(source, "git tracks the file", &help));
     }
     Ok(())
 }
 
-/// Excludes the secrets file from git and replaces it in one step, or passes the secrets to the `save` command.
 fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result<()> {
     let text = HEAD.to_owned() + &serde_yaml::to_string(secrets).map_err(io::Error::other)?;
     match source {
@@ -166,6 +183,9 @@ fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result
             let path = path.canonicalize().unwrap_or_else(|_| path.clone());
             let (folder, name) = split_path(&path);
             exclude_file(folder, name)?;
+
+            // A crash leaves the old file or the new one, never a part. Only its owner can read a
+            // temporary file.
             let mut file = tempfile::NamedTempFile::new_in(folder)?;
             file.write_all(text.as_bytes())?;
             file.as_file().sync_all()?;
@@ -183,8 +203,7 @@ fn write_secrets(source: &SecretsSource, secrets: &ClusterSecrets) -> io::Result
     }
 }
 
-/// Runs a shell command in a folder with this input, and returns its output; fails unless it exits with 0.
-/// Its errors go to the terminal.
+/// Returns the command's output. Its errors go to the terminal.
 fn run_shell_command(command: &str, folder: &Path, input: &str) -> io::Result<String> {
     let mut child = Command::new("sh")
         .args(["-c", command])
@@ -192,10 +211,12 @@ fn run_shell_command(command: &str, folder: &Path, input: &str) -> io::Result<St
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .spawn()?;
+
     let written = child
         .stdin
         .take()
         .map(|mut stdin| stdin.write_all(input.as_bytes()));
+
     let output = child.wait_with_output()?;
     if !output.status.success() {
         return Err(io::Error::other(format!(
@@ -203,11 +224,11 @@ fn run_shell_command(command: &str, folder: &Path, input: &str) -> io::Result<St
             output.status
         )));
     }
+    // A command that fails early also breaks the pipe, and its status says more than that.
     written.transpose()?;
     String::from_utf8(output.stdout).map_err(|_| io::Error::other("the command prints no text"))
 }
 
-/// Returns the folder and the name of a file.
 fn split_path(path: &Path) -> (&Path, &str) {
     (
         path.parent().unwrap_or(path),
@@ -217,7 +238,6 @@ fn split_path(path: &Path) -> (&Path, &str) {
     )
 }
 
-/// Returns a `SecretsUnusable` problem that names the secrets' file or command, the cause, and what to do.
 fn secrets_problem(source: &SecretsSource, cause: impl std::fmt::Display, help: &str) -> Problem {
     Problem::new(
         ErrorCode::SecretsUnusable,

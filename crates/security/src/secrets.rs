@@ -11,7 +11,7 @@ use sdtd_model::security::{AuthorityCertificate, CertificateSpec};
 
 use crate::authority::{CertificateAuthority, IssuedCertificate};
 
-/// The secret variables, passwords and certificate authorities that the operator keeps for a cluster.
+/// The secret variables, passwords and certificate authorities of a cluster.
 /// It has no `Debug`, so that nothing prints it by mistake.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -28,7 +28,7 @@ pub struct ClusterSecrets {
 }
 
 impl ClusterSecrets {
-    /// Returns the authorities' keys, the variables' values and the passwords, which no output may show.
+    /// Returns all values that no output may show.
     #[must_use]
     pub fn values_to_mask(&self) -> Vec<String> {
         let keys = self.authorities.iter().map(|authority| &authority.key);
@@ -48,7 +48,7 @@ impl ClusterSecrets {
     /// Returns the password of a login.
     ///
     /// # Errors
-    /// When the secrets have none.
+    /// `UnknownLogin` if the secrets have none.
     pub fn password_of(&self, login: &LoginName) -> Result<&str, Problem> {
         self.passwords
             .get(login)
@@ -70,10 +70,10 @@ impl ClusterSecrets {
             .map(|authority| &authority.certificate)
     }
 
-    /// Generates another certificate authority, adds it to these secrets as the newest, and returns its certificate.
+    /// Generates another certificate authority, which is the newest from now on.
     ///
     /// # Errors
-    /// When the system has no random numbers.
+    /// `SecretsUnusable` if the system has no random numbers.
     pub fn add_authority(&mut self) -> Result<AuthorityCertificate, Problem> {
         let authority = CertificateAuthority::generate().map_err(certificate_problem)?;
         self.authorities.push(authority.clone());
@@ -83,25 +83,26 @@ impl ClusterSecrets {
     /// Checks that the key of the authority with this ID is among the secrets.
     ///
     /// # Errors
-    /// When it is not.
+    /// `AuthorityKeyMissing` if it is not.
     pub fn require_authority(&self, id: &str) -> Result<(), Problem> {
         self.find_authority(id).map(drop)
     }
 
-    /// Generates a key and a certificate signed by the authority that `spec` names; fails if its key is missing.
+    /// Generates a key and a certificate, signed by the authority that `spec` names.
     ///
     /// # Errors
-    /// When the key of its issuer is missing or damaged.
+    /// `AuthorityKeyMissing`, or `SecretsUnusable` if that authority's key is damaged.
     pub fn issue_certificate(&self, spec: &CertificateSpec) -> Result<IssuedCertificate, Problem> {
         self.find_authority(&spec.issuer)?
             .issue_certificate(spec)
             .map_err(certificate_problem)
     }
 
-    /// Returns the authority with this ID, or the problem that its key is missing.
     fn find_authority(&self, id: &str) -> Result<&CertificateAuthority, Problem> {
-        let mut authorities = self.authorities.iter();
-        let found = authorities.find(|authority| authority.certificate.id == id);
+        let found = self
+            .authorities
+            .iter()
+            .find(|authority| authority.certificate.id == id);
         found.ok_or_else(|| {
             let cause = format!("the secrets lack the key of the certificate authority {id}");
             let help = "copy CLUSTER.secrets.yaml from your backup into the inventory's folder; \
@@ -111,7 +112,6 @@ impl ClusterSecrets {
     }
 }
 
-/// Returns the problem of a certificate that can't be made.
 fn certificate_problem(error: rcgen::Error) -> Problem {
     Problem::new(
         ErrorCode::SecretsUnusable,
