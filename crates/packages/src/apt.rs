@@ -1,8 +1,9 @@
-//! Downloads a distribution package and the dependencies that a host lacks, for a host that can't reach its mirrors.
-//! It uses the operator's own apt-get.
+//! Downloads a distribution's package with the operator's own apt-get, for a host that can't reach
+//! its mirrors. The dependencies that the host lacks come with it.
 //!
-//! What apt-get has to know of the host comes from the host: what is installed there, which sources it has and
-//! which keys it trusts. It works in a folder of the cache, and touches nothing of this machine's own packages.
+//! What apt-get has to know of the host comes from the host: what is installed there, which sources
+//! it has and which keys it trusts. It works in a folder of the cache, and touches nothing of this
+//! machine's own packages.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -15,6 +16,7 @@ use base64::engine::general_purpose::STANDARD;
 use flate2::read::GzDecoder;
 use tokio::process::Command;
 use tokio::sync::Mutex;
+use tracing::debug;
 
 use sdtd_model::digest::sha256_hex;
 use sdtd_model::format::shell::quote;
@@ -27,14 +29,13 @@ use super::{
 
 /// The script that runs `apt-get` on the operator's machine.
 pub const FETCH_SCRIPT: &str = include_str!("apt.sh");
-/// The script that prints a host's release and its package manager's files, as base64 of a tar file.
-///
-/// Its logins at mirrors stay there.
+/// The script that prints a host's release and its package manager's files, as base64 of a tar
+/// file. The host's logins at mirrors stay there.
 pub const DESCRIBE_HOST_SCRIPT: &str = include_str!("apt-ask.sh");
 /// Lets one task of this process at a time use apt-get's folders. Their lock files are for other
 /// processes: whoever waits for one says so.
 static APT_TURN: Mutex<()> = Mutex::const_new(());
-/// The most bytes of such files that are read.
+/// The most bytes of a host's files that are unpacked.
 const LIMIT: u64 = 256 << 20;
 /// The folders in which sources name their keys.
 const KEYS: [&str; 3] = [
@@ -76,7 +77,7 @@ enum AptAction {
     Download,
 }
 
-/// A host's Linux release and architecture, with its installed packages, package sources and keys, as apt needs them.
+/// What apt-get must know of a host: its release, installed packages, sources and keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AptSystem {
     /// Debian's name of the architecture, such as `arm64`.
@@ -87,10 +88,10 @@ pub struct AptSystem {
 }
 
 impl AptSystem {
-    /// Parses the lines that [`DESCRIBE_HOST_SCRIPT`] prints on a host; fails if the host does not use apt.
+    /// Parses the lines that [`DESCRIBE_HOST_SCRIPT`] prints on a host.
     ///
     /// # Errors
-    /// Why it can't be used.
+    /// A reason for people, if the host does not use apt or its answer is damaged.
     pub fn parse(lines: &[String]) -> Result<Self, String> {
         let fields = lines
             .first()
@@ -98,6 +99,7 @@ impl AptSystem {
         let Some(["@system", arch, id, name]) = fields.as_deref() else {
             return Err("it does not use Debian's package manager".to_owned());
         };
+
         let packed = STANDARD.decode(lines[1..].concat());
         let packed = packed.map_err(|e| format!("its answer can't be read: {e}"))?;
         let files = unpack_files(&packed).map_err(|e| format!("its answer can't be read: {e}"))?;
@@ -108,28 +110,31 @@ impl AptSystem {
         })
     }
 
-    /// Returns a short hash of the host's release, architecture, sources and keys, which names apt-get's work folder.
+    /// Names apt-get's work folder. Hosts with the same sources and keys share its lists of
+    /// packages, whatever they have installed.
     fn lists_key(&self) -> String {
-        let is_source = |path: &Path| path.starts_with("etc/apt") || path.starts_with("usr");
-        let sources = self.files.iter().filter(|(path, _)| is_source(path));
-        let sources: Vec<_> = sources
+        let sources: Vec<_> = self
+            .files
+            .iter()
+            .filter(|(path, _)| path.starts_with("etc/apt") || path.starts_with("usr"))
             .map(|(path, bytes)| (path, STANDARD.encode(bytes)))
             .collect();
         sha256_hex(&format!("{} {} {sources:?}", self.arch, self.release))[..16].to_owned()
     }
 
-    /// Writes the host's apt configuration, keys and list of installed packages below a local folder, for apt-get.
-    /// Paths of keys are changed to that folder.
+    /// Writes the host's files below `root`.
     fn write_configuration(&self, root: &Path) -> std::io::Result<()> {
         for (name, bytes) in &self.files {
             let path = root.join(name);
             fs::create_dir_all(path.parent().unwrap_or(root))?;
             match std::str::from_utf8(bytes) {
                 Ok(text) if name.starts_with("etc/apt") => {
-                    let moved = |text: String, keys: &&str| {
-                        text.replace(keys, &format!("{}{keys}", root.display()))
-                    };
-                    fs::write(path, KEYS.iter().fold(text.to_owned(), moved))?;
+                    // Sources name their keys by the host's paths, and must find them here.
+                    let mut text = text.to_owned();
+                    for keys in KEYS {
+                        text = text.replace(keys, &format!("{}{keys}", root.display()));
+                    }
+                    fs::write(path, text)?;
                 }
                 _ => fs::write(path, bytes)?,
             }
@@ -138,15 +143,16 @@ impl AptSystem {
     }
 }
 
-/// Returns the contents of the regular files in a tar.gz, by path. Paths that lead out of it are left out.
+/// Returns the regular files in a tar.gz, without those whose paths lead out of it.
 fn unpack_files(packed: &[u8]) -> std::io::Result<BTreeMap<PathBuf, Vec<u8>>> {
     let mut archive = tar::Archive::new(GzDecoder::new(packed).take(LIMIT));
     let mut files = BTreeMap::new();
     for entry in archive.entries()? {
         let mut entry = entry?;
         let path = entry.path()?.into_owned();
-        let mut parts = path.components();
-        let inside = parts.all(|part| matches!(part, Component::Normal(_)));
+        let inside = path
+            .components()
+            .all(|part| matches!(part, Component::Normal(_)));
         if inside && entry.header().entry_type().is_file() {
             let mut bytes = Vec::new();
             entry.read_to_end(&mut bytes)?;
@@ -157,12 +163,14 @@ fn unpack_files(packed: &[u8]) -> std::io::Result<BTreeMap<PathBuf, Vec<u8>>> {
 }
 
 impl PackageCache {
-    /// Downloads a Debian package and the dependencies that a host lacks, with the local `apt-get`, as one tar file.
+    /// Downloads a Debian package and the dependencies that a host lacks, as one tar file.
     ///
-    /// This machine's own mirrors are asked first if it runs the host's release, since they are known to be reachable.
+    /// This machine's own mirrors are asked first if it runs the host's release, since they are
+    /// known to be reachable.
     ///
     /// # Errors
-    /// When this machine has no apt-get, or no mirror gives the package.
+    /// [`PackageError::Tool`] if this machine has no apt-get, or no mirror gives the package;
+    /// [`PackageError::Offline`].
     pub async fn fetch_apt_package(
         &self,
         package: &str,
@@ -179,7 +187,7 @@ impl PackageCache {
     /// Checks that [`Self::fetch_apt_package`] would find these packages, without downloading them.
     ///
     /// # Errors
-    /// When this machine has no apt-get, or no mirror has all of them.
+    /// As [`Self::fetch_apt_package`].
     pub async fn check_apt_packages(
         &self,
         packages: &[String],
@@ -212,25 +220,31 @@ impl PackageCache {
             if !host_mirrors && local_release().as_ref() != Some(&system.release) {
                 continue;
             }
+
             let root = self.prepare_apt_root(system, host_mirrors)?;
             let lock = lock_cache_file(&root, progress).await?;
             system
                 .write_configuration(&root)
                 .map_err(PackageError::io(&root))?;
-            let place = place.to_owned();
-            progress(PackageProgress::Trying { place });
+
+            debug!(packages, place, release = system.release, "running apt-get");
+            progress(PackageProgress::Trying {
+                place: place.to_owned(),
+            });
             match self
                 .run_apt(action, &root, packages, system, host_mirrors)
                 .await
             {
                 Ok(names) => return Ok((root, lock, names)),
-                Err(error) => last = Some(error),
+                Err(error) => {
+                    debug!(packages, place, %error, "apt-get failed");
+                    last = Some(error);
+                }
             }
         }
         Err(last.unwrap_or(PackageError::Offline))
     }
 
-    /// Creates and returns apt-get's work folder for this system, with the host's mirrors or else this machine's.
     fn prepare_apt_root(
         &self,
         system: &AptSystem,
@@ -243,7 +257,7 @@ impl PackageCache {
         created.map_err(PackageError::io(&root))
     }
 
-    /// Runs apt-get in `root`, and returns the file names of the packages and their missing dependencies.
+    /// Returns the file names of the packages and of their missing dependencies.
     async fn run_apt(
         &self,
         action: AptAction,
@@ -269,6 +283,7 @@ impl PackageCache {
             .kill_on_drop(true)
             .output();
         let ended = run.await.map_err(PackageError::io(root))?;
+
         let names = String::from_utf8_lossy(&ended.stdout);
         let names: Vec<String> = names.lines().map(str::to_owned).collect();
         if ended.status.success() && !names.is_empty() {
@@ -279,19 +294,21 @@ impl PackageCache {
     }
 }
 
-/// Packs downloaded `.deb` files into one tar file in `root`, named after the package and its checksum.
 async fn pack_debs(
     root: PathBuf,
     package: String,
     names: Vec<String>,
 ) -> Result<PackageArchive, PackageError> {
     run_blocking(move || {
-        let at = |name: &String| (PathBuf::from(name), root.join("archives").join(name));
-        let tree: archive_writer::ArchiveTree = names.iter().map(at).collect();
+        let tree: archive_writer::ArchiveTree = names
+            .iter()
+            .map(|name| (PathBuf::from(name), root.join("archives").join(name)))
+            .collect();
         let new_file = root.join(format!("{package}.new"));
         archive_writer::write_file(&new_file, |file| archive_writer::write_tar(&tree, file))?;
         let origin = format!("apt-get ({} packages)", names.len());
         let cached = CachedChecksum::compute(&new_file, origin)?.with_strip(0);
+
         // Hosts with the same system may lack different dependencies: each set gets its own file.
         let place = root.join(format!(
             "{package}-{}.tar",
@@ -306,7 +323,7 @@ async fn pack_debs(
     .await
 }
 
-/// Returns the Linux release of the machine that runs sdtd, such as `debian bookworm`; `None` if it is unknown.
+/// Returns this machine's release, such as `debian bookworm`; `None` if it is unknown.
 fn local_release() -> Option<String> {
     let text = fs::read_to_string("/etc/os-release").ok()?;
     let value = |key: &str| {

@@ -14,14 +14,13 @@ use super::{ArchiveFormat, PackageError};
 /// Folders that belong to a program's own tree, and never contain all of it.
 const TREE_FOLDERS: [&str; 6] = ["bin", "conf", "etc", "lib", "libs", "share"];
 
-/// Detects an archive's format and how many leading path components to drop. Fails if it is damaged.
-///
-/// It reads the whole file.
+/// Detects an archive's format, and how many leading path components to drop.
 pub(crate) fn detect_layout(path: &Path) -> Result<(ArchiveFormat, usize), PackageError> {
     let wrong = |why: String| PackageError::Layout {
         path: path.into(),
         why,
     };
+
     let mut file = File::open(path).map_err(PackageError::io(path))?;
     let mut head = Vec::new();
     file.by_ref()
@@ -29,6 +28,7 @@ pub(crate) fn detect_layout(path: &Path) -> Result<(ArchiveFormat, usize), Packa
         .read_to_end(&mut head)
         .map_err(PackageError::io(path))?;
     file.rewind().map_err(PackageError::io(path))?;
+
     let format = detect_format(&head).map_err(wrong)?;
     let file = BufReader::with_capacity(128 * 1024, file);
     let strip = match format {
@@ -38,7 +38,7 @@ pub(crate) fn detect_layout(path: &Path) -> Result<(ArchiveFormat, usize), Packa
     Ok((format, strip.map_err(wrong)?))
 }
 
-/// Detects the archive format from a file's first bytes; fails for other formats than `.tar` and `.tar.gz`.
+/// `head` is the beginning of a file. The error names its format, if that is a known one.
 fn detect_format(head: &[u8]) -> Result<ArchiveFormat, String> {
     let other = match head {
         [0x1f, 0x8b, ..] => return Ok(ArchiveFormat::TarGz),
@@ -67,30 +67,37 @@ fn check_tar_end(path: &Path) -> Result<(), String> {
     }
 }
 
-/// Counts the leading path components (`./`, a single top folder) to strip from a tar stream; fails if it is damaged.
+/// Counts the leading path components to drop: `./`, and a single top folder, unless that belongs
+/// to the program as `bin` does.
 ///
-/// A top folder such as `bin` belongs to the program, and stays. It also fails for paths that lead out of the
-/// archive.
+/// Fails if the archive is damaged, or has paths that lead out of it.
 fn count_components_to_strip(reader: impl Read) -> Result<usize, String> {
     let broken = |e: std::io::Error| format!("is damaged or incomplete: {e}");
     let mut archive = tar::Archive::new(reader);
-    let (mut tops, mut dots, mut plain) = (BTreeSet::new(), false, false);
-    let mut flat = false;
+    let mut tops = BTreeSet::new();
+    let mut has_dotted_names = false;
+    let mut has_plain_names = false;
+    let mut has_file_at_top = false;
+
     for entry in archive.entries().map_err(broken)? {
         let entry = entry.map_err(broken)?;
         let name = entry.path().map_err(broken)?.into_owned();
+
         // What git and macOS put beside a tree is no part of it.
         let is_extra = entry.header().entry_type().is_pax_global_extensions();
         let file = name.file_name().unwrap_or_default().as_encoded_bytes();
         if is_extra || file.starts_with(b"._") {
             continue;
         }
-        // tar counts a leading `./` as a component, so no single count fits an archive that mixes both forms.
+
+        // tar counts a leading `./` as a component, so no single count fits an archive that mixes
+        // both forms.
         match name.as_os_str().as_encoded_bytes() {
             b"." | b"./" => continue,
-            [b'.', b'/', ..] => dots = true,
-            _ => plain = true,
+            [b'.', b'/', ..] => has_dotted_names = true,
+            _ => has_plain_names = true,
         }
+
         let mut parts = name.components().filter(|part| *part != Component::CurDir);
         if parts
             .clone()
@@ -103,18 +110,21 @@ fn count_components_to_strip(reader: impl Read) -> Result<usize, String> {
         }
         let Some(top) = parts.next() else { continue };
         tops.insert(top.as_os_str().to_owned());
-        flat |= parts.next().is_none() && !entry.header().entry_type().is_dir();
+        has_file_at_top |= parts.next().is_none() && !entry.header().entry_type().is_dir();
     }
+
+    // gzip's checksum is behind the last entry.
     std::io::copy(&mut archive.into_inner(), &mut std::io::sink()).map_err(broken)?;
-    if dots && plain {
+    if has_dotted_names && has_plain_names {
         return Err("has entries with and without a leading `./`".into());
     }
+
     let wrapped = match tops.iter().collect::<Vec<_>>()[..] {
         [] => return Err("is empty".into()),
-        [top] => !flat && !TREE_FOLDERS.iter().any(|name| top.as_os_str() == *name),
+        [top] => !has_file_at_top && !TREE_FOLDERS.iter().any(|name| top.as_os_str() == *name),
         _ => false,
     };
-    Ok(usize::from(dots) + usize::from(wrapped))
+    Ok(usize::from(has_dotted_names) + usize::from(wrapped))
 }
 
 #[cfg(test)]

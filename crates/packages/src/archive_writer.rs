@@ -1,4 +1,7 @@
 //! Writes reproducible tar files: sorted names, no times, no owners, two modes.
+//!
+//! A package's folder on a host is named after its SHA-256, so the same files must give the same
+//! bytes on every machine.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -15,7 +18,7 @@ use super::PackageError;
 /// The files of an archive: the path in the archive, and the path that each is read from.
 pub(crate) type ArchiveTree = BTreeMap<PathBuf, PathBuf>;
 
-/// Lists all files and links below a folder, recursively, as a map from the relative path to the full path.
+/// Lists all files and links below a folder, recursively: the full path by the relative one.
 pub fn files_below(folder: &Path) -> io::Result<ArchiveTree> {
     let mut tree = ArchiveTree::new();
     let mut todo = vec![PathBuf::new()];
@@ -58,7 +61,6 @@ pub fn write_tar_gz(tree: &ArchiveTree, out: &File) -> io::Result<()> {
         .flush()
 }
 
-/// Writes all files of a tree as a tar archive, with entries for their folders, and returns the stream.
 fn write_entries<W: Write>(tree: &ArchiveTree, out: W) -> io::Result<W> {
     let mut builder = Builder::new(out);
     let mut folder = PathBuf::new();
@@ -66,6 +68,7 @@ fn write_entries<W: Write>(tree: &ArchiveTree, out: W) -> io::Result<W> {
         let parent = name.parent().unwrap_or(Path::new(""));
         write_new_folders(&mut builder, &folder, parent)?;
         folder = parent.into();
+
         let data = fs::symlink_metadata(file)?;
         if data.is_symlink() {
             let mut header = entry_header(EntryType::Symlink, 0o777, 0);
@@ -83,7 +86,7 @@ fn write_entries<W: Write>(tree: &ArchiveTree, out: W) -> io::Result<W> {
     builder.into_inner()
 }
 
-/// Writes tar entries for `next_folder` and its ancestors, except for `last_folder` and its ancestors.
+/// The names are sorted, so the folders above `last_folder` have their entries already.
 fn write_new_folders<W: Write>(
     builder: &mut Builder<W>,
     last_folder: &Path,
@@ -103,7 +106,6 @@ fn write_new_folders<W: Write>(
     Ok(())
 }
 
-/// Returns the header of an archive entry, without time and owner.
 fn entry_header(kind: EntryType, mode: u32, size: u64) -> Header {
     let mut header = Header::new_gnu();
     header.set_entry_type(kind);

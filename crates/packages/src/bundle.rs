@@ -1,7 +1,7 @@
 //! All packages of an inventory in one file, to be carried to a machine without a network.
 //!
-//! It is a plain tar file of one folder: the packages, and a manifest that names each of them with its SHA-256.
-//! Nothing is taken out of it that the manifest does not vouch for.
+//! It is a plain tar file of one folder: the packages, and a manifest that names each of them with
+//! its SHA-256. Nothing is taken out of it that the manifest does not vouch for.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+use tracing::debug;
 
 use sdtd_model::digest::{sha256_hex, to_hex};
 
@@ -24,12 +25,12 @@ use super::{
 
 /// The manifest's file name. A folder with such a file is an unpacked bundle.
 pub(crate) const MANIFEST: &str = "sdtd-packages.json";
-/// The version of the manifest's format. It grows when older versions of sdtd would misread a new manifest.
+/// The version of the manifest's format. It grows when an older sdtd would misread a new one.
 const FORMAT: u32 = 1;
 /// The most bytes that are read as a manifest.
 const TEXT: u64 = 1024 * 1024;
 
-/// The list of the packages in a bundle, with a hash of that list and the version of its format.
+/// The list of the packages in a bundle.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct BundleManifest {
     format: u32,
@@ -38,7 +39,7 @@ struct BundleManifest {
     packages: Vec<BundleEntry>,
 }
 
-/// A bundle (all packages for offline use) that is unpacked on this machine: its folder, manifest and given path.
+/// A bundle that is unpacked on this machine.
 #[derive(Debug)]
 pub(crate) struct PackageBundle {
     /// The path that the user gave: of the bundle file, or of a folder.
@@ -56,44 +57,62 @@ pub struct WrittenBundle {
     pub size: u64,
 }
 
-/// Writes packages into one bundle file at `out`, reads it back to check it, and then renames it into place.
+/// Writes packages into one bundle file at `out`, which appears only once it is checked.
 ///
 /// # Errors
-/// When the disk fails, or a package is not what it was when it was fetched.
+/// [`PackageError::Bundle`] if another sdtd is writing it, or a package has changed since it was
+/// fetched; [`PackageError::Io`].
 pub async fn write_bundle(
     out: &Path,
     packages: Vec<(PackageRequest, PackageArchive)>,
 ) -> Result<WrittenBundle, PackageError> {
     let out = out.to_owned();
-    run_blocking(move || {
-        let part = with_ending(&out, ".part");
-        let io = || PackageError::io(&part);
-        let mut options = File::options();
-        let options = options.write(true).create(true).truncate(false);
-        let file = options.open(&part).map_err(io())?;
-        // Closing the file releases the lock.
-        let locked = file.try_lock();
-        locked.map_err(|_| bundle_error(&part, "another sdtd is writing it".to_owned()))?;
-        file.set_len(0).map_err(io())?;
-        let aside = tempfile::tempdir().map_err(io())?;
-        let manifest = BundleManifest::of_packages(&packages);
-        let folder = PathBuf::from(out.file_stem().unwrap_or(OsStr::new("packages")));
-        let tree = manifest.archive_tree(&folder, aside.path(), &packages)?;
-        archive_writer::write_tar(&tree, &file).map_err(io())?;
-        file.sync_all().map_err(io())?;
-        // Verify the bundle now: the offline machine can't download a damaged package again.
-        let read = manifest.extract_all(&part, |_| Ok(Box::new(io::sink())));
-        read.inspect_err(|_| _ = fs::remove_file(&part))?;
-        let size = fs::metadata(&part).map_err(io())?.len();
-        fs::rename(&part, &out).map_err(PackageError::io(&out))?;
-        let packages = manifest.packages.len();
-        Ok(WrittenBundle { packages, size })
+    run_blocking(move || write_bundle_file(&out, &packages)).await
+}
+
+fn write_bundle_file(
+    out: &Path,
+    packages: &[(PackageRequest, PackageArchive)],
+) -> Result<WrittenBundle, PackageError> {
+    // The file is emptied only under its lock, which ends when it is closed.
+    let part = with_ending(out, ".part");
+    let file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(&part)
+        .map_err(PackageError::io(&part))?;
+    if let Err(error) = file.try_lock() {
+        debug!(?part, %error, "could not lock a bundle");
+        return Err(bundle_error(&part, "another sdtd is writing it".to_owned()));
+    }
+    file.set_len(0).map_err(PackageError::io(&part))?;
+
+    let aside = tempfile::tempdir().map_err(PackageError::io(&part))?;
+    let manifest = BundleManifest::of_packages(packages);
+    let folder = PathBuf::from(out.file_stem().unwrap_or(OsStr::new("packages")));
+    let tree = manifest.archive_tree(&folder, aside.path(), packages)?;
+    archive_writer::write_tar(&tree, &file).map_err(PackageError::io(&part))?;
+    file.sync_all().map_err(PackageError::io(&part))?;
+
+    // Verify the bundle now: the offline machine can't download a damaged package again.
+    if let Err(error) = manifest.extract_all(&part, |_| Ok(Box::new(io::sink()))) {
+        if let Err(error) = fs::remove_file(&part) {
+            debug!(?part, %error, "could not remove a damaged bundle");
+        }
+        return Err(error);
+    }
+
+    let size = fs::metadata(&part).map_err(PackageError::io(&part))?.len();
+    fs::rename(&part, out).map_err(PackageError::io(out))?;
+    Ok(WrittenBundle {
+        packages: manifest.packages.len(),
+        size,
     })
-    .await
 }
 
 impl BundleManifest {
-    /// Creates the manifest of these packages. A package that is the same for several architectures gets one entry.
+    /// A package that is the same for several architectures gets one entry.
     fn of_packages(packages: &[(PackageRequest, PackageArchive)]) -> Self {
         let mut entries: BTreeMap<(&str, &str, &str), BundleEntry> = BTreeMap::new();
         for (wanted, artifact) in packages {
@@ -111,6 +130,8 @@ impl BundleManifest {
             });
             entry.archs.push(wanted.arch);
         }
+
+        // A file's name depends on its architectures, which are known only now.
         let mut packages: Vec<BundleEntry> = entries.into_values().collect();
         for entry in &mut packages {
             entry.file = entry.file_name();
@@ -122,7 +143,8 @@ impl BundleManifest {
         }
     }
 
-    /// Writes the manifest into `aside`, and returns it and the packages as archive entries below `folder`.
+    /// Returns the manifest and the packages as entries below `folder`. The manifest's file is
+    /// written into `aside`.
     fn archive_tree(
         &self,
         folder: &Path,
@@ -132,13 +154,16 @@ impl BundleManifest {
         let text = serde_json::to_string_pretty(self).unwrap_or_default() + "\n";
         let manifest = aside.join(MANIFEST);
         fs::write(&manifest, text).map_err(PackageError::io(&manifest))?;
-        let files = packages.iter().map(|(_, artifact)| artifact);
-        let file_of = |entry: &BundleEntry| {
-            let artifact = files.clone().find(|a| a.sha256 == entry.sha256)?;
-            Some((folder.join(&entry.file), artifact.path.clone()))
-        };
-        let mut tree: archive_writer::ArchiveTree =
-            self.packages.iter().filter_map(file_of).collect();
+
+        let mut tree = archive_writer::ArchiveTree::new();
+        for entry in &self.packages {
+            if let Some((_, archive)) = packages
+                .iter()
+                .find(|(_, archive)| archive.sha256 == entry.sha256)
+            {
+                tree.insert(folder.join(&entry.file), archive.path.clone());
+            }
+        }
         tree.insert(folder.join(MANIFEST), manifest);
         Ok(tree)
     }
@@ -148,9 +173,12 @@ impl BundleManifest {
         let wrong = |why: String| bundle_error(file, why);
         let opened = File::open(file).map_err(PackageError::io(file))?;
         let mut archive = tar::Archive::new(opened);
+
         let entries = archive.entries_with_seek();
         for entry in entries.map_err(|e| wrong(e.to_string()))? {
-            let entry = entry.map_err(|_| wrong(NONE.to_owned()))?;
+            let entry = entry
+                .inspect_err(|error| debug!(?file, %error, "could not read a bundle"))
+                .map_err(|_| wrong(NONE.to_owned()))?;
             let path = entry.path().map_err(|e| wrong(e.to_string()))?;
             if path.file_name() == Some(OsStr::new(MANIFEST)) {
                 let mut text = String::new();
@@ -162,12 +190,12 @@ impl BundleManifest {
         Err(wrong(NONE.to_owned()))
     }
 
-    /// Parses a manifest; fails for another format version, a wrong hash, or a file name that leads out of the bundle.
     /// `place` names the bundle in errors.
     fn parse(text: &str, place: &Path) -> Result<Self, PackageError> {
         let wrong = |why: String| bundle_error(place, why);
         let parsed = serde_json::from_str(text);
         let parsed: Self = parsed.map_err(|e| wrong(format!("is damaged: {MANIFEST}: {e}")))?;
+
         if parsed.format != FORMAT {
             let why = format!(
                 "was made by another version of sdtd: its format is {}",
@@ -178,19 +206,19 @@ impl BundleManifest {
         if parsed.sum != manifest_hash(&parsed.packages) {
             return Err(wrong(format!("is damaged: {MANIFEST} was changed")));
         }
-        // Reject file names that lead out of the bundle's folder.
-        let is_plain =
-            |e: &BundleEntry| Path::new(&e.file).file_name() == Some(OsStr::new(&e.file));
-        match parsed.packages.iter().find(|entry| !is_plain(entry)) {
-            Some(entry) => Err(wrong(format!(
-                "names a file outside the bundle: {}",
-                entry.file
-            ))),
-            None => Ok(parsed),
+
+        // The names are joined to the bundle's folder, and must not lead out of it.
+        for entry in &parsed.packages {
+            if Path::new(&entry.file).file_name() != Some(OsStr::new(&entry.file)) {
+                let why = format!("names a file outside the bundle: {}", entry.file);
+                return Err(wrong(why));
+            }
         }
+        Ok(parsed)
     }
 
-    /// Writes each package of a bundle file to the stream that `to` returns; fails if one is missing or damaged.
+    /// Copies each package to the stream that `to` returns for it; fails if one is missing or
+    /// damaged.
     fn extract_all(
         &self,
         file: &Path,
@@ -199,6 +227,7 @@ impl BundleManifest {
         let cut = |e: io::Error| bundle_error(file, format!("is damaged or incomplete: {e}"));
         let opened = File::open(file).map_err(PackageError::io(file))?;
         let mut archive = tar::Archive::new(io::BufReader::with_capacity(128 * 1024, opened));
+
         let mut missing: BTreeMap<&str, &BundleEntry> =
             self.packages.iter().map(|e| (&*e.file, e)).collect();
         for inside in archive.entries().map_err(cut)? {
@@ -208,12 +237,14 @@ impl BundleManifest {
             let Some(entry) = missing.remove(name) else {
                 continue;
             };
+
             let got = copy_and_hash(&mut inside, to(entry).map_err(cut)?).map_err(cut)?;
             if got != entry.sha256 {
                 let why = format!("is damaged: the SHA-256 of {name} differs");
                 return Err(bundle_error(file, why));
             }
         }
+
         match missing.keys().next() {
             Some(name) => Err(bundle_error(
                 file,
@@ -247,6 +278,7 @@ impl PackageBundle {
     ) -> Result<Self, PackageError> {
         let text = BundleManifest::read_manifest_text(file)?;
         let manifest = BundleManifest::parse(&text, file)?;
+
         let folder = cache.join("bundles").join(&sha256_hex(&text)[..24]);
         let above = folder.parent().unwrap_or(cache);
         fs::create_dir_all(above).map_err(PackageError::io(above))?;
@@ -254,9 +286,13 @@ impl PackageBundle {
         if !folder.is_dir() {
             let place = format!("bundle {}", file.display());
             progress(PackageProgress::Trying { place });
-            let (manifest, file, folder) = (manifest.clone(), file.to_owned(), folder.clone());
+
+            let manifest = manifest.clone();
+            let file = file.to_owned();
+            let folder = folder.clone();
             run_blocking(move || unpack_packages(&manifest, &file, &folder)).await?;
         }
+
         Ok(Self {
             given_path: file.into(),
             folder,
@@ -264,7 +300,7 @@ impl PackageBundle {
         })
     }
 
-    /// Returns a package's file in the bundle, with the checksum that it must have; `None` if it is not listed.
+    /// Returns a package's file with the checksum that it must have; `None` if it is not listed.
     pub(crate) fn find(&self, package_request: &PackageRequest) -> Option<UserPackage> {
         let entry = self.find_entry(package_request)?;
         Some(UserPackage::from_bundle(
@@ -273,9 +309,8 @@ impl PackageBundle {
         ))
     }
 
-    /// Returns a package as the manifest describes it, without reading its file; `None` if missing or of another size.
-    ///
-    /// The file is checked before it is sent.
+    /// Returns a package as the manifest describes it; `None` if its file is missing or has another
+    /// size. The file is not read here, but checked before it is sent.
     pub(crate) fn find_listed(&self, package_request: &PackageRequest) -> Option<PackageArchive> {
         let entry = self.find_entry(package_request)?;
         let file = self.folder.join(&entry.file);
@@ -283,19 +318,21 @@ impl PackageBundle {
         there.then(|| entry.to_archive(file))
     }
 
-    /// Returns the manifest's entry for the package's name, version and architecture; `None` if it has none.
     fn find_entry(&self, package_request: &PackageRequest) -> Option<&BundleEntry> {
         self.manifest.packages.iter().find(|entry| {
-            (&entry.name, &entry.version) == (&package_request.name, &package_request.version)
+            entry.name == package_request.name
+                && entry.version == package_request.version
                 && entry.archs.contains(&package_request.arch)
         })
     }
 
     /// Returns the reason why a package is not in the bundle, with the versions that are there.
     pub(crate) fn describe_missing(&self, package_request: &PackageRequest) -> String {
-        let of_name = |entry: &&BundleEntry| entry.name == package_request.name;
         let mut has = Vec::new();
-        for entry in self.manifest.packages.iter().filter(of_name) {
+        for entry in &self.manifest.packages {
+            if entry.name != package_request.name {
+                continue;
+            }
             let archs: Vec<String> = entry.archs.iter().map(CpuArchitecture::to_string).collect();
             has.push(format!("{} for {}", entry.version, archs.join(" and ")));
         }
@@ -309,7 +346,6 @@ impl PackageBundle {
 /// The reason for refusing a file without a manifest.
 const NONE: &str = "is not a bundle of packages, or incomplete: it has no sdtd-packages.json";
 
-/// Returns the error for a bundle that is damaged or is not one.
 fn bundle_error(path: &Path, why: String) -> PackageError {
     PackageError::Bundle {
         path: path.into(),
@@ -317,7 +353,7 @@ fn bundle_error(path: &Path, why: String) -> PackageError {
     }
 }
 
-/// Unpacks and verifies all packages of a bundle file into `folder`, which appears complete or not at all.
+/// `folder` appears complete or not at all.
 fn unpack_packages(
     manifest: &BundleManifest,
     file: &Path,
@@ -346,7 +382,6 @@ fn copy_and_hash(from: &mut impl Read, mut to: Box<dyn Write>) -> io::Result<Str
     }
 }
 
-/// Returns a hash of the manifest's entries, which shows changes.
 fn manifest_hash(packages: &[BundleEntry]) -> String {
     sha256_hex(&serde_json::to_string(packages).unwrap_or_default())
 }

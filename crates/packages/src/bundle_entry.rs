@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ArchiveFormat, CpuArchitecture, PackageArchive};
 
-/// A package in a bundle's manifest: name, version, architectures, file, SHA-256, size, archive layout and origin.
+/// A package in a bundle's manifest.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct BundleEntry {
     pub(crate) name: String,
@@ -23,9 +23,8 @@ pub(crate) struct BundleEntry {
 }
 
 impl BundleEntry {
-    /// Returns the name of the package's file in the bundle: name, version, and architecture if it fits only one.
+    /// Returns a name for the package's file. It has the architecture if there is only one.
     pub(crate) fn file_name(&self) -> String {
-        // Name the architecture only if the package is for a single one.
         let arch = match self.archs[..] {
             [one] => format!("-{one}"),
             _ => String::new(),
@@ -37,7 +36,6 @@ impl BundleEntry {
         format!("{}-{}{arch}.{ending}", self.name, self.version).replace(['/', '\0'], "_")
     }
 
-    /// Returns the package as an archive at the path `file`.
     pub(crate) fn to_archive(&self, file: PathBuf) -> PackageArchive {
         PackageArchive {
             path: file,

@@ -1,11 +1,12 @@
-//! Helpers for files of the cache: names, locks, and blocking work outside of the runtime's threads.
+//! Helpers for files of the cache: names, locks, and blocking work outside the runtime's threads.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 
 use super::{PackageError, PackageProgress, ProgressListener};
 
-/// Waits until no other process works on a file of the cache, and locks it until the result is dropped.
+/// Waits until no other process works on a file of the cache, and locks it until the result is
+/// dropped.
 pub(crate) async fn lock_cache_file(
     file: &Path,
     progress: ProgressListener<'_>,

@@ -1,7 +1,8 @@
 //! Saved checksums of package files, so that a big file is read and hashed only once.
 //!
-//! An entry is valid while the file's length and modification time are unchanged. A copied file has another time: it is
-//! hashed once more, and if its checksum is the same, the entry gets the new time.
+//! An entry is valid while the file's length and modification time are unchanged. A copied file has
+//! another time: it is hashed once more, and if its checksum is the same, the entry gets the new
+//! time.
 
 use std::fs;
 use std::io::Write as _;
@@ -9,17 +10,19 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use super::checksums::FileChecksums;
 use super::{ArchiveFormat, PackageArchive, PackageError, archive_layout};
 
-/// A file's checksums, archive layout and origin, saved with its size and time so that it is not read again unchanged.
+/// What was learnt by reading a package's file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CachedChecksum {
     /// Not saved: the cache may be moved, or be reached by another path.
     #[serde(skip)]
     file: PathBuf,
     size: u64,
+    /// The file's modification time, in nanoseconds since 1970.
     changed: u64,
     sha256: String,
     sha512: String,
@@ -55,46 +58,66 @@ impl CachedChecksum {
         })
     }
 
-    /// Reads the entry saved at `at`; `None` if there is none, or `file` has another size or modification time.
+    /// Reads the entry saved at `at`; `None` if there is none, or `file` has changed since.
     pub(crate) fn read_current(at: &Path, file: &Path) -> Option<Self> {
         let cached = Self::read_any(at, file)?;
         let now = length_and_mtime(file).ok()?;
         (now == (cached.size, cached.changed)).then_some(cached)
     }
 
-    /// Hashes `file` again and updates the time in its entry at `at`; `None` without an entry or for other content.
-    ///
-    /// Blocks the thread.
+    /// Hashes `file` again, and updates the time in its entry at `at`. Returns `None` without an
+    /// entry, or for other content. Blocks the thread.
     pub(crate) fn refresh(at: &Path, file: &Path) -> Option<Self> {
         let mut cached = Self::read_any(at, file)?;
         let (size, changed) = length_and_mtime(file).ok()?;
-        if size != cached.size || FileChecksums::compute(file).ok()? != cached.checksums() {
+        if size != cached.size {
+            debug!(
+                ?file,
+                size,
+                expected = cached.size,
+                "a cached file has another size"
+            );
             return None;
         }
-        cached.changed = changed;
+
+        let sums = FileChecksums::compute(file)
+            .inspect_err(|error| debug!(%error, "could not hash a cached file"))
+            .ok()?;
+        if sums != cached.checksums() {
+            debug!(?file, "a cached file has other content");
+            return None;
+        }
+
         // If the cache is read-only, the file is hashed again each time.
-        let _ = cached.write(at);
+        cached.changed = changed;
+        if let Err(error) = cached.write(at) {
+            debug!(%error, "could not save a checksum");
+        }
         Some(cached)
     }
 
-    /// Reads the entry saved at `at`, even if `file` has changed since; `None` if it is missing or damaged.
+    /// Reads the entry even if `file` has changed since; `None` if it is missing or damaged.
     fn read_any(at: &Path, file: &Path) -> Option<Self> {
-        let mut cached: Self = serde_json::from_slice(&fs::read(at).ok()?).ok()?;
+        let mut cached: Self = serde_json::from_slice(&fs::read(at).ok()?)
+            .inspect_err(|error| debug!(?at, %error, "a saved checksum is damaged"))
+            .ok()?;
         file.clone_into(&mut cached.file);
         Some(cached)
     }
 
     /// Saves the entry at `at`, completely or not at all.
     pub(crate) fn write(&self, at: &Path) -> Result<(), PackageError> {
+        self.write_atomically(at).map_err(PackageError::io(at))
+    }
+
+    fn write_atomically(&self, at: &Path) -> std::io::Result<()> {
         let folder = at.parent().unwrap_or(Path::new("."));
-        let keep = || -> std::io::Result<()> {
-            fs::create_dir_all(folder)?;
-            let mut aside = tempfile::NamedTempFile::new_in(folder)?;
-            aside.write_all(&serde_json::to_vec(self)?)?;
-            aside.persist(at)?;
-            Ok(())
-        };
-        keep().map_err(PackageError::io(at))
+        fs::create_dir_all(folder)?;
+
+        let mut aside = tempfile::NamedTempFile::new_in(folder)?;
+        aside.write_all(&serde_json::to_vec(self)?)?;
+        aside.persist(at)?;
+        Ok(())
     }
 
     /// Sets how many leading path components are dropped when the file is unpacked.
@@ -103,7 +126,6 @@ impl CachedChecksum {
         self
     }
 
-    /// Returns the checksums and the size of the file.
     pub(crate) fn checksums(&self) -> FileChecksums {
         FileChecksums {
             sha256: self.sha256.clone(),
@@ -112,7 +134,6 @@ impl CachedChecksum {
         }
     }
 
-    /// Converts the entry into the package archive that it describes.
     pub(crate) fn into_archive(self) -> PackageArchive {
         PackageArchive {
             path: self.file,

@@ -32,8 +32,11 @@ impl FileChecksums {
     /// Reads a file once and computes its SHA-256 and SHA-512. Blocks the thread.
     pub(crate) fn compute(path: &Path) -> Result<Self, PackageError> {
         let mut file = File::open(path).map_err(PackageError::io(path))?;
-        let (mut short, mut long, mut size) = (Sha256::new(), Sha512::new(), 0);
+        let mut short = Sha256::new();
+        let mut long = Sha512::new();
+        let mut size = 0;
         let mut buffer = vec![0; 128 * 1024];
+
         loop {
             let count = file.read(&mut buffer).map_err(PackageError::io(path))?;
             if count == 0 {
@@ -104,48 +107,52 @@ impl ExpectedChecksum {
     }
 }
 
-/// Returns the trimmed text in lower case if it consists of exactly `digits` hexadecimal digits; else `None`.
+/// Returns the text trimmed and in lower case, if it is exactly `digits` hexadecimal digits.
 pub(crate) fn parse_hex(text: &str, digits: usize) -> Option<String> {
     let text = text.trim();
     let fits = text.len() == digits && text.chars().all(|c| c.is_ascii_hexdigit());
     fits.then(|| text.to_ascii_lowercase())
 }
 
-/// Returns the trimmed text in lower case if it is a SHA-512 or a SHA-256 in hex; else `None`.
 fn parse_digest(text: &str) -> Option<String> {
     parse_hex(text, SHA512).or_else(|| parse_hex(text, SHA256))
 }
 
-/// Finds the SHA-512 or SHA-256 of `file` in the text of a published checksum file; `None` if it has none.
+/// Finds the SHA-512 or SHA-256 of `file` in the text of a published checksum file.
 ///
-/// Three forms are in use: `HASH  file`, `SHA512 (file) = HASH` and `file: AAAAAAAA BBBBBBBB …` over several lines. A
-/// text that is only a checksum counts too.
+/// Three forms are in use, and a text that is only a checksum counts too.
 pub(crate) fn find_published_checksum(text: &str, file: &str) -> Option<String> {
-    // Some makers publish the path that the file had on their own machine.
-    let named = |name: &str| name.trim().trim_start_matches('*').rsplit('/').next() == Some(file);
-    let lines = || text.lines().map(str::trim).filter(|line| !line.is_empty());
-    let plain = lines().find_map(|line| {
-        let (sum, name) = line.split_once(char::is_whitespace)?;
-        named(name).then(|| parse_digest(sum)).flatten()
-    });
-    let tagged = || {
-        lines().find_map(|line| {
-            let (name, sum) = line.split_once('=')?;
-            let (_, name) = name.split_once('(')?;
-            named(name.trim().strip_suffix(')')?)
-                .then(|| parse_digest(sum))
-                .flatten()
-        })
-    };
-    let grouped = || {
-        let (name, groups) = text.split_once(':')?;
-        let joined: String = groups.split_whitespace().collect();
-        named(name).then(|| parse_digest(&joined)).flatten()
-    };
-    plain
-        .or_else(tagged)
-        .or_else(grouped)
+    text.lines()
+        .find_map(|line| parse_plain_line(line, file))
+        .or_else(|| text.lines().find_map(|line| parse_tagged_line(line, file)))
+        .or_else(|| parse_grouped_digits(text, file))
         .or_else(|| parse_digest(text))
+}
+
+/// `HASH  file`
+fn parse_plain_line(line: &str, file: &str) -> Option<String> {
+    let (sum, name) = line.trim().split_once(char::is_whitespace)?;
+    parse_digest(sum).filter(|_| names_file(name, file))
+}
+
+/// `SHA512 (file) = HASH`
+fn parse_tagged_line(line: &str, file: &str) -> Option<String> {
+    let (tag, sum) = line.split_once('=')?;
+    let (_, name) = tag.split_once('(')?;
+    let name = name.trim().strip_suffix(')')?;
+    parse_digest(sum).filter(|_| names_file(name, file))
+}
+
+/// `file: AAAAAAAA BBBBBBBB …`, over several lines.
+fn parse_grouped_digits(text: &str, file: &str) -> Option<String> {
+    let (name, groups) = text.split_once(':')?;
+    let joined: String = groups.split_whitespace().collect();
+    parse_digest(&joined).filter(|_| names_file(name, file))
+}
+
+/// Some makers publish the path that the file had on their own machine.
+fn names_file(name: &str, file: &str) -> bool {
+    name.trim().trim_start_matches('*').rsplit('/').next() == Some(file)
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use std::time::Duration;
 use reqwest::header::{HeaderName, IF_RANGE, RANGE};
 use reqwest::{Client, Response, StatusCode, Url};
 use tokio::io::AsyncWriteExt as _;
+use tracing::debug;
 
 use super::remote_file::{
     RemoteFileVersion, delete_partial_file, file_length, is_web_page, join_causes,
@@ -156,8 +157,7 @@ impl NetworkAccess {
         Err(error)
     }
 
-    /// Makes one attempt to download a file or its rest into `part`; a cut gives `Interrupted`.
-    /// It starts again if the file has changed, and fails if the server refuses or sends a web page.
+    /// Makes one attempt to download a file, or its rest, into `part`.
     async fn try_download(
         &self,
         url: &str,
@@ -172,19 +172,23 @@ impl NetworkAccess {
         if let Some(mark) = mark.filter(|_| have > 0) {
             headers = vec![(RANGE, format!("bytes={have}-")), (IF_RANGE, mark)];
         }
+
         let response = self.request(url, &headers).await?;
         match response.status() {
             StatusCode::PARTIAL_CONTENT if parse_content_range(&response).0 == Some(have) => {
                 let total = parse_content_range(&response).1;
                 receive_body(response, part, have, total, progress).await
             }
+            // A proxy's login page.
             StatusCode::OK if is_web_page(&response) => Err(refusal_error(&response)),
+            // The server sends the whole file, also if it has changed since the part was saved.
             StatusCode::OK => {
                 delete_partial_file(part)?;
                 RemoteFileVersion::from_response(url, &response).write_beside(part)?;
                 let total = response.content_length();
                 receive_body(response, part, 0, total, progress).await
             }
+            // The part is the whole file already.
             StatusCode::RANGE_NOT_SATISFIABLE if parse_content_range(&response).1 == Some(have) => {
                 Ok(DownloadOutcome::Complete)
             }
@@ -211,21 +215,30 @@ impl NetworkAccess {
                 why: why.clone(),
             });
         }
+
         let client = self.client.get_or_init(create_client).as_ref();
         let client = client.map_err(|why| PackageError::Refused { why: why.clone() })?;
         let mut request = client.get(url);
         for (name, value) in headers {
             request = request.header(name, value);
         }
-        let response = request.send().await.map_err(|error| {
-            if !error.is_connect() && !error.is_timeout() {
-                return request_error(error, url);
-            }
-            PackageError::Unreachable {
-                host: host.clone(),
-                why: join_causes(&error.without_url()),
-            }
-        })?;
+
+        debug!(host, resumes = !headers.is_empty(), "sending a request");
+        let response = request
+            .send()
+            .await
+            .map_err(|error| {
+                if !error.is_connect() && !error.is_timeout() {
+                    return request_error(error, url);
+                }
+                PackageError::Unreachable {
+                    host: host.clone(),
+                    why: join_causes(&error.without_url()),
+                }
+            })
+            .inspect_err(|error| debug!(host, %error, "a request failed"))?;
+        // Only the path: the rest of an address may have a token.
+        debug!(host, path = response.url().path(), status = %response.status(), "a server answered");
 
         // An error status or a web page may come from a proxy that will never reach the server.
         if response.status().is_success() && !is_web_page(&response) {
@@ -239,7 +252,7 @@ impl NetworkAccess {
     }
 }
 
-/// Appends a response's body to `part`, which has `have` bytes, and reports progress; returns whether it is complete.
+/// Appends a response's body to `part`, which has `have` bytes already.
 async fn receive_body(
     mut response: Response,
     part: &Path,
@@ -247,13 +260,15 @@ async fn receive_body(
     total: Option<u64>,
     progress: ProgressListener<'_>,
 ) -> Result<DownloadOutcome, PackageError> {
-    let open = tokio::fs::OpenOptions::new()
+    let mut file = tokio::fs::OpenOptions::new()
         .create(true)
         .append(true)
         .open(part)
-        .await;
-    let mut file = open.map_err(PackageError::io(part))?;
-    let (mut done, mut reported) = (have, have);
+        .await
+        .map_err(PackageError::io(part))?;
+
+    let mut done = have;
+    let mut reported = have;
     progress(PackageProgress::Bytes { done, total });
     let cut = loop {
         match response.chunk().await {
@@ -271,9 +286,13 @@ async fn receive_body(
             Err(error) => break Some(join_causes(&error.without_url())),
         }
     };
+
+    // What has arrived is kept even after a cut, for the next attempt.
     file.flush().await.map_err(PackageError::io(part))?;
     file.sync_all().await.map_err(PackageError::io(part))?;
     progress(PackageProgress::Bytes { done, total });
+    debug!(file = ?part, done, total, cut, "a download has ended");
+
     Ok(match cut {
         Some(why) => DownloadOutcome::Interrupted(why),
         None if total.is_some_and(|total| done < total) => {
@@ -283,7 +302,6 @@ async fn receive_body(
     })
 }
 
-/// Creates the HTTP client, with its timeouts.
 fn create_client() -> Result<Client, String> {
     // This fails only if a provider is installed already, which works as well.
     let _ = rustls::crypto::ring::default_provider().install_default();

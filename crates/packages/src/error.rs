@@ -141,7 +141,7 @@ impl PackageError {
     /// Returns the error for a program that has failed: `Interrupted` if its output tells of a
     /// connection that was lost midway, else `Tool`.
     pub(crate) fn of_failed_tool(why: String, output: &str) -> Self {
-        // The words of Go, Java and Python. Those for a server that was never reached are left out.
+        // The words of Go, Java and Python, but not those for a server that was never reached.
         const CUTS: [&str; 7] = [
             "connection reset",
             "unexpected eof",
@@ -182,14 +182,17 @@ impl PackageError {
     pub fn help(&self) -> Option<String> {
         let help = match self {
             Self::NotFound { .. } => {
-                "put the file into a folder and add `--packages DIR`, or name the file as `package:` in the inventory"
+                "put the file into a folder and add `--packages DIR`, or name the file as \
+                 `package:` in the inventory"
             }
             Self::Bundle { .. } => {
-                "copy it again, or make a new one with `sdtd bundle`; `--packages` takes a bundle or a folder of package files"
+                "copy it again, or make a new one with `sdtd bundle`; `--packages` takes a bundle \
+                 or a folder of package files"
             }
             Self::ForeignProgram { wanted } => {
                 return Some(format!(
-                    "run `scripts/release {wanted}` in sdtd's sources, and add `--packages target/dist`; or leave these hosts out with `on:`"
+                    "run `scripts/release {wanted}` in sdtd's sources, and add \
+                     `--packages target/dist`; or leave these hosts out with `on:`"
                 ));
             }
             Self::Checksum { .. } => "the file was not used; get it again from its original place",
@@ -198,7 +201,8 @@ impl PackageError {
         Some(help.to_owned())
     }
 
-    /// Whether the next source is tried: after a failed download or tool, when offline, or for a wrong architecture.
+    /// Whether the next source is tried. It is if this one can't deliver, but not if something is
+    /// wrong with a file, the catalog or the disk: another source would only hide that.
     pub(crate) fn allows_next_source(&self) -> bool {
         match self {
             Self::Unreachable { .. }
@@ -230,13 +234,11 @@ pub struct FailedSource {
 }
 
 impl fmt::Display for FailedSource {
-    /// Writes the source and the reason in one line.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.place, self.why)
     }
 }
 
-/// Lists sources that failed, each on an indented line of its own.
 fn list_sources(tried: &[FailedSource]) -> String {
     tried.iter().map(|place| format!("\n  {place}")).collect()
 }

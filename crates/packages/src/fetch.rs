@@ -1,4 +1,8 @@
-//! Fetches a package from one source into the cache: to a temporary file first, which is checked and then renamed.
+//! Fetches a package from one source into the cache.
+//!
+//! 1. A package is written to a temporary place first, checked, and then renamed. So the cache
+//!    never has a part of one under its final name.
+//! 2. Only one process at a time works on a package. The others wait, and use its result.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,6 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use tracing::debug;
 
 use super::cache_files::{lock_cache_file, run_blocking, with_ending};
 use super::cached_checksum::CachedChecksum;
@@ -59,9 +64,6 @@ impl PackageCache {
         fetched
     }
 
-    /// Downloads or builds a package from one source into the cache, unless it is there already, and returns it.
-    ///
-    /// Only one process at a time works on a package; the others wait and use its result.
     async fn fetch_from(
         &self,
         package_request: &PackageRequest,
@@ -71,12 +73,15 @@ impl PackageCache {
         if let Some(archive) = self.recheck_cached(package_request, source).await {
             return Ok(archive);
         }
+
         let place = self.cache_path(package_request, source)?;
         fs::create_dir_all(&self.cache).map_err(PackageError::io(&self.cache))?;
         let _lock = lock_cache_file(&place, progress).await?;
-        if let Some(artifact) = self.cached_from(package_request, source) {
-            return Ok(artifact); // another process was faster
+        // Another process may have been faster.
+        if let Some(archive) = self.cached_from(package_request, source) {
+            return Ok(archive);
         }
+
         match source {
             PackageSource::Archive { .. } => self.fetch_archive(source, &place, progress).await,
             PackageSource::Parts { parts, .. } => {
@@ -109,6 +114,7 @@ impl PackageCache {
                 let work = create_work_folder(&self.cache)?;
                 let tree = work.path().join(TREE);
                 wheels::install_wheels(wheel_set, package_request.arch, &tree).await?;
+
                 let name_file = tree.join(NAME_FILE);
                 fs::write(&name_file, &package_request.name)
                     .map_err(PackageError::io(&name_file))?;
@@ -124,12 +130,8 @@ impl PackageCache {
             PackageSource::Pip(distribution) => {
                 let work = create_work_folder(&self.cache)?;
                 pip::build_package(distribution, work.path()).await?;
-                store_built_package(
-                    work,
-                    &place,
-                    format!("pip ({}, locked)", distribution.requirement),
-                )
-                .await
+                let origin = format!("pip ({}, locked)", distribution.requirement);
+                store_built_package(work, &place, origin).await
             }
             PackageSource::Jlink { modules } => {
                 self.link_java_runtime(package_request, modules, &place)
@@ -159,7 +161,8 @@ impl PackageCache {
         Ok(archives)
     }
 
-    /// Downloads an archive to the cache file `place`; checks its layout and its declared or published checksum if any.
+    /// Downloads an archive to the cache file `place`. It is checked by the catalog's checksum,
+    /// else by upstream's, if there is any.
     async fn fetch_archive(
         &self,
         source: &PackageSource,
@@ -178,9 +181,11 @@ impl PackageCache {
                 why: "is not an archive".into(),
             });
         };
+
         if !self.may_use_network() {
             return Err(PackageError::Offline);
         }
+
         let mut expected =
             ExpectedChecksum::declared_by_source(sha512.as_deref(), sha256.as_deref())?;
         let mut checked = "checked";
@@ -191,6 +196,7 @@ impl PackageCache {
                 checked = "checked by upstream's own sum file";
             }
         }
+
         let part = with_ending(place, ".part");
         let sums = loop {
             let resumed = self.net.fetch_file(url, &part, progress).await?;
@@ -200,20 +206,24 @@ impl PackageCache {
                 break sums;
             };
             delete_partial_file(&part)?;
-            // The resumed part may be from another version of the file: download it from the start, once.
+            // The resumed part may be from another version of the file: download it from the start,
+            // once.
             if !resumed {
                 return Err(error);
             }
+            debug!(%error, "downloading a resumed file again from its start");
         };
-        let (strip, origin) = (*strip, format!("archive {url} ({checked})"));
+
+        let strip = *strip;
+        let origin = format!("archive {url} ({checked})");
         let place = place.to_owned();
         run_blocking(move || {
             // A file that can't be unpacked is not kept, or it would be continued next time.
-            let looked = super::archive_layout::detect_layout(&part);
-            if looked.is_err() {
+            if let Err(error) = super::archive_layout::detect_layout(&part) {
                 delete_partial_file(&part)?;
+                return Err(name_download(error, &origin));
             }
-            looked.map_err(|error| name_download(error, &origin))?;
+
             fs::rename(&part, &place).map_err(PackageError::io(&place))?;
             delete_partial_file(&part)?;
             store_checksum(
@@ -242,7 +252,7 @@ impl PackageCache {
         }
     }
 
-    /// Downloads a lock file's jars with Maven, and packs them below the folder `into` in the cache file `place`.
+    /// Packs a lock file's jars below the folder `into`, as the cache file `place`.
     async fn assemble_jars(
         &self,
         lock: &JarLockFile,
@@ -255,6 +265,7 @@ impl PackageCache {
             program: self.maven.clone(),
             offline,
         };
+
         let work = create_work_folder(&self.cache)?;
         let assembled = maven
             .assemble_package(lock, into, work.path(), progress)
@@ -263,16 +274,13 @@ impl PackageCache {
             self.maven_down.fetch_or(failure.network, Ordering::Relaxed);
             return Err(failure.error);
         }
-        store_built_package(
-            work,
-            place,
-            format!("maven ({} jars, locked)", lock.jars.len()),
-        )
-        .await
+
+        let origin = format!("maven ({} jars, locked)", lock.jars.len());
+        store_built_package(work, place, origin).await
     }
 
-    /// Packs texts and local files, each by its path, into the cached tar file `place`.
-    /// Those in `bin/` are executable, and so are local files that are executable here.
+    /// Packs texts and local files as the cache file `place`. Those in `bin/` are executable, and
+    /// so are local files that are executable here.
     async fn pack_files(
         &self,
         texts: &BTreeMap<String, String>,
@@ -282,26 +290,16 @@ impl PackageCache {
     ) -> Result<PackageArchive, PackageError> {
         let work = create_work_folder(&self.cache)?;
         let root = work.path().join(TREE);
-        let put = |path: &str, write: &dyn Fn(&Path) -> io::Result<()>| {
-            let file = root.join(path);
-            let written = fs::create_dir_all(file.parent().unwrap_or(&root))
-                .and_then(|()| write(&file))
-                .and_then(|()| match path.starts_with("bin/") {
-                    true => fs::set_permissions(&file, fs::Permissions::from_mode(0o755)),
-                    false => Ok(()),
-                });
-            written.map_err(PackageError::io(&file))
-        };
+
         for (path, text) in texts {
-            put(path, &|file| fs::write(file, text))?;
+            put_file(&root, path, |file| fs::write(file, text))?;
         }
         for (path, from) in others {
-            put(path, &|file| fs::copy(from, file).map(|_| ()))?;
+            put_file(&root, path, |file| fs::copy(from, file).map(drop))?;
         }
         store_tree(work, place, origin).await
     }
 
-    /// Builds a Java runtime with these modules from the local JDK with `jlink`, as the cache file `place`.
     async fn link_java_runtime(
         &self,
         package_request: &PackageRequest,
@@ -316,7 +314,24 @@ impl PackageCache {
     }
 }
 
-/// Packs the folder `tree` of a temporary folder into the cached tar file `place`, and saves its checksum.
+/// Has `write` create the file `path` below `root`.
+fn put_file(
+    root: &Path,
+    path: &str,
+    write: impl FnOnce(&Path) -> io::Result<()>,
+) -> Result<(), PackageError> {
+    let file = root.join(path);
+    fs::create_dir_all(file.parent().unwrap_or(root)).map_err(PackageError::io(&file))?;
+    write(&file).map_err(PackageError::io(&file))?;
+
+    if path.starts_with("bin/") {
+        let executable = fs::Permissions::from_mode(0o755);
+        fs::set_permissions(&file, executable).map_err(PackageError::io(&file))?;
+    }
+    Ok(())
+}
+
+/// Packs the folder [`TREE`] of `work` as the cache file `place`.
 async fn store_tree(
     work: TempDir,
     place: &Path,
@@ -339,14 +354,20 @@ fn create_work_folder(cache: &Path) -> Result<TempDir, PackageError> {
         let changed = old.metadata().and_then(|data| data.modified());
         let age = changed.ok().and_then(|changed| changed.elapsed().ok());
         if is_work && age.is_some_and(|age| age > ABANDONED) {
-            let _ = fs::remove_dir_all(old.path()); // left by a run that was killed; only space
+            // A failure costs only space.
+            if let Err(error) = fs::remove_dir_all(old.path()) {
+                debug!(folder = ?old.path(), %error, "could not remove an abandoned folder");
+            }
         }
     }
-    let created = tempfile::Builder::new().prefix(WORK).tempdir_in(cache);
-    created.map_err(PackageError::io(cache))
+
+    tempfile::Builder::new()
+        .prefix(WORK)
+        .tempdir_in(cache)
+        .map_err(PackageError::io(cache))
 }
 
-/// Moves the file `package` from a temporary folder to its place in the cache, and saves its checksum.
+/// Moves the file `package` of `work` to the cache file `place`.
 async fn store_built_package(
     work: TempDir,
     place: &Path,
@@ -364,13 +385,12 @@ async fn store_built_package(
     .await
 }
 
-/// Saves the checksum of a cached file beside it, and returns the file as a package.
 fn store_checksum(cached: CachedChecksum, place: &Path) -> Result<PackageArchive, PackageError> {
     cached.write(&with_ending(place, ".json"))?;
     Ok(cached.into_archive())
 }
 
-/// Names the download's address in the error for a damaged archive, instead of the file, which is deleted.
+/// A damaged download is deleted, so its error names the address instead of the file.
 fn name_download(error: PackageError, origin: &str) -> PackageError {
     match error {
         PackageError::Layout { why, .. } => PackageError::Layout {

@@ -12,25 +12,24 @@ use sdtd_model::digest::to_hex;
 
 use super::{ArchiveFormat, PackageArchive, PackageError};
 
-/// Returns the SHA-256 of each file in a package, by its path in the unpacked tree. Links and folders are left out.
+/// Returns the SHA-256 of each file in a package, by its path in the unpacked tree. Links and
+/// folders are left out.
 ///
 /// # Errors
-/// When the archive can't be read.
+/// [`PackageError::Io`] if the archive can't be opened, [`PackageError::Layout`] if it is damaged.
 pub fn file_checksums(archive: &PackageArchive) -> Result<BTreeMap<String, String>, PackageError> {
-    let wrong = |e: std::io::Error| PackageError::Layout {
-        path: archive.path.clone(),
-        why: e.to_string(),
-    };
     let file = File::open(&archive.path).map_err(PackageError::io(&archive.path))?;
     let file = BufReader::with_capacity(128 * 1024, file);
-    match archive.format {
+    let sums = match archive.format {
         ArchiveFormat::Tar => checksums_of_tar(file, archive.strip),
         ArchiveFormat::TarGz => checksums_of_tar(MultiGzDecoder::new(file), archive.strip),
-    }
-    .map_err(wrong)
+    };
+    sums.map_err(|error| PackageError::Layout {
+        path: archive.path.clone(),
+        why: error.to_string(),
+    })
 }
 
-/// Returns the SHA-256 of each file in a tar stream, with `strip` leading path components dropped.
 fn checksums_of_tar(reader: impl Read, strip: usize) -> std::io::Result<BTreeMap<String, String>> {
     let mut sums = BTreeMap::new();
     let mut archive = tar::Archive::new(reader);
@@ -39,10 +38,12 @@ fn checksums_of_tar(reader: impl Read, strip: usize) -> std::io::Result<BTreeMap
         if !entry.header().entry_type().is_file() {
             continue;
         }
+
         let name = entry.path()?.into_owned();
         // As `tar --strip-components` counts.
         let parts = name.components().skip(strip);
         let inside: PathBuf = parts.filter(|part| *part != Component::CurDir).collect();
+
         let mut sum = Sha256::new();
         let mut buffer = vec![0; 64 * 1024];
         loop {

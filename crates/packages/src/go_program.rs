@@ -1,23 +1,26 @@
-//! Packages of programs that the operator's own `go` builds, which knows the proxy and checks each module's checksum.
+//! Packages of programs that the operator's own `go` builds, which knows the proxy and checks each
+//! module's checksum.
 
 use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
 use tokio::process::Command;
+use tracing::debug;
 
 use super::{CpuArchitecture, GoProgram, PackageError, archive_writer};
 
-/// Builds a static program for Linux on an architecture with `go install`, and moves it into `tree/bin`.
-/// Other files that the build needs are written beside `tree`.
+/// Builds a static program for Linux into `tree/bin`. Other files of the build go beside `tree`.
 pub(crate) async fn build_program(
     program: &GoProgram,
     arch: CpuArchitecture,
     tree: &Path,
 ) -> Result<(), PackageError> {
-    // `go install` refuses GOBIN for another architecture, so it gets a GOPATH of its own, but the user's modules.
+    // `go install` refuses GOBIN for another architecture. So it gets a GOPATH of its own, but the
+    // user's modules.
     let modules = run_go(Command::new("go").args(["env", "GOMODCACHE"])).await?;
     let go_path = tree.with_file_name("go");
+
     let go_arch = match arch {
         CpuArchitecture::Armhf => "arm",
         other => other.debian_name(),
@@ -30,7 +33,9 @@ pub(crate) async fn build_program(
         .envs([("GOARCH", go_arch), ("GOMODCACHE", modules.trim())])
         .env("GOPATH", &go_path);
     run_go(&mut install).await?;
-    let (built, bin) = (go_path.join("bin"), tree.join("bin"));
+
+    let built = go_path.join("bin");
+    let bin = tree.join("bin");
     fs::create_dir_all(&bin).map_err(PackageError::io(&bin))?;
     // A program for another architecture is in a folder such as `linux_arm64`.
     for (name, file) in archive_writer::files_below(&built).map_err(PackageError::io(&built))? {
@@ -42,6 +47,7 @@ pub(crate) async fn build_program(
 
 /// Runs a command of `go` and returns its output; fails with its last error line.
 async fn run_go(command: &mut Command) -> Result<String, PackageError> {
+    debug!(arguments = ?command.as_std().get_args(), "running go");
     let output = command.stdin(Stdio::null()).kill_on_drop(true).output();
     let output = output.await.map_err(|error| PackageError::Tool {
         why: format!("`go` (Debian's golang-go) can't be run: {error}"),
@@ -49,7 +55,9 @@ async fn run_go(command: &mut Command) -> Result<String, PackageError> {
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
+
     let errors = String::from_utf8_lossy(&output.stderr);
+    debug!(status = %output.status, ?errors, "go failed");
     let reason = errors.lines().next_back().unwrap_or("no reason given");
     let why = format!("go failed: {}", reason.trim());
     Err(PackageError::of_failed_tool(why, &errors))

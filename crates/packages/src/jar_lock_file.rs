@@ -60,7 +60,7 @@ impl MavenCoordinate {
         }
     }
 
-    /// Parses `group:artifact:version[:classifier]`; fails if a part has other characters than a coordinate may have.
+    /// The parts end up in file names and in XML, so only harmless characters are allowed.
     fn parse(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split(':').collect();
         let fits = |part: &&str| {
@@ -73,6 +73,7 @@ impl MavenCoordinate {
         if let Some(bad) = parts.iter().find(|part| !fits(part)) {
             return Err(format!("`{bad}` in `{text}` is not valid in a coordinate"));
         }
+
         let (group, artifact, version, classifier) = match parts[..] {
             [group, artifact, version] => (group, artifact, version, None),
             [group, artifact, version, classifier] => (group, artifact, version, Some(classifier)),
@@ -92,7 +93,6 @@ impl MavenCoordinate {
 }
 
 impl std::fmt::Display for MavenCoordinate {
-    /// Writes `group:artifact:version[:classifier]`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}:{}:{}", self.group, self.artifact, self.version)?;
         match &self.classifier {
@@ -103,12 +103,11 @@ impl std::fmt::Display for MavenCoordinate {
 }
 
 impl JarLockFile {
-    /// Parses lines of coordinate and SHA-256 into sorted jars; fails for a bad line, a repeated file name or no jars.
+    /// Parses lines of a coordinate and a SHA-256. Empty lines and comments are skipped.
     ///
     /// # Errors
-    ///
-    /// The first line that is neither empty, a comment, nor `coordinate sha256`; a jar whose
-    /// file name an earlier one has already; a file without any jar.
+    /// For the first line of another form, for a jar whose file name an earlier one has already,
+    /// and for a file without any jar.
     pub fn parse(text: &str) -> Result<Self, JarLockError> {
         let mut jars = Vec::new();
         let mut names = BTreeMap::new();
@@ -118,6 +117,7 @@ impl JarLockFile {
             if content.is_empty() || content.starts_with('#') {
                 continue;
             }
+
             let jar = LockedJar::parse(content).map_err(|why| JarLockError { line, why })?;
             if let Some(first) = names.insert(jar.coordinate.file_name(), line) {
                 let why = format!("{} is already on line {first}", jar.coordinate.file_name());
@@ -125,6 +125,7 @@ impl JarLockFile {
             }
             jars.push(jar);
         }
+
         if jars.is_empty() {
             return Err(JarLockError {
                 line: text.lines().count(),
@@ -145,7 +146,6 @@ impl JarLockFile {
 }
 
 impl LockedJar {
-    /// Parses a line of a lock file: a coordinate and a SHA-256.
     fn parse(line: &str) -> Result<Self, String> {
         let mut fields = line.split_whitespace();
         let (Some(coordinate), Some(sha256), None) = (fields.next(), fields.next(), fields.next())

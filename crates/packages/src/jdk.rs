@@ -11,7 +11,7 @@ pub(crate) struct InstalledJdk {
     pub(crate) version: String,
 }
 
-/// Returns the first JDK of this major version in these folders; the error lists the versions that are there.
+/// Returns the first JDK of this major version. The error lists the versions that are there.
 pub(crate) fn find_jdk(major: &str, homes: &[PathBuf]) -> Result<InstalledJdk, String> {
     let mut other_versions = Vec::new();
     for home in homes {
@@ -21,6 +21,7 @@ pub(crate) fn find_jdk(major: &str, homes: &[PathBuf]) -> Result<InstalledJdk, S
             None => {}
         }
     }
+
     other_versions.dedup();
     let wanted = format!("this needs a JDK {} with jlink", major_version(major));
     Err(match other_versions[..] {
@@ -32,7 +33,7 @@ pub(crate) fn find_jdk(major: &str, homes: &[PathBuf]) -> Result<InstalledJdk, S
     })
 }
 
-/// Lists the folders that may have a JDK: `JAVA_HOME`, those of `javac` in the PATH, and `/usr/lib/jvm/*`.
+/// Lists the folders that may have a JDK: `JAVA_HOME`, those in the PATH, and `/usr/lib/jvm/*`.
 pub(crate) fn candidate_homes() -> Vec<PathBuf> {
     let named = std::env::var_os("JAVA_HOME").map(PathBuf::from);
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -61,16 +62,14 @@ impl InstalledJdk {
                 .find_map(|line| line.strip_prefix(key)?.strip_prefix('='))?;
             Some(line.trim().trim_matches('"').to_owned())
         };
-        let version = value("JAVA_RUNTIME_VERSION").or_else(|| value("JAVA_VERSION"))?;
-        let maker = value("IMPLEMENTOR").unwrap_or_default();
-        let maker = if maker.is_empty() {
-            maker
-        } else {
-            format!(" ({maker})")
-        };
+
+        let mut version = value("JAVA_RUNTIME_VERSION").or_else(|| value("JAVA_VERSION"))?;
+        if let Some(maker) = value("IMPLEMENTOR").filter(|maker| !maker.is_empty()) {
+            version.push_str(&format!(" ({maker})"));
+        }
         Some(Self {
             home: home.into(),
-            version: version + &maker,
+            version,
         })
     }
 }

@@ -4,11 +4,12 @@ use std::path::Path;
 use std::process::Stdio;
 
 use tokio::process::Command;
+use tracing::debug;
 
 use super::jdk::InstalledJdk;
 use super::{PackageError, archive_writer};
 
-/// Builds a Java runtime with these modules in `work`, and packs it into the file `package` there, as tar.gz.
+/// Builds a Java runtime with these modules, and packs it as `work/package`, a tar.gz.
 pub(crate) async fn link_runtime(
     jdk: &InstalledJdk,
     modules: &[String],
@@ -16,6 +17,7 @@ pub(crate) async fn link_runtime(
 ) -> Result<(), PackageError> {
     let image = work.join("image");
     let tool = jdk.home.join("bin/jlink");
+    debug!(?tool, ?modules, "running jlink");
     let run = Command::new(&tool)
         // Not compressed inside: gzip over the whole makes a smaller file to send, and classes
         // load faster. Native libraries come stripped, so no objcopy is needed.
@@ -32,9 +34,11 @@ pub(crate) async fn link_runtime(
         .kill_on_drop(true)
         .output();
     let ended = run.await.map_err(PackageError::io(&tool))?;
+
     if !ended.status.success() {
         let said = [ended.stderr, ended.stdout].concat();
         let said = String::from_utf8_lossy(&said);
+        debug!(status = %ended.status, ?said, "jlink failed");
         let line = said
             .lines()
             .find(|line| !line.trim().is_empty())
@@ -43,6 +47,7 @@ pub(crate) async fn link_runtime(
             why: format!("jlink: {}", line.trim()),
         });
     }
+
     let out = work.join("package");
     super::cache_files::run_blocking(move || {
         let tree = archive_writer::files_below(&image).map_err(PackageError::io(&image))?;

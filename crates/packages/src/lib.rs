@@ -1,10 +1,22 @@
 //! Packages on the operator's machine: for each request, one complete and checked file to upload.
 //!
-//! A package is searched in this order: a file that the user names, the user's folder of packages (or a bundle of them,
-//! written where there was a network), the local cache, then the sources of the catalog (jars downloaded by Maven, an
-//! upstream archive, a Java runtime built from the local JDK). Among sources, the one that gives the package which the
-//! cluster has already wins. The result is always one tar file with one SHA-256.
-//! Nothing here connects to the cluster's hosts, and nothing prints: callers get [`PackageProgress`].
+//! A [`PackageRequest`] goes to [`PackageCache::resolve`], and a [`PackageArchive`] comes back: one
+//! tar file with one SHA-256. It is searched in this order:
+//!
+//! 1. a file that the user names;
+//! 2. the user's folder of packages, or a [`bundle`] that was written where there was a network;
+//! 3. the local cache;
+//! 4. each [`PackageSource`] of the catalog. The one that gives the package which the cluster has
+//!    already wins.
+//!
+//! `package_cache` makes that choice, and `fetch` brings one source into the cache. It uses
+//! `download` for upstream's archives, and the operator's own tools for the rest (`maven`, `pip`,
+//! [`wheels`], `go_program`, `jlink`), since they know the mirrors and proxies. What is built here
+//! is packed by [`archive_writer`], so that the same files give the same SHA-256. [`apt`] is apart
+//! from all this: it fetches a distribution's packages for a host that can't.
+//!
+//! Nothing here connects to the cluster's hosts, and nothing prints: callers get
+//! [`PackageProgress`]. See `docs/packages.md`.
 
 pub mod apt;
 mod archive_layout;
@@ -41,7 +53,7 @@ pub mod wheels;
 
 pub use error::{FailedSource, PackageError};
 pub use file_checksums::file_checksums;
-pub use jar_lock_file::{JarLockError, JarLockFile, LockedJar, MavenCoordinate};
+pub use jar_lock_file::JarLockError;
 pub use local_tools::LocalTool;
 pub use obstacle::PackageObstacle;
 pub use package_cache::PackageCache;
@@ -54,11 +66,12 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// A file with the package's name, in packages that could otherwise have the same bytes, such as those of two apps.
-/// Hosts name an upload after its SHA-256, so two equal ones at the same time would damage each other.
+/// A file with the package's name, in packages that could otherwise have the same bytes, such as
+/// those of two apps. Hosts name an upload after its SHA-256, so two equal ones at the same time
+/// would damage each other.
 pub const NAME_FILE: &str = ".package-name";
 
-/// A checked archive on the operator's machine, ready for upload: its path, SHA-256, size, layout and origin.
+/// A checked archive on the operator's machine, ready for upload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PackageArchive {
     /// The path of the file.
@@ -85,7 +98,7 @@ pub enum ArchiveFormat {
     TarGz,
 }
 
-/// Progress in getting a package: a source is tried or passed over, another run is awaited, or bytes or jars arrive.
+/// Progress in getting a package.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PackageProgress {
     /// A source is asked for the package.
@@ -121,7 +134,7 @@ pub enum PackageProgress {
 }
 
 impl PackageProgress {
-    /// Returns a text for users, the bytes or jars done so far (else 0), and their total if it is known.
+    /// Returns a text for users, the bytes or jars so far (else 0), and their total if it is known.
     #[must_use]
     pub fn describe(&self) -> (String, u64, Option<u64>) {
         match self {

@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{ChildStdout, Command};
 use tokio::time::timeout;
+use tracing::debug;
 
 use super::checksums::{ExpectedChecksum, FileChecksums};
 use super::jar_lock_file::JarLockFile;
@@ -28,7 +29,7 @@ const GOAL_WITHOUT_POMS: &str = "org.apache.maven.plugins:maven-dependency-plugi
 /// How long Maven may write nothing: as long as a big jar may take on a slow line.
 const SILENCE: Duration = Duration::from_secs(300);
 
-/// Runs the local `mvn` to download jars, or in offline mode to copy them from its local repository.
+/// Runs the local `mvn` to download jars, or when offline to copy them from its local repository.
 #[derive(Clone, Debug)]
 pub(crate) struct MavenClient {
     pub(crate) program: PathBuf,
@@ -43,8 +44,13 @@ pub(crate) struct MavenFailure {
     pub(crate) network: bool,
 }
 
+impl MavenFailure {
+    fn is_for_missing_pom(&self) -> bool {
+        !self.network && self.error.to_string().contains("artifact descriptor")
+    }
+}
+
 impl From<PackageError> for MavenFailure {
-    /// Wraps an error that has nothing to do with the network.
     fn from(error: PackageError) -> Self {
         Self {
             error,
@@ -54,7 +60,8 @@ impl From<PackageError> for MavenFailure {
 }
 
 impl MavenClient {
-    /// Downloads and verifies a lock file's jars, and packs them below the folder `into` in the file `work/package`.
+    /// Downloads and verifies a lock file's jars, and packs them below the folder `into` as the
+    /// file `work/package`.
     pub(crate) async fn assemble_package(
         &self,
         lock: &JarLockFile,
@@ -65,18 +72,18 @@ impl MavenClient {
         let jars = work.join("jars");
         let pom = work.join("pom.xml");
         fs::write(&pom, render_pom(lock, &jars)).map_err(PackageError::io(&pom))?;
-        let lacks_pom = |failure: &MavenFailure| {
-            !failure.network && failure.error.to_string().contains("artifact descriptor")
-        };
+
         match self.run_maven(GOAL, lock, work, progress).await {
-            Err(failure) if lacks_pom(&failure) => {
+            Err(failure) if failure.is_for_missing_pom() => {
                 self.run_maven(GOAL_WITHOUT_POMS, lock, work, progress)
                     .await?;
             }
             result => result?,
         }
 
-        let (lock, into, out) = (lock.clone(), PathBuf::from(into), work.join("package"));
+        let lock = lock.clone();
+        let into = PathBuf::from(into);
+        let out = work.join("package");
         let packed = super::cache_files::run_blocking(move || {
             let tree = check_jars(&lock, &jars, &into)?;
             archive_writer::write_file(&out, |file| archive_writer::write_tar(&tree, file))
@@ -84,7 +91,7 @@ impl MavenClient {
         Ok(packed.await?)
     }
 
-    /// Runs Maven on the `pom.xml` that is in `work` already, and reports its progress through the jars of `lock`.
+    /// Runs Maven on the `pom.xml` that is in `work` already.
     async fn run_maven(
         &self,
         goal: &str,
@@ -108,6 +115,8 @@ impl MavenClient {
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
             .kill_on_drop(true);
+
+        debug!(program = ?self.program, goal, offline = self.offline, "running Maven");
         let mut child = command.spawn().map_err(|error| self.start_error(&error))?;
         let said = match child.stdout.take() {
             Some(stdout) => read_output(stdout, lock, progress).await?,
@@ -120,11 +129,11 @@ impl MavenClient {
         if status.success() {
             Ok(())
         } else {
+            debug!(%status, errors = ?said.errors, "Maven failed");
             Err(classify_failure(&said, status))
         }
     }
 
-    /// Returns the error for a Maven that could not be started.
     fn start_error(&self, error: &std::io::Error) -> PackageError {
         let program = self.program.display();
         let why = match error.kind() {
@@ -142,7 +151,7 @@ struct MavenOutput {
     has_downloaded: bool,
 }
 
-/// Reads Maven's output, and reports each jar as progress; fails after five silent minutes.
+/// Reports each jar that Maven names as progress; fails if it is silent for too long.
 async fn read_output(
     stdout: ChildStdout,
     lock: &JarLockFile,
@@ -156,10 +165,15 @@ async fn read_output(
     let mut seen = BTreeSet::new();
     let mut output = MavenOutput::default();
     let mut lines = BufReader::new(stdout).lines();
+
     loop {
         let line = match timeout(SILENCE, lines.next_line()).await {
             Ok(Ok(Some(line))) => line,
-            Ok(_) => return Ok(output),
+            Ok(Ok(None)) => return Ok(output),
+            Ok(Err(error)) => {
+                debug!(%error, "could not read Maven's output");
+                return Ok(output);
+            }
             Err(_) => {
                 let why = format!("mvn printed nothing for {} seconds", SILENCE.as_secs());
                 return Err(MavenFailure {
@@ -168,6 +182,7 @@ async fn read_output(
                 });
             }
         };
+
         output.has_downloaded |= line.contains("Downloaded from");
         if let Some(error) = line.strip_prefix("[ERROR] ") {
             output.errors.push(error.trim().to_owned());
@@ -185,7 +200,6 @@ async fn read_output(
     }
 }
 
-/// Converts Maven's error lines into a failure, and marks it if the network was the cause.
 fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
     const NETWORK: [&str; 6] = [
         "Could not transfer",
@@ -199,6 +213,8 @@ fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
     let network = errors
         .iter()
         .any(|line| NETWORK.iter().any(|word| line.contains(word)));
+
+    // Maven puts its own words before and after the reason.
     let first = errors.iter().find(|line| !line.is_empty()).map(|line| {
         let line = line.split(" -> [Help").next().unwrap_or(line);
         line.split_once("(default-cli) on project package: ")
@@ -208,6 +224,7 @@ fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
         Some(line) => format!("mvn: {line}"),
         None => format!("mvn ended with {status}"),
     };
+
     let error = if network && output.has_downloaded {
         PackageError::Interrupted { why }
     } else {
@@ -216,7 +233,7 @@ fn classify_failure(output: &MavenOutput, status: ExitStatus) -> MavenFailure {
     MavenFailure { error, network }
 }
 
-/// Verifies the jars in the folder `jars` against the lock file, and returns them as archive entries below `into`.
+/// Verifies the jars in the folder `jars`, and returns them as entries below `into`.
 fn check_jars(
     lock: &JarLockFile,
     jars: &Path,
@@ -253,6 +270,7 @@ fn render_pom(lock: &JarLockFile, jars: &Path) -> String {
             of.file_name(),
         );
     }
+
     let out = sdtd_model::format::xml::escape(&jars.display().to_string());
     format!(
         "<project><modelVersion>4.0.0</modelVersion><groupId>sdtd</groupId>\

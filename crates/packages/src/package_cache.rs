@@ -1,10 +1,16 @@
 //! The local cache of packages, and the order in which their sources are asked.
+//!
+//! 1. A file of the user wins, and no source is asked.
+//! 2. A cluster keeps the package that it has, if any source still gives it.
+//! 3. A source that can't deliver passes on to the next. One that delivers a wrong file ends the
+//!    search.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 
 use tokio::sync::OnceCell;
+use tracing::debug;
 
 use sdtd_model::digest::sha256_hex;
 
@@ -24,7 +30,7 @@ use super::{
     ProgressListener, user_folder,
 };
 
-/// Finds packages in the user's files and in the cache on this machine. Downloads or builds those that are missing.
+/// Finds packages among the user's files and in the cache, and downloads or builds the others.
 #[derive(Debug)]
 pub struct PackageCache {
     pub(super) cache: PathBuf,
@@ -35,6 +41,7 @@ pub struct PackageCache {
     pub(super) net: NetworkAccess,
     pub(super) maven: PathBuf,
     pub(super) apt: PathBuf,
+    /// Whether Maven has failed to reach its repository, so that later runs of it stay offline.
     pub(super) maven_down: AtomicBool,
     pub(super) jdks: Vec<PathBuf>,
 }
@@ -55,7 +62,8 @@ impl PackageCache {
         }
     }
 
-    /// Sets the user's own folder of packages, which is searched first, or a bundle, which replaces all other sources.
+    /// Sets the user's own folder of packages, which is searched first, or a bundle, which replaces
+    /// all other sources.
     #[must_use]
     pub fn with_user_packages(mut self, place: impl Into<PathBuf>) -> Self {
         self.packages = Some(place.into());
@@ -69,10 +77,10 @@ impl PackageCache {
         self
     }
 
-    /// Opens the user's bundle, if any, as the only source of packages; unpacks a bundle file into the cache once.
+    /// Opens the user's bundle, if there is one. A bundle file is unpacked into the cache once.
     ///
     /// # Errors
-    /// When the file is damaged or is not a bundle, or the disk fails.
+    /// [`PackageError::Bundle`] if it is damaged or no bundle; [`PackageError::Io`].
     pub async fn open_bundle(&self, progress: ProgressListener<'_>) -> Result<(), PackageError> {
         let bundle = async || match &self.packages {
             Some(file) if file.is_file() => Ok(Some(
@@ -84,7 +92,6 @@ impl PackageCache {
         self.bundle.get_or_try_init(bundle).await.map(|_| ())
     }
 
-    /// Returns the opened bundle that all packages must come from; `None` if there is none.
     fn bundle(&self) -> Option<&PackageBundle> {
         self.bundle.get()?.as_ref()
     }
@@ -99,44 +106,58 @@ impl PackageCache {
         self.network && !self.has_bundle()
     }
 
-    /// Returns a package that is on this machine with a known checksum; downloads nothing and reads no large file.
+    /// Returns a package that is on this machine with a known checksum. Downloads nothing, and
+    /// reads no large file.
     ///
     /// `None` only means that [`PackageCache::resolve`] has work to do.
     pub fn find_cached(&self, package_request: &PackageRequest) -> Option<PackageArchive> {
+        // Errors are left to `resolve`, which meets them again.
         if let Some(user_package) = self.find_user_package(package_request).ok()? {
             let known = self
                 .cached_user_package(&user_package, package_request)
                 .ok()?;
             return known.or_else(|| self.bundle()?.find_listed(package_request));
         }
-        let sources = package_request.sources.iter();
-        sources
+
+        package_request
+            .sources
+            .iter()
             .filter_map(|source| self.cached_from(package_request, source))
             .min_by_key(|archive| !package_request.is_in_use(&archive.sha256))
     }
 
-    /// Returns a package from the user's files or the cache, or downloads or builds it and stores it in the cache.
+    /// Returns a package from the user's files or the cache, or downloads or builds it.
     ///
-    /// If no source gives the package that the cluster has, it returns that of the first source that works.
+    /// If no source gives the package that the cluster has, that of the first source that works is
+    /// returned.
     ///
     /// # Errors
-    ///
-    /// A file that is wrong ends the search with its error. Where every place was asked in
-    /// vain the error lists them all, each with its reason.
+    /// A file that is wrong ends the search with its error. [`PackageError::NotFound`] lists all
+    /// places that were asked in vain, each with its reason.
     pub async fn resolve(
         &self,
         package_request: &PackageRequest,
         progress: ProgressListener<'_>,
     ) -> Result<PackageArchive, PackageError> {
         self.open_bundle(progress).await?;
+
+        let PackageRequest { name, version, .. } = package_request;
         if let Some(user_package) = self.find_user_package(package_request)? {
+            debug!(name, version, file = ?user_package.file, "taking the user's package");
             return self.read_user_package(user_package, package_request).await;
         }
+
         let sources = self.sources_in_order(package_request);
-        match self.choose_cached(package_request, &sources).await {
-            Some(archive) => Ok(archive),
-            None => self.try_sources(package_request, &sources, progress).await,
+        if let Some(archive) = self.choose_cached(package_request, &sources).await {
+            debug!(
+                name,
+                version,
+                origin = archive.origin,
+                "taking a package from the cache"
+            );
+            return Ok(archive);
         }
+        self.try_sources(package_request, &sources, progress).await
     }
 
     /// Returns the sources in the catalog's order, except that an archive comes first if the cluster
@@ -181,9 +202,13 @@ impl PackageCache {
         sources: &[&PackageSource],
         progress: ProgressListener<'_>,
     ) -> Result<PackageArchive, PackageError> {
+        let PackageRequest { name, in_use, .. } = package_request;
         let mut tried = self.describe_local_misses(package_request);
-        let (mut errors, mut foreign) = (0, None);
+        let mut wrong_architecture = None;
+        let mut has_other_errors = false;
+        // The first package that is good, but not the one that the cluster has.
         let mut different = None;
+
         if let Some(first) = sources.first() {
             let place = first.describe_briefly();
             progress(PackageProgress::Trying { place });
@@ -194,39 +219,51 @@ impl PackageCache {
             if different.is_some() && source.pinned_sha256().is_some() {
                 continue;
             }
+
+            debug!(name, source = source.describe(), "asking a source");
             let error = match self
                 .fetch_with_retries(package_request, source, progress)
                 .await
             {
-                Ok(archive)
-                    if package_request.in_use.is_empty()
-                        || package_request.is_in_use(&archive.sha256) =>
-                {
+                Ok(archive) if in_use.is_empty() || package_request.is_in_use(&archive.sha256) => {
+                    debug!(name, sha256 = archive.sha256, "the source has the package");
                     return Ok(archive);
                 }
                 Ok(archive) => {
+                    debug!(
+                        name,
+                        sha256 = archive.sha256,
+                        ?in_use,
+                        "the cluster has another package"
+                    );
                     different.get_or_insert(archive);
                     continue;
                 }
                 Err(error) if error.allows_next_source() => error,
                 Err(error) => return Err(error),
             };
-            // The reason is reported only if all sources fail.
+            debug!(name, %error, "the source does not have the package");
+
+            // The user gets the reason only if all sources fail.
             if let Some(next) = sources.get(n + 1) {
-                let (place, next) = (source.describe_briefly(), next.describe_briefly());
-                progress(PackageProgress::Passed { place, next });
+                progress(PackageProgress::Passed {
+                    place: source.describe_briefly(),
+                    next: next.describe_briefly(),
+                });
             }
-            let (place, why) = (source.describe(), error.to_string());
-            tried.push(FailedSource { place, why });
+            tried.push(FailedSource {
+                place: source.describe(),
+                why: error.to_string(),
+            });
             match error {
-                PackageError::Architecture { .. } => foreign = Some(error),
-                _ => errors += 1,
+                PackageError::Architecture { .. } => wrong_architecture = Some(error),
+                _ => has_other_errors = true,
             }
         }
 
-        match (different, foreign) {
+        match (different, wrong_architecture) {
             (Some(archive), _) => Ok(archive),
-            (None, Some(error)) if errors == 0 => Err(error),
+            (None, Some(error)) if !has_other_errors => Err(error),
             _ => Err(PackageError::NotFound {
                 name: package_request.name.clone(),
                 version: package_request.version.clone(),
@@ -236,7 +273,6 @@ impl PackageCache {
         }
     }
 
-    /// Whether the user gave a bundle, or a file for this package.
     pub(super) fn has_bundle_or_package(&self, package_request: &PackageRequest) -> bool {
         self.has_bundle() || !matches!(self.find_user_package(package_request), Ok(None))
     }
@@ -247,28 +283,29 @@ impl PackageCache {
         file.is_file().then_some(file)
     }
 
-    /// Returns error lines saying that the user's bundle or folder and the cache lack a package; searches no files.
     fn describe_local_misses(&self, package_request: &PackageRequest) -> Vec<FailedSource> {
-        let line = |place: String, why: &str| FailedSource {
-            place,
-            why: why.into(),
+        let user_place = match (self.bundle(), &self.packages) {
+            (Some(bundle), _) => FailedSource {
+                place: format!("bundle {}", bundle.given_path.display()),
+                why: bundle.describe_missing(package_request),
+            },
+            (None, Some(folder)) => FailedSource {
+                place: format!("folder {}", folder.display()),
+                why: "has no matching .tar, .tgz or .tar.gz file".into(),
+            },
+            (None, None) => FailedSource {
+                place: "folder of packages".into(),
+                why: "none was given (--packages)".into(),
+            },
         };
-        let user_package = match (self.bundle(), &self.packages) {
-            (Some(bundle), _) => line(
-                format!("bundle {}", bundle.given_path.display()),
-                &bundle.describe_missing(package_request),
-            ),
-            (_, Some(folder)) => line(
-                format!("folder {}", folder.display()),
-                "has no matching .tar, .tgz or .tar.gz file",
-            ),
-            (_, None) => line("folder of packages".into(), "none was given (--packages)"),
+        let cache = FailedSource {
+            place: format!("cache {}", self.cache.display()),
+            why: "does not have it".into(),
         };
-        let cache = format!("cache {}", self.cache.display());
-        vec![user_package, line(cache, "does not have it")]
+        vec![user_place, cache]
     }
 
-    /// Finds the user's own file of a package: the named one, else in their bundle or folder; `None` without one.
+    /// Finds the user's own file of a package: the named one, else one in their bundle or folder.
     fn find_user_package(
         &self,
         package_request: &PackageRequest,
@@ -277,27 +314,30 @@ impl PackageCache {
             .bundle()
             .and_then(|bundle| bundle.find(package_request));
         match &package_request.given {
-            // The file that the inventory names may exist only on the machine that wrote the bundle.
+            // The file that the inventory names may exist only on the machine that wrote the
+            // bundle.
             Some(given) if bundled.is_none() || given.exists() => {
                 return Ok(Some(UserPackage::named_by_user(given.clone())));
             }
             _ if self.has_bundle() => return Ok(bundled),
             _ => {}
         }
+
         let Some(folder) = &self.packages else {
             return Ok(None);
         };
         let Some(file) = user_folder::find_package_file(folder, package_request)? else {
             return Ok(None);
         };
-        let mut sources = package_request.sources.iter();
-        let claims = sources.find(|source| user_folder::is_named_by(&file, source));
-        UserPackage::from_user_folder(file.clone(), claims).map(Some)
+
+        let source = package_request
+            .sources
+            .iter()
+            .find(|source| user_folder::is_named_by(&file, source));
+        UserPackage::from_user_folder(file, source).map(Some)
     }
 
-    /// Checks the user's file by its cached checksum and returns it as a package; `None` if it must be read first.
-    ///
-    /// Fails if the checksum or the architecture is wrong.
+    /// Checks the user's file by its cached checksum; `None` if it must be hashed first.
     fn cached_user_package(
         &self,
         user_package: &UserPackage,
@@ -313,16 +353,16 @@ impl PackageCache {
         Ok(Some(user_package.apply_manifest(cached).into_archive()))
     }
 
-    /// Returns the user's file as a package after checking architecture and checksum; hashes it only if not cached.
-    /// A new checksum is saved in the cache.
+    /// Checks the user's file, and hashes it only if its checksum is not cached yet.
     pub(super) async fn read_user_package(
         &self,
         user_package: UserPackage,
         package_request: &PackageRequest,
     ) -> Result<PackageArchive, PackageError> {
-        if let Some(artifact) = self.cached_user_package(&user_package, package_request)? {
-            return Ok(artifact);
+        if let Some(archive) = self.cached_user_package(&user_package, package_request)? {
+            return Ok(archive);
         }
+
         let file =
             fs::canonicalize(&user_package.file).map_err(PackageError::io(&user_package.file))?;
         let at = self.checksum_path(&file);
@@ -337,13 +377,12 @@ impl PackageCache {
         .await
     }
 
-    /// Returns the path at which the checksum of a user's file is cached.
     fn checksum_path(&self, file: &Path) -> PathBuf {
         let key = &sha256_hex(&file.to_string_lossy())[..24];
         self.cache.join("stamps").join(format!("{key}.json"))
     }
 
-    /// Returns a source's package from the cache; `None` if it is missing, or its size or modification time changed.
+    /// Returns a source's package from the cache, if its size and modification time are unchanged.
     pub(super) fn cached_from(
         &self,
         package_request: &PackageRequest,
@@ -353,9 +392,8 @@ impl PackageCache {
         Some(CachedChecksum::read_current(&with_ending(&file, ".json"), &file)?.into_archive())
     }
 
-    /// Returns a source's package from the cache. If its modification time changed, the content must be the same.
-    ///
-    /// Copying the cache changes the times.
+    /// Like [`Self::cached_from`], but hashes a file again whose time has changed, as copying the
+    /// cache does.
     pub(super) async fn recheck_cached(
         &self,
         package_request: &PackageRequest,
@@ -364,13 +402,15 @@ impl PackageCache {
         if let Some(archive) = self.cached_from(package_request, source) {
             return Some(archive);
         }
+
         let file = self.cache_path(package_request, source).ok()?;
         let renewed =
             run_blocking(move || Ok(CachedChecksum::refresh(&with_ending(&file, ".json"), &file)));
         renewed.await.ok()?.map(CachedChecksum::into_archive)
     }
 
-    /// Returns the cache path for a source's package: its name, and a hash of what determines its content.
+    /// The file's name has a hash of all that determines its content. So a changed source finds no
+    /// outdated file.
     pub(super) fn cache_path(
         &self,
         package_request: &PackageRequest,
@@ -416,6 +456,7 @@ impl PackageCache {
                 )
             }
         };
+
         let key = &sha256_hex(&what)[..16];
         // Several packages may be made of one archive, which is downloaded once.
         let name = match source.file_name() {
@@ -428,7 +469,7 @@ impl PackageCache {
         Ok(self.cache.join(name.replace(['/', '\0'], "_")))
     }
 
-    /// Returns a local JDK of the requested major version; fails without one, or for a foreign architecture.
+    /// `jlink` makes runtimes only for the architecture of its own JDK.
     pub(super) fn find_jdk_for(
         &self,
         package_request: &PackageRequest,

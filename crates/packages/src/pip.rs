@@ -1,4 +1,5 @@
-//! Packages made from a source distribution, fetched by the operator's own `pip`, which knows the mirror and proxy.
+//! Packages made from a source distribution, fetched by the operator's own `pip`, which knows the
+//! mirror and proxy.
 
 use std::fs::{self, File};
 use std::io;
@@ -7,11 +8,13 @@ use std::process::Stdio;
 
 use flate2::read::GzDecoder;
 use tokio::process::Command;
+use tracing::debug;
 
 use super::cache_files::run_blocking;
 use super::{PackageError, PipDistribution, archive_writer};
 
-/// Downloads a distribution with `pip3` and packs its wanted folder into `work/package`; fails if that has no files.
+/// Downloads a distribution, and packs its wanted folder as `work/package`.
+///
 /// `pip` compares the checksum before it runs any code of the distribution.
 pub(crate) async fn build_package(
     distribution: &PipDistribution,
@@ -27,6 +30,7 @@ pub(crate) async fn build_package(
         format!("{requirement} --hash=sha256:{sha256}\n"),
     )
     .map_err(PackageError::io(work))?;
+
     let arguments = [
         "download",
         "--no-deps",
@@ -35,6 +39,7 @@ pub(crate) async fn build_package(
         "--dest=download",
     ];
     run_pip(&arguments.map(str::to_owned), work).await?;
+
     let work = work.to_owned();
     run_blocking(move || {
         let tree = unpack_folder(&work, &folder).map_err(PackageError::io(&work))?;
@@ -50,8 +55,9 @@ pub(crate) async fn build_package(
     .await
 }
 
-/// Runs `pip3` in a folder; fails with pip's last error line if it can't be run or does not succeed.
+/// Runs `pip3` in a folder; fails with pip's last error line.
 pub(crate) async fn run_pip(arguments: &[String], folder: &Path) -> Result<(), PackageError> {
+    debug!(?arguments, "running pip3");
     let output = Command::new("pip3")
         .args(arguments)
         .args(["--quiet", "--disable-pip-version-check"])
@@ -66,7 +72,9 @@ pub(crate) async fn run_pip(arguments: &[String], folder: &Path) -> Result<(), P
     if output.status.success() {
         return Ok(());
     }
+
     let errors = String::from_utf8_lossy(&output.stderr);
+    debug!(status = %output.status, ?errors, "pip3 failed");
     let reason = errors
         .lines()
         .rfind(|line| line.to_lowercase().starts_with("error"));
@@ -74,7 +82,7 @@ pub(crate) async fn run_pip(arguments: &[String], folder: &Path) -> Result<(), P
     Err(PackageError::of_failed_tool(why, &errors))
 }
 
-/// Unpacks the files below `folder` from each tar.gz in `work/download` into `work`, and returns them as entries.
+/// Unpacks the files below `folder` from each tar.gz in `work/download` into `work`.
 fn unpack_folder(work: &Path, folder: &str) -> io::Result<archive_writer::ArchiveTree> {
     let mut tree = archive_writer::ArchiveTree::new();
     for download in fs::read_dir(work.join("download"))? {

@@ -20,7 +20,7 @@ pub(crate) struct RemoteFileVersion {
 }
 
 impl RemoteFileVersion {
-    /// Reads a file's version from a response: its strong ETag, or else its `Last-Modified` time, if any.
+    /// Takes the ETag, or else the `Last-Modified` time. A weak ETag is of no use for `If-Range`.
     pub(crate) fn from_response(url: &str, response: &Response) -> Self {
         let header = |name| Some(response.headers().get(name)?.to_str().ok()?.to_owned());
         let strong = header(ETAG).filter(|tag| !tag.starts_with("W/"));
@@ -30,7 +30,7 @@ impl RemoteFileVersion {
         }
     }
 
-    /// Whether a partial download can be continued: it is from this address, and has an ETag or modification time.
+    /// Without a mark, nothing would show that the server's file has changed in between.
     pub(crate) fn can_continue(&self, url: &str) -> bool {
         self.url == url && self.mark.is_some()
     }
@@ -63,7 +63,7 @@ pub(crate) fn delete_partial_file(part: &Path) -> Result<(), PackageError> {
     Ok(())
 }
 
-/// Returns the position of the first byte and the length of the whole file from a `Content-Range` header.
+/// Returns the position of the first byte, and the length of the whole file.
 pub(crate) fn parse_content_range(response: &Response) -> (Option<u64>, Option<u64>) {
     let header = response
         .headers()
@@ -90,7 +90,7 @@ pub(crate) fn is_web_page(response: &Response) -> bool {
     kind.is_some_and(|kind| kind.starts_with("text/html"))
 }
 
-/// Returns the error for a response that is not the requested file; `Interrupted` for a busy server.
+/// Returns the error for a response that is not the file; `Interrupted` for a busy server.
 pub(crate) fn refusal_error(response: &Response) -> PackageError {
     let status = response.status();
     let why = match status {
@@ -124,7 +124,6 @@ pub(crate) fn join_causes(error: &dyn Error) -> String {
     text
 }
 
-/// Returns the length of a file; 0 if there is none.
 pub(crate) fn file_length(path: &Path) -> u64 {
     fs::metadata(path).map_or(0, |data| data.len())
 }

@@ -1,4 +1,4 @@
-//! The request for a package: its name, version and architecture, and the sources that may have it.
+//! The request for a package, and the sources that may have it.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use sdtd_model::id::CpuArchitecture;
 
 use super::checksums::{ExpectedChecksum, find_published_checksum};
 
-/// A request for a package: name, version, architecture, and the sources that may have it.
+/// A request for one version of a package, for one architecture.
 #[derive(Clone, Debug)]
 pub struct PackageRequest {
     /// The package's name, as in `mill`.
@@ -23,7 +23,8 @@ pub struct PackageRequest {
     pub sources: Vec<PackageSource>,
     /// The file that the user named for this package. If there is one, nothing else is tried.
     pub given: Option<PathBuf>,
-    /// Patterns (`*`, `?`) for the package's file in the user's folder, if it is not named `<name>-<version>…`.
+    /// Patterns (`*`, `?`) for the package's file in the user's folder, if it is not named
+    /// `<name>-<version>…`.
     pub file_names: Vec<String>,
     /// The first hex digits of the SHA-256 of the packages that the cluster has of this version.
     /// One of these is taken if any source gives it.
@@ -52,7 +53,7 @@ impl PackageRequest {
     }
 }
 
-/// Returns the architecture that a file's name contains, such as `arm64`; `None` if there is none.
+/// Returns the architecture that a file's name has as a whole word: `arm`, but not `charm`.
 pub(crate) fn arch_in_file_name(name: &str) -> Option<CpuArchitecture> {
     const WORDS: [(&str, CpuArchitecture); 9] = [
         ("x86_64", CpuArchitecture::X86_64),
@@ -65,19 +66,22 @@ pub(crate) fn arch_in_file_name(name: &str) -> Option<CpuArchitecture> {
         ("armv7l", CpuArchitecture::Armhf),
         ("arm", CpuArchitecture::Armhf),
     ];
+
     let name = name.to_lowercase();
-    let bound = |c: Option<char>| !c.is_some_and(|c| c.is_ascii_alphanumeric());
-    WORDS.iter().find_map(|(word, arch)| {
-        name.match_indices(word)
-            .any(|(at, _)| {
-                bound(name[..at].chars().next_back())
-                    && bound(name[at + word.len()..].chars().next())
-            })
-            .then_some(*arch)
+    WORDS
+        .iter()
+        .find(|(word, _)| contains_word(&name, word))
+        .map(|(_, arch)| *arch)
+}
+
+fn contains_word(text: &str, word: &str) -> bool {
+    text.match_indices(word).any(|(at, _)| {
+        !text[..at].ends_with(|c: char| c.is_ascii_alphanumeric())
+            && !text[at + word.len()..].starts_with(|c: char| c.is_ascii_alphanumeric())
     })
 }
 
-/// Where a package comes from: a release archive, Maven, pip, Go, files of the catalog, sdtd itself, or the local JDK.
+/// Where a package comes from.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum PackageSource {
@@ -158,7 +162,7 @@ pub struct PipDistribution {
     pub folder: String,
 }
 
-/// The wheels of a lock file for one version of Python, and the folder of the package that they are installed in.
+/// The wheels of a lock file, for one version of Python.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WheelSet {
     /// The text of the lock file: pip's requirements, each with its hashes.
@@ -178,7 +182,7 @@ pub struct GoProgram {
     pub tags: Vec<String>,
 }
 
-/// Returns 1, the default number of path components to drop.
+/// Most archives have one top folder.
 fn one() -> usize {
     1
 }
@@ -240,7 +244,7 @@ impl PackageSource {
         }
     }
 
-    /// Describes the source for progress messages: an archive only by its server's name, others by their kind.
+    /// Describes the source for progress messages: an archive only by its server's name.
     pub(crate) fn describe_briefly(&self) -> String {
         match self {
             Self::Archive { url, .. } => {

@@ -12,9 +12,49 @@ const ENDINGS: [&str; 3] = [".tar", ".tgz", ".tar.gz"];
 /// Endings of archives that are published beside a release and are never installed.
 const OTHER: [&str; 5] = ["-src", "-source", "-sources", "-site-docs", "-javadoc"];
 
-/// Finds the file in the user's folder that fits a package best; `None` if none fits, an error if several tie.
-///
-/// Upstream's own name fits best, then `<name>-<version>`, then the patterns.
+/// How well a file's name fits a package, the best first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum NameFit {
+    /// It is the name of upstream's archive.
+    Upstream,
+    /// It is `<name>-<version>` with an archive's ending.
+    Exact,
+    /// It begins so.
+    Prefix,
+    /// It matches a pattern of the catalog, and names the architecture.
+    PatternWithArchitecture,
+    Pattern,
+}
+
+impl NameFit {
+    fn of(file: &str, request: &PackageRequest) -> Option<Self> {
+        let PackageRequest { name, version, .. } = request;
+        if request
+            .sources
+            .iter()
+            .any(|source| source.file_name() == Some(file))
+        {
+            Some(Self::Upstream)
+        } else if strip_archive_ending(file) == Some(format!("{name}-{version}").as_str()) {
+            Some(Self::Exact)
+        } else if starts_with_version(file, name, version) {
+            Some(Self::Prefix)
+        } else if !request
+            .file_names
+            .iter()
+            .any(|pattern| matches_pattern(pattern, file))
+        {
+            None
+        } else if arch_in_file_name(file).is_some() {
+            Some(Self::PatternWithArchitecture)
+        } else {
+            Some(Self::Pattern)
+        }
+    }
+}
+
+/// Finds the file in the user's folder that fits a package best; `None` if none fits, an error if
+/// several tie.
 pub(crate) fn find_package_file(
     folder: &Path,
     package_request: &PackageRequest,
@@ -24,50 +64,31 @@ pub(crate) fn find_package_file(
         let entry = entry.map_err(PackageError::io(folder))?;
         names.extend(entry.file_name().into_string().ok());
     }
+
     names.retain(|name| is_usable_archive(name, package_request.arch));
-    // Such an archive is no package by itself; it only saves its download.
+    // The main archive of a source with parts is no package by itself; it only saves its download.
     let sources = package_request.sources.iter();
     for part in sources.filter_map(PackageSource::main_part) {
         names.retain(|name| part.file_name() != Some(name));
     }
-    names.sort();
-    let upstream = |name: &str| {
-        package_request
-            .sources
-            .iter()
-            .any(|s| s.file_name() == Some(name))
+
+    let Some(best) = names
+        .iter()
+        .filter_map(|name| NameFit::of(name, package_request))
+        .min()
+    else {
+        return Ok(None);
     };
-    let exact = |name: &str| {
-        strip_archive_ending(name).is_some_and(|stem| {
-            stem == format!("{}-{}", package_request.name, package_request.version)
-        })
-    };
-    let starts =
-        |name: &str| starts_with_version(name, &package_request.name, &package_request.version);
-    let pattern = |name: &str| {
-        package_request
-            .file_names
-            .iter()
-            .any(|glob| matches_pattern(glob, name))
-    };
-    let matches_package = |name: &str| pattern(name) && arch_in_file_name(name).is_some();
-    let ranks: [&dyn Fn(&str) -> bool; 5] =
-        [&upstream, &exact, &starts, &matches_package, &pattern];
-    for rank in ranks {
-        let fitting: Vec<&String> = names.iter().filter(|name| rank(name)).collect();
-        match fitting[..] {
-            [] => {}
-            [one] => return Ok(Some(folder.join(one))),
-            _ => {
-                let files = fitting.into_iter().cloned().collect();
-                return Err(PackageError::Ambiguous {
-                    folder: folder.into(),
-                    files,
-                });
-            }
-        }
+    names.retain(|name| NameFit::of(name, package_request) == Some(best));
+    if let [one] = &names[..] {
+        return Ok(Some(folder.join(one)));
     }
-    Ok(None)
+
+    names.sort();
+    Err(PackageError::Ambiguous {
+        folder: folder.into(),
+        files: names,
+    })
 }
 
 /// Whether a file has the same name as the archive that this source downloads.
@@ -75,19 +96,19 @@ pub(crate) fn is_named_by(file: &Path, source: &PackageSource) -> bool {
     file.file_name().and_then(|name| name.to_str()) == source.file_name()
 }
 
-/// Removes `.tar`, `.tgz` or `.tar.gz` from a file name; `None` for other files.
 fn strip_archive_ending(name: &str) -> Option<&str> {
     ENDINGS.iter().find_map(|ending| name.strip_suffix(ending))
 }
 
-/// Whether a file name is that of a tar archive, not of sources or docs, that names no other architecture.
+/// A tar archive, not of sources or docs, that names no other architecture.
 fn is_usable_archive(name: &str, arch: CpuArchitecture) -> bool {
     let fits = arch_in_file_name(name).is_none_or(|its| its == arch);
     fits && strip_archive_ending(name)
         .is_some_and(|stem| !OTHER.iter().any(|other| stem.ends_with(other)))
 }
 
-/// Whether a file name starts with `<name>-<version>` and not with a longer version: 3.9.1 is not 3.9.10.
+/// Whether a name starts with `<name>-<version>`, and not with a longer version: 3.9.1 is not
+/// 3.9.10.
 fn starts_with_version(file: &str, name: &str, version: &str) -> bool {
     let rest = file
         .strip_prefix(name)
@@ -103,9 +124,8 @@ pub(crate) fn matches_pattern(pattern: &str, name: &str) -> bool {
         None => name.is_empty(),
         Some('*') => {
             let rest = rest.as_str();
-            let ends = name.char_indices().map(|(at, _)| at).chain([name.len()]);
-            ends.into_iter()
-                .any(|at| matches_pattern(rest, &name[at..]))
+            let mut ends = name.char_indices().map(|(at, _)| at).chain([name.len()]);
+            ends.any(|at| matches_pattern(rest, &name[at..]))
         }
         Some(c) => {
             let mut chars = name.chars();

@@ -8,7 +8,7 @@ use super::checksums::{ExpectedChecksum, FileChecksums};
 use super::request::arch_in_file_name;
 use super::{CpuArchitecture, PackageError, PackageSource};
 
-/// A package file that the user provides, with the checksums that it must have and, from a bundle, layout and origin.
+/// A package file that the user provides, with the checksums that it must have.
 #[derive(Debug)]
 pub(crate) struct UserPackage {
     pub(crate) file: PathBuf,
@@ -27,9 +27,8 @@ impl UserPackage {
         }
     }
 
-    /// Creates a package from a file in the user's folder, with the checksums of `source` if there is one.
-    ///
-    /// Only a file with upstream's own name has such a source.
+    /// Creates a package from a file in the user's folder. One with the name of upstream's archive
+    /// has that `source`, and must have its checksums.
     pub(crate) fn from_user_folder(
         file: PathBuf,
         source: Option<&PackageSource>,
@@ -77,17 +76,21 @@ impl UserPackage {
         sums: &FileChecksums,
     ) -> Result<(), PackageError> {
         let what = file.display().to_string();
-        let mut expected = self.expected.iter();
-        expected.try_for_each(|expected| sums.verify(&what, expected))
+        self.expected
+            .iter()
+            .try_for_each(|expected| sums.verify(&what, expected))
     }
 
-    /// Describes the file's origin for users: `bundle (ORIGINAL SOURCE)` if it is from a bundle, else `file PATH`.
+    /// Describes the file's origin for users: `bundle (ORIGINAL SOURCE)`, or `file PATH`.
     pub(crate) fn describe_origin(&self, file: &Path) -> String {
-        let bundled = self.bundled.as_ref().map(|(_, origin)| origin.clone());
-        bundled.unwrap_or_else(|| format!("file {}", file.display()))
+        match &self.bundled {
+            Some((_, origin)) => origin.clone(),
+            None => format!("file {}", file.display()),
+        }
     }
 
-    /// Replaces the detected number of path components to drop by that of the bundle's manifest, if any.
+    /// A bundle's manifest knows how many path components to drop, so its number wins over the
+    /// detected one.
     pub(crate) fn apply_manifest(&self, cached: CachedChecksum) -> CachedChecksum {
         match &self.bundled {
             Some((strip, _)) => cached.with_strip(*strip),

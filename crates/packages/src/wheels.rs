@@ -1,6 +1,8 @@
-//! Python requirements for hosts: resolved into a lock file, and installed from it, by the operator's own `pip`.
+//! Python requirements for hosts: resolved into a lock file, and installed from it, by the
+//! operator's own `pip`.
 //!
-//! Only wheels are used, so no code of a requirement runs on this machine, and its architecture does not matter.
+//! Only wheels are used, so no code of a requirement runs on this machine, and its architecture
+//! does not matter.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -15,7 +17,8 @@ use super::{CpuArchitecture, PackageError, WheelSet};
 /// The version of Python that is assumed if no host says another one: that of Debian 13.
 pub const USUAL_PYTHON: &str = "3.13";
 
-/// The minor version of the oldest glibc 2 on supported hosts, that of Debian 11. Wheels must not need a newer one.
+/// The minor version of the oldest glibc 2 on supported hosts, that of Debian 11. Wheels must not
+/// need a newer one.
 const OLDEST_GLIBC: u32 = 31;
 
 /// The architecture and the version of Python of the hosts that a package is for.
@@ -28,7 +31,6 @@ pub struct HostPlatform {
 }
 
 impl From<CpuArchitecture> for HostPlatform {
-    /// Creates the platform of hosts that have this architecture and the usual version of Python.
     fn from(arch: CpuArchitecture) -> Self {
         let python_version = USUAL_PYTHON.to_owned();
         Self {
@@ -39,8 +41,6 @@ impl From<CpuArchitecture> for HostPlatform {
 }
 
 impl HostPlatform {
-    /// Returns the arguments of a `pip install` of wheels for this platform into a folder.
-    /// They list each tag of PEP 600: pip does not add older ones, and would silently take older releases.
     fn install_arguments(&self, target: &Path) -> Vec<String> {
         let machine = match self.arch {
             CpuArchitecture::Armhf => "armv7l".to_owned(),
@@ -53,6 +53,9 @@ impl HostPlatform {
             format!("--python-version={}", self.python_version),
             format!("--target={}", target.display()),
         ];
+
+        // Each tag of PEP 600 is listed: pip does not add older ones, and would silently take older
+        // releases.
         for minor in (5..=OLDEST_GLIBC).rev() {
             arguments.push(format!("--platform=manylinux_2_{minor}_{machine}"));
         }
@@ -62,7 +65,7 @@ impl HostPlatform {
     }
 }
 
-/// Installs the wheels of a lock file for an architecture below `tree`; fails if one is missing or has another hash.
+/// Installs the wheels of a lock file below `tree`; fails if one is missing or has another hash.
 /// The lock file is written beside `tree`.
 pub(crate) async fn install_wheels(
     wheels: &WheelSet,
@@ -73,6 +76,7 @@ pub(crate) async fn install_wheels(
     let lock = tree.with_file_name("requirements.txt");
     fs::create_dir_all(&target).map_err(PackageError::io(&target))?;
     fs::write(&lock, &wheels.lock).map_err(PackageError::io(&lock))?;
+
     let platform = HostPlatform {
         arch,
         python_version: wheels.python_version.clone(),
@@ -81,14 +85,16 @@ pub(crate) async fn install_wheels(
     arguments.extend(["--no-deps", "--require-hashes", "--no-compile"].map(str::to_owned));
     arguments.push(format!("--requirement={}", lock.display()));
     run_pip(&arguments, Path::new(".")).await?;
+
     let scripts = target.join("bin");
     use_hosts_interpreter(&scripts).map_err(PackageError::io(&scripts))
 }
 
-/// Rewrites the `#!` line of each Python script in a folder, if that exists, to the hosts' `/usr/bin/python3`.
+/// pip writes this machine's Python into the `#!` line of each script, which hosts don't have.
 fn use_hosts_interpreter(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder).into_iter().flatten() {
         let path = entry?.path();
+        // A file that is no text is no script.
         let text = fs::read_to_string(&path).unwrap_or_default();
         if let Some((first_line, rest)) = text.split_once('\n')
             && first_line.starts_with("#!")
@@ -103,21 +109,25 @@ fn use_hosts_interpreter(folder: &Path) -> io::Result<()> {
 /// The SHA-256 of each wheel, by the requirement that it satisfies, such as `mill==1.0`.
 type HashesByRequirement = BTreeMap<String, BTreeSet<String>>;
 
-/// Resolves requirements with pip to the same versions for all platforms; returns a lock file's text, with hashes.
-/// The first platform decides the versions.
+/// Resolves requirements to the same versions for all platforms, and returns the text of a lock
+/// file with their hashes. The first platform decides the versions.
 ///
 /// # Errors
-/// When pip can't be run, or finds no wheel of a requirement for a platform.
+/// [`PackageError::Tool`] if pip can't be run, or finds no wheel of a requirement for a platform.
 pub async fn lock_requirements(
     requirements: &Path,
     platforms: &[HostPlatform],
 ) -> Result<String, PackageError> {
     let work = tempfile::tempdir().map_err(PackageError::io(&std::env::temp_dir()))?;
-    let (chosen, report) = (work.path().join("chosen"), work.path().join("report"));
+    let chosen = work.path().join("chosen");
+    let report = work.path().join("report");
     let mut hashes = HashesByRequirement::new();
+
     for platform in platforms {
+        // What earlier platforms have chosen binds this one.
         let pins: String = hashes.keys().map(|pin| format!("{pin}\n")).collect();
         fs::write(&chosen, pins).map_err(PackageError::io(&chosen))?;
+
         let mut arguments = platform.install_arguments(&work.path().join("unused"));
         arguments.extend([
             "--dry-run".to_owned(),
@@ -133,9 +143,11 @@ pub async fn lock_requirements(
                 platform.python_version, platform.arch
             ),
         })?;
+
         let text = fs::read_to_string(&report).map_err(PackageError::io(&report))?;
         add_reported_hashes(&text, &mut hashes).map_err(|why| PackageError::Tool { why })?;
     }
+
     let mut lock = String::new();
     for (requirement, of_wheels) in hashes {
         lock += &requirement;
@@ -147,7 +159,6 @@ pub async fn lock_requirements(
     Ok(lock)
 }
 
-/// Adds the wheels in an installation report of pip to `hashes`; fails if the report has no SHA-256 for one.
 fn add_reported_hashes(report: &str, hashes: &mut HashesByRequirement) -> Result<(), String> {
     let report: Json =
         serde_json::from_str(report).map_err(|error| format!("pip's report: {error}"))?;

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 
+use super::super::jar_lock_file::JarLockFile;
 use super::super::testing::{Bench, request, sums};
 use super::super::*;
 
