@@ -1,4 +1,5 @@
-//! The folder in which backups are kept, on this machine or on a host. Both are reached by the same shell scripts.
+//! The folder in which backups are kept, on this machine or on a host. Both are reached by the same
+//! shell scripts.
 //!
 //! A backup is written to the hidden folder `.NAME.partial`, and renamed once it has its manifest.
 
@@ -7,6 +8,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 
 use serde::Serialize;
+use tracing::debug;
 
 use sdtd_host::{ConnectedHosts, host_problem};
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -25,7 +27,7 @@ const MANIFEST_FILE: &str = "manifest.json";
 /// The script that enters `$folder`, which it creates unless that would fill the wrong disk.
 const ENTER_FOLDER: &str = include_str!("enter_folder.sh");
 
-/// The path of a folder on this machine or on a host of the inventory, written `DIR` or `HOST:DIR`.
+/// The path of a folder on this machine or on a host, written `DIR` or `HOST:DIR`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupLocation {
     host: Option<HostName>,
@@ -33,17 +35,19 @@ pub struct BackupLocation {
 }
 
 impl FromStr for BackupLocation {
-    /// The explanation for the user.
     type Err = String;
 
-    /// Parses `DIR` or `HOST:DIR`, and makes a local path absolute. A colon after a slash is part of the path.
+    /// Makes a local path absolute. A colon after a slash is part of the path.
     fn from_str(text: &str) -> Result<Self, String> {
         match text.split_once(':').filter(|(host, _)| !host.contains('/')) {
             Some((host, path)) if path.starts_with('/') => {
+                let Ok(name) = host.parse() else {
+                    return Err(format!(
+                        "`{host}` is not the name of a host in an inventory"
+                    ));
+                };
                 Ok(Self {
-                    host: Some(host.parse().map_err(|_| {
-                        format!("`{host}` is not the name of a host in an inventory")
-                    })?),
+                    host: Some(name),
                     path: path.to_owned(),
                 })
             }
@@ -62,7 +66,6 @@ impl FromStr for BackupLocation {
 }
 
 impl fmt::Display for BackupLocation {
-    /// Writes `DIR` or `HOST:DIR`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.host {
             Some(host) => write!(f, "{host}:{}", self.path),
@@ -90,7 +93,7 @@ pub struct BackupFolder {
 }
 
 impl BackupFolder {
-    /// Returns a handle for the folder at a location, without I/O; fails if its host is unknown or not connected.
+    /// Returns a handle for the folder at a location, without I/O.
     ///
     /// # Errors
     /// When its host is not in the inventory, or is unreachable.
@@ -139,11 +142,12 @@ impl BackupFolder {
         folder
     }
 
-    /// Lists the backups in this folder, oldest first, and a warning for each manifest that can't be used.
+    /// Lists the backups in this folder, oldest first, and a warning for each unusable manifest.
     ///
     /// # Errors
     /// When the folder exists, but can't be read.
     pub async fn list_backups(&self) -> Result<(Vec<StoredBackup>, Vec<Problem>), Problem> {
+        // One line for each backup: its name, a slash, which no name can have, and its manifest.
         let folder = quote(&self.location.path);
         let script = format!(
             "[ -e {folder} ] || exit 0\ncd {folder} && ls >/dev/null || exit\n\
@@ -152,7 +156,9 @@ impl BackupFolder {
                printf '%s/' \"$name\" && tr -d '\\n' <\"$name/{MANIFEST_FILE}\" && echo || exit\n\
              done"
         );
-        let (mut backups, mut warnings) = (Vec::new(), Vec::new());
+
+        let mut backups = Vec::new();
+        let mut warnings = Vec::new();
         for line in self.run_script("read", &script).await?.lines() {
             let (name, text) = line.split_once('/').unwrap_or_default();
             match self.subfolder(name).parse_manifest(text) {
@@ -163,6 +169,7 @@ impl BackupFolder {
                 Err(problem) => warnings.push(problem),
             }
         }
+
         backups.sort_by_key(|backup| backup.manifest.time);
         Ok((backups, warnings))
     }
@@ -179,7 +186,6 @@ impl BackupFolder {
         self.parse_manifest(&text).map(Some)
     }
 
-    /// Parses the text of this folder's manifest; fails if it is damaged or has a later format.
     fn parse_manifest(&self, text: &str) -> Result<Manifest, Problem> {
         let reason = match serde_json::from_str::<Manifest>(text) {
             Ok(manifest) if manifest.format <= FORMAT => return Ok(manifest),
@@ -190,7 +196,8 @@ impl BackupFolder {
         Err(Problem::new(ErrorCode::BackupDamaged, cause))
     }
 
-    /// Creates and returns the hidden folder `.NAME.partial` for a new backup; deletes such folders idle for two days.
+    /// Creates the hidden folder for a new backup. Those that earlier runs have left are deleted
+    /// once nothing in them has changed for two days, since a younger one may be in use.
     pub(crate) async fn create_partial(&self, name: &str) -> Result<Self, Problem> {
         let partial = self.subfolder(&format!(".{name}.partial"));
         let script = format!(
@@ -216,42 +223,43 @@ impl BackupFolder {
         let mut file = self.create_file(MANIFEST_FILE).await?;
         file.write_chunk(text.as_bytes()).await;
         file.finish().await?;
-        let (from, to) = (quote(&self.location.path), quote(&complete.location.path));
+
+        let from = quote(&self.location.path);
+        let to = quote(&complete.location.path);
         let script = format!("[ ! -e {to} ] && mv {from} {to} && sync {to} {to}/..");
         self.run_script("rename", &script).await.map(drop)
     }
 
-    /// Deletes this folder, its manifest first, so that an interruption leaves nothing that looks complete.
+    /// Deletes the manifest first, so that an interruption leaves nothing that looks complete.
     pub(crate) async fn delete(&self) -> Result<(), Problem> {
         let manifest = quote(&self.path_of(MANIFEST_FILE));
         let script = format!("rm -f {manifest} && rm -rf {}", quote(&self.location.path));
         self.run_script("delete", &script).await.map(drop)
     }
 
-    /// Creates or replaces a file in this folder that only its owner can read, and returns the stream that writes it.
+    /// Creates or replaces a file in this folder, which only its owner can read.
     pub(crate) async fn create_file(&self, name: &str) -> Result<ScriptStream, Problem> {
         let file = quote(&self.path_of(name));
         let script = format!("cat >{file} && sync {file}");
         self.start_script("write to", &script).await
     }
 
-    /// Opens a file in this folder, and returns the stream of its bytes, from a `cat` on the folder's machine.
     pub(crate) async fn open_file(&self, name: &str) -> Result<ScriptStream, Problem> {
         let script = format!("cat {}", quote(&self.path_of(name)));
         self.start_script("read", &script).await
     }
 
-    /// Returns the path of a file or folder inside this folder.
     fn path_of(&self, name: &str) -> String {
         format!("{}/{name}", self.location.path.trim_end_matches('/'))
     }
 
-    /// Starts a script on the folder's machine; `attempted_action` says in errors what it does with the folder.
+    /// `attempted_action`, such as `read`, says in errors what the script does with the folder.
     async fn start_script(
         &self,
         attempted_action: &str,
         script: &str,
     ) -> Result<ScriptStream, Problem> {
+        debug!(folder = %self.location, action = attempted_action, "using a backup folder");
         let cause = format!("can't {attempted_action} {}", self.location);
         let failure = Problem::new(ErrorCode::BackupFolderFailed, cause);
         let name = self.location.host.as_ref();
@@ -259,12 +267,10 @@ impl BackupFolder {
         ScriptStream::start(host, &format!("umask 077\n{script}"), failure).await
     }
 
-    /// Runs a script on the folder's machine, and returns its output. An error names `attempted_action`, such as `read`.
+    /// Like [`Self::start_script`], but waits for the end and returns the output.
     async fn run_script(&self, attempted_action: &str, script: &str) -> Result<String, Problem> {
-        let (mut stream, mut output) = (
-            self.start_script(attempted_action, script).await?,
-            Vec::new(),
-        );
+        let mut stream = self.start_script(attempted_action, script).await?;
+        let mut output = Vec::new();
         while let Some(chunk) = stream.read_chunk().await? {
             output.extend(chunk);
         }

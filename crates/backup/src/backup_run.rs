@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use tracing::debug;
+
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
@@ -22,12 +24,12 @@ use crate::store::{
     unless_interrupted,
 };
 
-/// The stores that a backup is limited to, whether it is rehearsed, and how many backups are kept.
+/// What a backup holds, and what follows it.
 #[derive(Debug, Clone, Default)]
 pub struct BackupOptions {
     /// The services to back up; all stores if empty.
     pub only: BTreeSet<ServiceName>,
-    /// How many backups of the same cluster and the same `only` stay, including the new one; all if `None`.
+    /// How many backups of the same cluster and `only` stay, including the new one; all if `None`.
     pub keep: Option<u32>,
     /// Whether it is rehearsed before it counts. The caller must then hold the cluster's lock.
     pub rehearses: bool,
@@ -37,7 +39,8 @@ pub struct BackupOptions {
 /// `options.keep`. Also returns why the backup lacks what it should have had.
 ///
 /// # Errors
-/// When the folder fails, or all stores do. Nothing of the new backup stays then, and no old one is deleted.
+/// When the folder fails, or all stores do. Nothing of the new backup stays then, and no old one is
+/// deleted.
 pub async fn create_backup(
     session: &Session,
     prober: &Prober,
@@ -138,6 +141,7 @@ impl<'a> BackupDraft<'a> {
         let session = self.session;
         let mut ready = Vec::new();
         for mut store in stores {
+            // Positions are read before any dump, so that none is ahead of the saved data.
             if let StoreAccess::Topics(topics) = &mut store.access {
                 let reading = async { Ok(topics.read_positions().await) };
                 if let Err(problem) = unless_interrupted(session, reading).await? {
@@ -220,6 +224,7 @@ impl<'a> BackupDraft<'a> {
     }
 
     fn add_failure(&mut self, service: &ServiceName, problem: Problem) {
+        debug!(%service, cause = %problem.cause, output = ?problem.log, "the backup has a gap");
         self.backup.manifest.gaps.push(BackupGap {
             service: service.clone(),
             cause: problem.cause.clone(),
@@ -242,9 +247,12 @@ impl<'a> BackupDraft<'a> {
                 .map_err(Into::into),
             failed => failed,
         };
+
         if let Err(failure) = committed {
             // A later backup deletes what this can't.
-            let _ = self.partial.delete().await;
+            if let Err(problem) = self.partial.delete().await {
+                debug!(cause = %problem.cause, "could not delete a partial backup");
+            }
             return Err(failure);
         }
         Ok((self.backup, self.failures))
@@ -270,7 +278,7 @@ async fn choose_name(session: &Session, earlier: &[StoredBackup]) -> (String, u6
     }
 }
 
-/// Returns the name of the folder of a cluster's backup that began at a time, in seconds since 1970.
+/// `time` is the backup's beginning, in seconds since 1970.
 fn backup_folder_name(cluster: &ClusterName, time: u64) -> String {
     let timestamp = jiff::Timestamp::from_second(time.cast_signed()).unwrap_or_default();
     format!("{cluster}-{}", timestamp.strftime("%Y%m%dT%H%M%SZ"))
@@ -314,12 +322,11 @@ fn backups_to_delete<'a>(
     let mut surplus = Vec::new();
     for old in alike.rev() {
         let failed = old.manifest.failed_services();
-        if newer
+        let as_complete = newer
             .iter()
             .filter(|other| other.is_subset(&failed))
-            .count()
-            >= keep as usize
-        {
+            .count();
+        if as_complete >= keep as usize {
             surplus.push(old);
         } else {
             newer.push(failed);

@@ -52,11 +52,10 @@ impl DataSummary {
         for (name, expected) in &self.counts {
             let count = value_of(&found.counts, name);
             let fewest = expected.saturating_sub(value_of(&self.expiring, name));
+            let digest = self.digests.get(name);
             if !(fewest..=*expected).contains(&count) {
                 lines.push(format!("{name}: {count} instead of {expected}"));
-            } else if (self.digests.get(name))
-                .is_some_and(|digest| *digest != value_of(&found.digests, name))
-            {
+            } else if digest.is_some_and(|digest| *digest != value_of(&found.digests, name)) {
                 lines.push(format!("{name}: as many records, but with another content"));
             }
         }

@@ -21,28 +21,34 @@ use crate::script_stream::ScriptStream;
 /// The least time between two events about the progress of a store.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Writes, reads and verifies one service's compressed files in a backup, and emits the progress in bytes.
+/// One service's compressed files in a backup. Whatever passes through them counts as its progress.
 #[derive(Clone)]
 pub(crate) struct StoreFiles {
     folder: BackupFolder,
     service: ServiceName,
     events: EventSink,
-    /// The bytes so far, and when they were last reported.
-    progress: Arc<Mutex<(u64, Instant)>>,
+    progress: Arc<Mutex<Progress>>,
+}
+
+struct Progress {
+    bytes: u64,
+    reported_at: Instant,
 }
 
 impl StoreFiles {
-    /// Creates the handle for a service's files in a backup's folder, without I/O; its progress starts at zero.
     pub fn new(folder: &BackupFolder, service: &ServiceName, events: &EventSink) -> Self {
         Self {
             folder: folder.clone(),
             service: service.clone(),
             events: events.clone(),
-            progress: Arc::new(Mutex::new((0, Instant::now()))),
+            progress: Arc::new(Mutex::new(Progress {
+                bytes: 0,
+                reported_at: Instant::now(),
+            })),
         }
     }
 
-    /// Creates or replaces the file `SERVICE.PART.gz`, and returns a writer that compresses and checksums its content.
+    /// Creates or replaces the file `SERVICE.PART.gz`.
     pub async fn create_writer(&self, part: &str) -> Result<DumpWriter, Problem> {
         let name = format!("{}.{part}.gz", self.service);
         Ok(DumpWriter {
@@ -70,14 +76,17 @@ impl StoreFiles {
         if file.name.contains('/') {
             return Err(self.damage_problem(&file.name, "it is outside the backup"));
         }
+
         let mut stream = self.folder.open_file(&file.name).await?;
-        let (mut hasher, mut size) = (Sha256::new(), 0);
+        let mut hasher = Sha256::new();
+        let mut size = 0;
         while let Some(chunk) = stream.read_chunk().await? {
             hasher.update(&chunk);
             size += chunk.len() as u64;
             self.add_progress(chunk.len());
         }
         stream.finish().await?;
+
         if size != file.size {
             let reason = format!("it has {size} bytes instead of {}", file.size);
             return Err(self.damage_problem(&file.name, &reason));
@@ -88,23 +97,20 @@ impl StoreFiles {
         Ok(())
     }
 
-    /// Returns the problem of a damaged file.
     pub fn damage_problem(&self, name: &str, reason: &str) -> Problem {
         let cause = format!("{name} in {} is damaged: {reason}", self.folder.location);
         Problem::new(ErrorCode::BackupDamaged, cause)
             .with_help("restore another backup, or the other stores with `--only`")
     }
 
-    /// Adds to the bytes written or read, and emits the total as a progress event at most once a second.
     fn add_progress(&self, bytes: usize) {
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
-        let (done, reported_at) = &mut *progress;
-        *done += bytes as u64;
-        if reported_at.elapsed() >= PROGRESS_INTERVAL {
-            *reported_at = Instant::now();
+        progress.bytes += bytes as u64;
+        if progress.reported_at.elapsed() >= PROGRESS_INTERVAL {
+            progress.reported_at = Instant::now();
             self.events.emit(EventKind::BackupProgress {
                 service: self.service.to_string(),
-                done: *done,
+                done: progress.bytes,
             });
         }
     }
@@ -121,7 +127,7 @@ pub(crate) struct DumpWriter {
 }
 
 impl DumpWriter {
-    /// Compresses bytes and appends them to the file. Returns false once it takes no more; [`Self::finish`] says why.
+    /// Appends bytes to the file. Returns false once it takes no more; [`Self::finish`] says why.
     pub async fn write_chunk(&mut self, chunk: &[u8]) -> bool {
         // Compressing into memory can't fail.
         let _ = self.encoder.write_all(chunk);
@@ -140,7 +146,6 @@ impl DumpWriter {
         })
     }
 
-    /// Writes the bytes compressed so far to the file, adding them to checksum, size and progress; false if that fails.
     async fn send_compressed(&mut self) -> bool {
         let compressed = std::mem::take(self.encoder.get_mut());
         self.hasher.update(&compressed);
@@ -160,7 +165,7 @@ pub(crate) struct DumpReader {
 }
 
 impl DumpReader {
-    /// Reads and decompresses the next bytes, which may be empty; `None` after the end. Fails if the file is damaged.
+    /// Returns the next bytes, which may be none yet; `None` after the end.
     pub async fn read_chunk(&mut self) -> Result<Option<Vec<u8>>, Problem> {
         let Some(mut stream) = self.stream.take() else {
             return Ok(None);

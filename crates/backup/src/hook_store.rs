@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 
+use tracing::debug;
+
 use sdtd_catalog::descriptor::{BackupSpec, RestoreMethod};
 use sdtd_driver::ProbeAnswer;
 use sdtd_host::hook_command;
@@ -29,13 +31,14 @@ pub(crate) struct HookStore<'a> {
 }
 
 impl HookStore<'_> {
-    /// Dumps the first usable instance to a file, trying the next if one fails.
-    /// Of instances that each have their own copy of the data, the one with the most records is first.
+    /// Dumps the first usable instance, and tries the next if it fails. Of instances that each have
+    /// their own copy of the data, the one with the most records is first.
     pub async fn dump(&self, files: &StoreFiles) -> Result<DumpedData, Problem> {
         let (mut instances, reasons) = self.find_usable_instances().await;
         if self.spec.restore_on_each && instances.len() > 1 {
             instances = self.sort_fullest_first(instances).await;
         }
+
         let mut failure = self.unavailable_problem(reasons);
         for (attempt, instance) in instances.into_iter().enumerate() {
             if attempt > 0 {
@@ -50,26 +53,28 @@ impl HookStore<'_> {
         Err(failure)
     }
 
-    /// Counts the records of instances, and sorts them by that, descending. One that can't count comes last.
+    /// An instance that can't count its records comes last.
     async fn sort_fullest_first<'i>(
         &self,
         instances: Vec<&'i InstanceView>,
     ) -> Vec<&'i InstanceView> {
         let mut totals = Vec::new();
         for instance in instances {
-            let counts = self.count_instance(instance).await.unwrap_or_default();
+            let counts = self
+                .count_instance(instance)
+                .await
+                .inspect_err(|problem| debug!(instance = %instance.id, ?problem, "could not count"))
+                .unwrap_or_default();
             totals.push((counts.values().sum::<u64>(), instance));
         }
         totals.sort_by_key(|(total, _)| Reverse(*total));
         totals.into_iter().map(|(_, instance)| instance).collect()
     }
 
-    /// Runs the hook's `count` on an instance, and returns its number of records by table or folder.
     async fn count_instance(&self, instance: &InstanceView) -> Result<RecordCounts, Problem> {
         Ok(self.run_hook(instance, "count").await?.summary.counts)
     }
 
-    /// Streams the output of the hook's `dump` on an instance into a compressed file.
     async fn dump_instance(
         &self,
         instance: &InstanceView,
@@ -79,6 +84,7 @@ impl HookStore<'_> {
             Some(id) => format!("{}{}.dump", id.host, id.name_suffix()),
             None => "dump".to_owned(),
         };
+
         let mut writer = files.create_writer(&part).await?;
         let mut hook = self.start_hook(instance, "dump", "</dev/null").await?;
         while let Some(chunk) = hook.read_chunk().await? {
@@ -112,6 +118,7 @@ impl HookStore<'_> {
                 return Err(Problem::new(ErrorCode::StoreFailed, cause)
                     .with_help("`sdtd deploy` updates it"));
             }
+
             let name = format!("the trial copy of {}", self.name_of(instance));
             compare_data(&name, &expected.without(&report.expired), &report.summary)?;
         }
@@ -137,7 +144,9 @@ impl HookStore<'_> {
             .find_restore_targets()
             .await
             .map_err(ReplaceFailure::Unchanged)?;
-        let (mut failures, mut differences) = (Vec::new(), Vec::new());
+
+        let mut failures = Vec::new();
+        let mut differences = Vec::new();
         for instance in &targets {
             let replaced = match self.spec.restore_by {
                 RestoreMethod::Swap => self.run_hook(instance, "swap").await,
@@ -193,9 +202,10 @@ impl HookStore<'_> {
     }
 
     fn name_of(&self, instance: &InstanceView) -> String {
-        match self.spec.restore_on_each || self.spec.dump_each {
-            true => instance.id.to_string(),
-            false => self.service.to_string(),
+        if self.spec.restore_on_each || self.spec.dump_each {
+            instance.id.to_string()
+        } else {
+            self.service.to_string()
         }
     }
 
@@ -204,10 +214,11 @@ impl HookStore<'_> {
         all.filter(|instance| self.instance.is_none_or(|only| *only == instance.id))
     }
 
-    /// Returns all instances if each needs the data, or else the first usable one; fails if none is usable.
+    /// Returns all instances if each needs the data, or else the first usable one.
     async fn find_restore_targets(&self) -> Result<Vec<&InstanceView>, Problem> {
         if self.spec.restore_on_each {
-            // Also unhealthy ones: an instance can be so because it lacks what another one has got already.
+            // Also unhealthy ones: an instance can be so because it lacks what another one has got
+            // already.
             return Ok(self.candidates().collect());
         }
         let (mut instances, reasons) = self.find_usable_instances().await;
@@ -218,19 +229,23 @@ impl HookStore<'_> {
         Ok(instances)
     }
 
-    /// Probes the client-facing instances; returns the reachable, healthy non-standby ones, and why each other is not.
+    /// Returns the instances that can run the hook, and for each other one the reason.
     async fn find_usable_instances(&self) -> (Vec<&InstanceView>, Vec<String>) {
-        let (mut usable, mut reasons) = (Vec::new(), Vec::new());
+        let mut usable = Vec::new();
+        let mut reasons = Vec::new();
         for instance in self.candidates() {
             match self.find_obstacle(instance).await {
                 None => usable.push(instance),
-                Some(reason) => reasons.push(format!("{}: {reason}", instance.id)),
+                Some(reason) => {
+                    debug!(instance = %instance.id, reason, "an instance can't run the backup hook");
+                    reasons.push(format!("{}: {reason}", instance.id));
+                }
             }
         }
         (usable, reasons)
     }
 
-    /// Probes why an instance can't run the backup hook: it is unreachable, unhealthy or a standby; `None` if it can.
+    /// Returns why an instance can't run the hook; `None` if it can.
     async fn find_obstacle(&self, instance: &InstanceView) -> Option<String> {
         if !self.prober.connected_hosts.contains_key(&instance.id.host) {
             return Some("its host is unreachable".to_owned());
@@ -238,6 +253,7 @@ impl HookStore<'_> {
         if self.spec.dump_each {
             return None;
         }
+
         let status = self.prober.probe_status(instance).await;
         if !status.is_healthy {
             return Some(status.health);
@@ -249,7 +265,6 @@ impl HookStore<'_> {
         (!matches!(answer, ProbeAnswer::Yes(_))).then(|| "it is not the primary".to_owned())
     }
 
-    /// Returns the problem of a store whose instances can't run the hook, with their reasons.
     fn unavailable_problem(&self, reasons: Vec<String>) -> Problem {
         let cause = format!("{} is not available", self.service);
         Problem::new(ErrorCode::StoreFailed, cause)
@@ -257,7 +272,6 @@ impl HookStore<'_> {
             .with_help("`sdtd status` shows what is down; `--only` chooses other stores")
     }
 
-    /// Starts the backup hook on an instance's host with `action` and these shell redirections; returns its stream.
     async fn start_hook(
         &self,
         instance: &InstanceView,
@@ -271,6 +285,8 @@ impl HookStore<'_> {
         let Some(host) = self.prober.connected_hosts.get(&instance.id.host) else {
             return Err(failure);
         };
+
+        debug!(instance = %instance.id, action, "running the backup hook");
         let command = hook_command(instance, &self.spec.hook);
         let script = format!("cd /\n{command} {action} {redirections}");
         ScriptStream::start(Some(host), &script, failure).await

@@ -8,6 +8,14 @@
 //! 4. The counts and digests in the manifest are those of the dump, not those of the running store.
 //! 5. A restore replaces nothing before every store has loaded its dump beside its data, and given
 //!    the same records back.
+//!
+//! [`create_backup`] writes a backup into a [`BackupFolder`], and its [`Manifest`] says what is in
+//! it. A restore begins with a [`PreparedRestore`], which has checked the files and can rehearse
+//! them; its `restore` stops the [`StoreClients`] and replaces the data.
+//!
+//! Both work on a `Store`, of which there are two kinds: `hook_store` runs a service's hook, and
+//! `topic_store` is a client of its driver. Hooks and files alike are shell scripts whose input or
+//! output is a stream (`script_stream`), so a folder may be on this machine or on a host.
 
 mod backup_folder;
 mod backup_run;

@@ -1,4 +1,5 @@
-//! The manifest of a backup: its stores, their files with checksums, and the counts of what is in them.
+//! The manifest of a backup: its stores, their files with checksums, and the counts of what is in
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use crate::data_summary::DataSummary;
 /// Format 1 has no digests, gaps, dumps of single instances, or binary names of headers.
 pub(crate) const FORMAT: u32 = 2;
 
-/// The description of a backup (`manifest.json`): cluster, time, and each store's files, checksums and counts.
+/// The description of a backup, which is its file `manifest.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// The version of the format.
@@ -71,7 +72,7 @@ impl Manifest {
     }
 }
 
-/// The manifest's entry for one service in a backup: its version, record counts and files.
+/// The manifest's entry for one store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoreDump {
     /// The service.
@@ -92,7 +93,10 @@ impl StoreDump {
     /// Returns the name of its instance, or else of its service.
     #[must_use]
     pub fn name(&self) -> String {
-        (self.instance.as_ref()).map_or_else(|| self.service.to_string(), ToString::to_string)
+        match &self.instance {
+            Some(instance) => instance.to_string(),
+            None => self.service.to_string(),
+        }
     }
 
     /// Returns all files of the dump.
@@ -114,14 +118,15 @@ pub enum DumpContent {
     Topics(BTreeMap<String, TopicDump>),
 }
 
-/// The definition of a topic, the file with its messages, and the positions of its consumer groups.
+/// The dump of one topic.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicDump {
     /// Its partitions, replicas and settings.
     pub definition: DesiredTopic,
     /// Its messages.
     pub file: DumpFile,
-    /// For each group and partition, how many of the file's messages the group has read: its offset after a restore.
+    /// For each group and partition, how many of the file's messages the group has read. That is
+    /// its offset after a restore.
     pub positions: BTreeMap<String, BTreeMap<i32, i64>>,
     /// The texts that groups have committed with their positions, by group and partition.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -129,7 +134,8 @@ pub struct TopicDump {
     /// The time of its oldest message that has one, in milliseconds since 1970.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_ms: Option<i64>,
-    /// Whether a restore gives each message the offset that it had: all partitions begin at 0 and have no gaps.
+    /// Whether a restore gives each message the offset that it had: all partitions begin at 0 and
+    /// have no gaps.
     pub keeps_offsets: bool,
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_driver::messaging::{MessageContent, QueuedMessage, StoredMessage};
 
-/// A topic's message as one line of JSON in a backup: partition, offset, timestamp, and base64 key, value and headers.
+/// A message as it is stored. The value of a header is in base64 too.
 #[derive(Serialize, Deserialize)]
 struct MessageLine {
     partition: i32,
@@ -47,7 +47,7 @@ impl HeaderName {
     }
 }
 
-/// Appends a message to a buffer as one line of JSON, with its key, value and header values in base64.
+/// Appends a message to a buffer as one line.
 pub(crate) fn append_message_line(buffer: &mut Vec<u8>, message: &StoredMessage) {
     let content = &message.content;
     let headers = content.headers.iter();
@@ -85,12 +85,10 @@ pub(crate) fn parse_message_line(line: &[u8]) -> Result<QueuedMessage, String> {
     })
 }
 
-/// Encodes bytes, if there are any, in base64.
 fn encode_bytes(bytes: Option<&Bytes>) -> Option<String> {
     bytes.map(|bytes| BASE64_STANDARD.encode(bytes))
 }
 
-/// Decodes a text in base64, if there is one.
 fn decode_bytes(text: Option<String>) -> Result<Option<Bytes>, String> {
     let decoded = text.map(|text| BASE64_STANDARD.decode(text)).transpose();
     Ok(decoded.map_err(|error| error.to_string())?.map(Bytes::from))

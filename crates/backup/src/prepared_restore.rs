@@ -1,6 +1,8 @@
-//! A backup that was found and checked, and all that can be done with it without changing any data.
+//! A backup that was found and checked, and all that can be done with it without changing data.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
 
 use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -42,8 +44,13 @@ impl PreparedRestore {
         let (folder, mut manifest) = find_backup(session, source, only).await?;
         let stores: BTreeSet<_> = manifest.stores.iter().map(|dump| &dump.service).collect();
         select_stores(Vec::from_iter(stores), only, "the backup")?;
-        (manifest.stores).retain(|dump| only.is_empty() || only.contains(&dump.service));
-        (manifest.gaps).retain(|gap| only.is_empty() || only.contains(&gap.service));
+
+        manifest
+            .stores
+            .retain(|dump| only.is_empty() || only.contains(&dump.service));
+        manifest
+            .gaps
+            .retain(|gap| only.is_empty() || only.contains(&gap.service));
         for gap in &manifest.gaps {
             session.events.emit_warning(gap.to_warning());
         }
@@ -104,7 +111,7 @@ impl PreparedRestore {
         Ok(expiring)
     }
 
-    /// Counts the records that the stores have now; returns those of each store or instance that has any.
+    /// Counts the records that the stores have now, for each store or instance that has any.
     ///
     /// # Errors
     /// When a store is not available.
@@ -185,7 +192,8 @@ impl PreparedRestore {
         }
     }
 
-    /// Returns the store into which a dump is restored, without contacting it; fails if the inventory lacks it.
+    /// Returns the store into which a dump is restored, without contacting it; fails if the
+    /// inventory lacks it.
     pub(crate) fn open_store<'a>(&'a self, dump: &'a StoreDump) -> Result<Store<'a>, Problem> {
         let mut store = Store::open(
             &self.session,
@@ -213,15 +221,19 @@ fn assign_instances(mut dumps: Vec<StoreDump>, prober: &Prober) -> Result<Vec<St
         .iter()
         .filter_map(|dump| dump.instance.clone())
         .collect();
-    let is_homeless = |dump: &StoreDump| {
-        (dump.instance.as_ref())
-            .is_some_and(|id| prober.view.members.iter().all(|member| member.id != *id))
+    let is_homeless = |dump: &StoreDump| match &dump.instance {
+        Some(id) => prober.view.members.iter().all(|member| member.id != *id),
+        None => false,
     };
     dumps.retain(|dump| !is_homeless(dump) || dump.summary.counts.values().any(|count| *count > 0));
 
     for dump in dumps.iter_mut().filter(|dump| is_homeless(dump)) {
-        let mut instances = prober.view.instances_of_service(&dump.service);
-        let Some(free) = instances.find(|instance| !taken.contains(&instance.id)) else {
+        let free = prober
+            .view
+            .instances_of_service(&dump.service)
+            .map(|instance| instance.id.clone())
+            .find(|id| !taken.contains(id));
+        let Some(id) = free else {
             let cause = format!(
                 "the backup has data of {}, and the cluster has no instance for them",
                 dump.name()
@@ -232,8 +244,8 @@ fn assign_instances(mut dumps: Vec<StoreDump>, prober: &Prober) -> Result<Vec<St
             );
             return Err(Problem::new(ErrorCode::NoServiceForCommand, cause).with_help(help));
         };
-        let id = free.id.clone();
-        drop(instances);
+
+        debug!(dump = dump.name(), instance = %id, "a dump goes to another instance");
         taken.insert(id.clone());
         dump.instance = Some(id);
     }
@@ -258,7 +270,7 @@ async fn find_backup(
     let cluster = &session.cluster.name;
     backups.retain(|backup| {
         let limited_to = &backup.manifest.only;
-        let has_stores = limited_to.is_empty() || !only.is_empty() && only.is_subset(limited_to);
+        let has_stores = limited_to.is_empty() || (!only.is_empty() && only.is_subset(limited_to));
         backup.manifest.cluster == *cluster && has_stores
     });
     let Some(newest) = backups.last() else {
@@ -266,7 +278,8 @@ async fn find_backup(
         let cause =
             format!("{location} has no backup of all these stores of the cluster `{cluster}`");
         let help = format!(
-            "`sdtd backup --list {location}` shows what is there; any backup can be named by its own folder"
+            "`sdtd backup --list {location}` shows what is there; any backup can be named by its \
+             own folder"
         );
         let problem = Problem::new(ErrorCode::BackupNotFound, cause).with_help(help);
         return Err(CommandFailure::new(FailureKind::Usage, problem));

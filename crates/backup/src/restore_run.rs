@@ -5,9 +5,12 @@
 //! 2. The clients stop. Only then is it known whether a store has data, and who else uses it.
 //! 3. The data of the stores that can't swap are saved on this machine, until all has ended well.
 //! 4. One store after another is replaced and compared. Meanwhile the hosts note that it is
-//!    unfinished. An interruption waits for the end of a store, and a failure does not stop the others.
+//!    unfinished. An interruption waits for the end of a store, and a failure does not stop the
+//!    others.
 
 use std::path::Path;
+
+use tracing::debug;
 
 use sdtd_catalog::descriptor::RestoreMethod;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -90,13 +93,14 @@ impl PreparedRestore {
         };
         run.report.result = Box::pin(run.take_steps(clients)).await;
 
-        for store in run
-            .staged
-            .iter()
-            .filter_map(|dump| self.open_store(dump).ok())
-        {
-            self.discard_staged(&store).await;
+        for dump in &run.staged {
+            // It was opened before, to be staged.
+            if let Ok(store) = self.open_store(dump) {
+                self.discard_staged(&store).await;
+            }
         }
+
+        // The saved data stay only if a store has changed and something has failed.
         let mut report = run.report;
         let is_needless = report.result.is_ok() || report.is_unchanged();
         if let Some(saved) = report.saved.take_if(|_| is_needless)
@@ -117,7 +121,10 @@ impl PreparedRestore {
             .map(|(name, counts)| format!("{name} has {}", describe_counts(&counts)));
         let problem = Problem::new(ErrorCode::StoreHasData, "the cluster has data already")
             .with_log(lines.collect())
-            .with_help("add `--replace` if they may be lost, such as those that apps have written since the deploy");
+            .with_help(
+                "add `--replace` if they may be lost, such as those that apps have written since \
+                 the deploy",
+            );
         CommandFailure::new(FailureKind::Refused, problem)
     }
 }
@@ -154,6 +161,10 @@ impl<'a> RestoreRun<'a> {
                 RestoreMethod::Rehearsal => !restore.count_present_data(dump).await?.is_empty(),
                 RestoreMethod::Swap => true,
             };
+            debug!(
+                store = dump.name(),
+                is_needed, "decided whether a dump is staged"
+            );
             if !is_needed {
                 continue;
             }
@@ -193,6 +204,7 @@ impl<'a> RestoreRun<'a> {
                 unless_interrupted(&restore.session, topics.wait_until_unused(dumps)).await?;
             }
 
+            // A store that swaps keeps its data until the new ones are in place.
             let swaps = store.restore_method() == RestoreMethod::Swap;
             if swaps && self.options.may_replace {
                 continue;
@@ -273,6 +285,12 @@ impl<'a> RestoreRun<'a> {
                 Err(ReplaceFailure::Unchanged(problem)) => (StoreState::Unchanged, vec![problem]),
                 Err(ReplaceFailure::Partial(problems)) => (StoreState::Partial, problems),
             };
+            debug!(
+                store = dump.name(),
+                ?state,
+                ?problems,
+                "the restore of a store has ended"
+            );
             self.report.states[index] = state;
             if state != StoreState::Restored {
                 failure.kind = FailureKind::Failed;
@@ -287,17 +305,22 @@ impl<'a> RestoreRun<'a> {
             }
             failure.problems.extend(problems);
 
+            // A partial store keeps its note. An unchanged one is as unfinished as it was before.
             if state != StoreState::Partial {
                 self.options.unfinished.remove(&dump.service);
-                let still_true = earlier.filter(|_| state == StoreState::Unchanged);
-                (self.options.unfinished)
-                    .extend(still_true.map(|entry| (dump.service.clone(), entry)));
+                if state == StoreState::Unchanged
+                    && let Some(entry) = earlier
+                {
+                    self.options.unfinished.insert(dump.service.clone(), entry);
+                }
                 failure.problems.extend(self.write_unfinished().await.err());
             }
         }
-        match failure.problems.is_empty() {
-            true => Ok(()),
-            false => Err(failure),
+
+        if failure.problems.is_empty() {
+            Ok(())
+        } else {
+            Err(failure)
         }
     }
 
@@ -308,17 +331,18 @@ impl<'a> RestoreRun<'a> {
         method: RestoreMethod,
     ) -> Result<Option<UnfinishedRestore>, Problem> {
         let earlier = self.options.unfinished.get(&dump.service).cloned();
-        let saved_now = self
-            .report
-            .saved
-            .as_ref()
-            .filter(|_| method != RestoreMethod::Swap);
+
+        // After a restore that was cut off, this run has only saved what that one left.
+        let saved_earlier = earlier.as_ref().and_then(|earlier| earlier.saved.clone());
+        let saved_now = match &self.report.saved {
+            Some(folder) if method != RestoreMethod::Swap => Some(folder.location.to_string()),
+            _ => None,
+        };
         let entry = UnfinishedRestore {
             backup: self.restore.folder.location.to_string(),
-            // After a restore that was cut off, this run has only saved what that one left.
-            saved: (earlier.as_ref().and_then(|earlier| earlier.saved.clone()))
-                .or(saved_now.map(|folder| folder.location.to_string())),
+            saved: saved_earlier.or(saved_now),
         };
+
         self.options.unfinished.insert(dump.service.clone(), entry);
         self.write_unfinished().await?;
         Ok(earlier)
@@ -339,6 +363,7 @@ impl<'a> RestoreRun<'a> {
                     quote(&text)
                 ),
             };
+
             let failure = Problem::new(
                 ErrorCode::StoreFailed,
                 format!("{name} can't note the state of the restore"),

@@ -1,9 +1,11 @@
-//! A running shell script whose input or output is a stream of any bytes, and whose error output is its report.
+//! A running shell script whose input or output is a stream of any bytes, and whose error output is
+//! its report.
 
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::task::JoinHandle;
+use tracing::debug;
 
 use sdtd_host::{BoxedExit, BoxedReader, BoxedWriter, LocalMachine, RemoteHost};
 use sdtd_host::{RunningCommand, remedy_for_message};
@@ -37,21 +39,27 @@ pub(crate) struct ScriptReport {
 }
 
 impl ScriptReport {
-    /// Reads a script's error output to its end, and parses it into counts, warnings and the last other lines.
     async fn read_from(stream: BoxedReader) -> Self {
-        let (mut report, mut lines) = (Self::default(), BufReader::new(stream).split(b'\n'));
-        while let Ok(Some(line)) = lines.next_segment().await {
-            report.add_line(&String::from_utf8_lossy(&line));
+        let mut report = Self::default();
+        let mut lines = BufReader::new(stream).split(b'\n');
+        loop {
+            match lines.next_segment().await {
+                Ok(Some(line)) => report.add_line(&String::from_utf8_lossy(&line)),
+                Ok(None) => return report,
+                Err(error) => {
+                    debug!(%error, "could not read a script's report to its end");
+                    return report;
+                }
+            }
         }
-        report
     }
 
-    /// Adds a line of the error output to the counts, the warnings or the log.
     fn add_line(&mut self, line: &str) {
         let (keyword, rest) = line.split_once(' ').unwrap_or_default();
         let (number, name) = rest.split_once(' ').unwrap_or_default();
         let (count, digest) = number.split_once(':').unwrap_or((number, ""));
         let digest = u64::from_str_radix(digest, 16).ok();
+
         match (keyword, count.parse::<u64>()) {
             ("@count", Ok(count)) => self.summary.add_records(name, count, digest),
             ("@expired", Ok(count)) => self.expired.add_records(name, count, digest),
@@ -68,7 +76,7 @@ impl ScriptReport {
     }
 }
 
-/// A running shell script whose input and output are streamed, and whose error output is collected; dropping ends it.
+/// A running script with streams for its input and output. Dropping it ends the script.
 pub(crate) struct ScriptStream {
     input: BoxedWriter,
     output: BufReader<BoxedReader>,
@@ -81,7 +89,8 @@ pub(crate) struct ScriptStream {
 }
 
 impl ScriptStream {
-    /// Starts a script on a host, or else on this machine. All later errors are `failure` with a reason.
+    /// Starts a script on a host, or else on this machine. All its errors are `failure` with a
+    /// reason.
     pub async fn start(
         host: Option<&RemoteHost>,
         script: &str,
@@ -98,13 +107,13 @@ impl ScriptStream {
             stderr,
             end,
         } = started.map_err(|error| with_reason(&failure, &error.to_string()))?;
-        let (mut output, mut line) = (BufReader::new(stdout), Vec::new());
+
         // If the mark never comes, `finish` reports why.
-        while output.read_until(b'\n', &mut line).await.unwrap_or(0) > 0
-            && !line.trim_ascii_end().ends_with(OUTPUT_MARK.as_bytes())
-        {
-            line.clear();
+        let mut output = BufReader::new(stdout);
+        if let Err(error) = skip_to_mark(&mut output).await {
+            debug!(%error, "could not read the beginning of a script's output");
         }
+
         Ok(Self {
             input: stdin,
             output,
@@ -125,19 +134,33 @@ impl ScriptStream {
         }
     }
 
-    /// Writes to the script's input. Returns false once the script reads no more; [`Self::finish`] then says why.
+    /// Returns false once the script reads no more; [`Self::finish`] then says why.
     pub async fn write_chunk(&mut self, chunk: &[u8]) -> bool {
-        self.has_refused_input |= self.input.write_all(chunk).await.is_err();
+        if let Err(error) = self.input.write_all(chunk).await {
+            debug!(%error, "a script reads no more");
+            self.has_refused_input = true;
+        }
         !self.has_refused_input
     }
 
-    /// Closes the script's input, waits for its end, and returns its report; fails unless its exit code is 0.
+    /// Closes the script's input and waits for its end; fails unless its exit code is 0.
     pub async fn finish(mut self) -> Result<ScriptReport, Problem> {
-        let _ = self.input.shutdown().await;
+        if let Err(error) = self.input.shutdown().await {
+            debug!(%error, "could not close a script's input");
+        }
         drop(self.input);
-        let _ = tokio::io::copy(&mut self.output, &mut tokio::io::sink()).await;
+        // The script can't end while its output is full.
+        if let Err(error) = tokio::io::copy(&mut self.output, &mut tokio::io::sink()).await {
+            debug!(%error, "could not read the rest of a script's output");
+        }
+
         let exit = self.end.await;
-        let report = self.report.await.unwrap_or_default();
+        let report = self
+            .report
+            .await
+            .inspect_err(|error| debug!(%error, "a script's report is lost"))
+            .unwrap_or_default();
+
         let reason = match exit {
             Ok(Some(0)) if !self.has_refused_input => return Ok(report),
             Ok(Some(0)) => "it did not read all data".to_owned(),
@@ -145,13 +168,25 @@ impl ScriptStream {
             Ok(None) => "it was killed, or the connection was lost".to_owned(),
             Err(error) => error.to_string(),
         };
+
         let mut problem = with_reason(&self.failure, &reason);
+        debug!(cause = %problem.cause, output = ?report.log, "a script failed");
         problem.help = remedy_for_message(&report.log.join("\n")).or(problem.help);
         Err(problem.with_log(report.log))
     }
 }
 
-/// Returns a problem with a reason after its cause.
+/// Reads up to the line with [`OUTPUT_MARK`], or to the end.
+async fn skip_to_mark(output: &mut BufReader<BoxedReader>) -> std::io::Result<()> {
+    let mut line = Vec::new();
+    while output.read_until(b'\n', &mut line).await? > 0
+        && !line.trim_ascii_end().ends_with(OUTPUT_MARK.as_bytes())
+    {
+        line.clear();
+    }
+    Ok(())
+}
+
 fn with_reason(problem: &Problem, reason: &str) -> Problem {
     Problem {
         cause: format!("{}: {reason}", problem.cause),

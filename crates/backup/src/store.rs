@@ -65,11 +65,15 @@ impl<'a> Store<'a> {
 
     /// Returns the name of its instance, or else of its service.
     pub fn name(&self) -> String {
-        (self.instance).map_or_else(|| self.service.to_string(), ToString::to_string)
+        match self.instance {
+            Some(instance) => instance.to_string(),
+            None => self.service.to_string(),
+        }
     }
 
-    /// Returns the sort key of dumps: first the stores of programs' positions, and topics last.
-    /// So no position is ahead of the data that a program has written, or of the messages that it reads.
+    /// Returns the sort key of dumps: first the stores of programs' positions, and topics last. So
+    /// no position is ahead of the data that a program has written, or of the messages that it
+    /// reads.
     pub fn dump_rank(&self) -> u8 {
         match &self.access {
             StoreAccess::Hook(store) if store.spec.dump_first => 0,
@@ -178,29 +182,30 @@ pub(crate) fn is_store(session: &Session, service: &ServiceName) -> bool {
         .is_some_and(|descriptor| descriptor.backup.is_some() || descriptor.topics.is_some())
 }
 
-/// Returns the stores that `only` names, or all if it is empty; fails if it names another, or if there are none.
-/// `owner` says in errors what has the stores, such as `the inventory`.
+/// Returns the stores that `only` names, or all if it is empty; fails if it names another, or if
+/// there are none. `owner` says in errors what has the stores, such as `the inventory`.
 pub(crate) fn select_stores<'a>(
     mut stores: Vec<&'a ServiceName>,
     only: &BTreeSet<ServiceName>,
     owner: &str,
 ) -> Result<Vec<&'a ServiceName>, CommandFailure> {
-    let problem = match only.iter().find(|name| !stores.contains(name)) {
-        _ if stores.is_empty() => Problem::new(
-            ErrorCode::NoServiceForCommand,
-            format!("{owner} has no service whose data can be backed up"),
-        ),
-        Some(name) => {
-            let names = Vec::from_iter(stores.iter().map(|store| store.as_str())).join(", ");
-            let cause = format!("{owner} has no store `{name}`");
-            Problem::new(ErrorCode::InvalidArgument, cause).with_help(format!("it has {names}"))
-        }
-        None => {
-            stores.retain(|name| only.is_empty() || only.contains(*name));
-            return Ok(stores);
-        }
-    };
-    Err(CommandFailure::new(FailureKind::Usage, problem))
+    if stores.is_empty() {
+        let cause = format!("{owner} has no service whose data can be backed up");
+        let problem = Problem::new(ErrorCode::NoServiceForCommand, cause);
+        return Err(CommandFailure::new(FailureKind::Usage, problem));
+    }
+    if let Some(name) = only.iter().find(|name| !stores.contains(name)) {
+        let names = Vec::from_iter(stores.iter().map(|store| store.as_str())).join(", ");
+        let problem = Problem::new(
+            ErrorCode::InvalidArgument,
+            format!("{owner} has no store `{name}`"),
+        )
+        .with_help(format!("it has {names}"));
+        return Err(CommandFailure::new(FailureKind::Usage, problem));
+    }
+
+    stores.retain(|name| only.is_empty() || only.contains(*name));
+    Ok(stores)
 }
 
 /// Waits for the result of `work`, but drops it and fails as soon as the user interrupts the run.

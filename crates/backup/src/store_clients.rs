@@ -1,10 +1,13 @@
 //! The services and jobs that use the stores of a restore, and must not run during it.
 //!
-//! 1. A service is a client if it needs a restored store, directly or through services that are no stores.
-//! 2. Stores keep running, unless their data are plain files, and so do the engines of jobs. A restore leaves alone what they keep in other stores.
-//! 3. All jobs are clients, since nothing says what they use. After a restore of topics they start without their
-//!    state, whose offsets would name other messages.
-//! 4. Nothing is remembered: a second restore also starts the clients that an interrupted one has stopped.
+//! 1. A service is a client if it needs a restored store, directly or through services that are no
+//!    stores.
+//! 2. Stores keep running, unless their data are plain files, and so do the engines of jobs. A
+//!    restore leaves alone what they keep in other stores.
+//! 3. All jobs are clients, since nothing says what they use. After a restore of topics they start
+//!    without their state, whose offsets would name other messages.
+//! 4. Nothing is remembered: a second restore also starts the clients that an interrupted one has
+//!    stopped.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +20,7 @@ use sdtd_run::session::{Facts, PackagePolicy, RequestedAction, Session};
 use crate::manifest::{DumpContent, Manifest};
 use crate::store::{has_dump_for_each, is_store};
 
-/// The services and jobs that use the stores being restored; a restore stops them first, and starts them at its end.
+/// The services and jobs that a restore stops first, and starts at its end.
 pub struct StoreClients {
     /// The services, in starting order.
     pub services: Vec<ServiceName>,
@@ -30,7 +33,7 @@ pub struct StoreClients {
 }
 
 impl StoreClients {
-    /// Finds the services that need a backup's stores, even indirectly, and asks the engines for all unfinished jobs.
+    /// Finds the services that need a backup's stores, and asks the engines for their jobs.
     ///
     /// # Errors
     /// When the engine of a job does not answer.
@@ -41,7 +44,8 @@ impl StoreClients {
     ) -> Result<Self, CommandFailure> {
         let view = session.cluster_view(facts);
         let mut affected: BTreeSet<_> = manifest.stores.iter().map(|dump| &dump.service).collect();
-        let (mut services, mut instances) = (Vec::new(), Vec::new());
+        let mut services = Vec::new();
+        let mut instances = Vec::new();
         // Each service comes after those that it needs.
         for (name, service) in &session.cluster.services {
             let keeps_running = is_store(session, name) && !has_dump_for_each(session, name);
@@ -56,6 +60,7 @@ impl StoreClients {
                 instances.extend(view.instances_of_service(name).map(|i| i.id.to_string()));
             }
         }
+
         let mut contents = manifest.stores.iter().map(|dump| &dump.content);
         let has_topics = contents.any(|content| matches!(content, DumpContent::Topics(_)));
         Ok(Self {
@@ -84,7 +89,7 @@ impl StoreClients {
         Ok(())
     }
 
-    /// Starts the jobs, and then the services. One that fails does not keep the others from starting.
+    /// Starts the jobs, and then the services. One that fails does not keep the others back.
     ///
     /// # Errors
     /// When any does not become ready.

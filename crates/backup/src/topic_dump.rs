@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 
 use tokio::sync::mpsc;
+use tracing::debug;
 
 use sdtd_driver::TopicInfo;
 use sdtd_driver::messaging::{ConsumerGroup, MessageSink, StoredMessage, TopicPartition};
@@ -65,8 +66,10 @@ impl TopicStore<'_> {
         {
             let name = &topic.name;
             let mut tally = MessageTally::new(name, &self.groups);
-            // Not by its name, which can be too long for a file, or differ from another only in case.
+            // Not by its name, which can be too long for a file, or differ from another only in
+            // case.
             let part = format!("topic-{number}");
+            debug!(topic = name, part, "dumping a topic");
             let file = match self.dump_topic(name, files, &part, &mut tally).await {
                 Ok(file) => file,
                 Err(problem) if problem.code == Some(ErrorCode::BackupFolderFailed) => {
@@ -127,16 +130,20 @@ impl TopicStore<'_> {
             hidden: Vec::new(),
             sender,
         };
+
         let mut consumed = self
             .client
             .consume(&self.read_options(topic), &mut sink)
             .await;
         for (partition, offsets) in std::mem::take(&mut sink.hidden) {
-            let limit = self.time_limit();
-            let rest = (self.client)
-                .consume_behind_open_transaction(&partition, offsets, limit, &mut sink);
-            consumed = consumed.and(rest.await);
+            debug!(%partition, ?offsets, "reading behind an open transaction");
+            let rest = self
+                .client
+                .consume_behind_open_transaction(&partition, offsets, self.time_limit(), &mut sink)
+                .await;
+            consumed = consumed.and(rest);
         }
+
         // If the file takes no more, its task says why.
         let _ = sink.flush();
         drop(sink);
@@ -148,7 +155,7 @@ impl TopicStore<'_> {
     }
 }
 
-/// Returns the partition count, replica count and settings of an existing topic, without replication throttles.
+/// Throttles are left out: they name the brokers of a move, which a restore does not have.
 fn definition_of(topic: &TopicInfo) -> DesiredTopic {
     let mut config = topic.config.clone();
     config.retain(|key, _| !key.ends_with(THROTTLE_SETTINGS));
@@ -191,7 +198,6 @@ struct MessageTally {
 }
 
 impl MessageTally {
-    /// Creates an empty tally for the groups that have positions in a topic.
     fn new(topic: &str, groups: &[ConsumerGroup]) -> Self {
         let mut positions: BTreeMap<i32, Vec<GroupPosition>> = BTreeMap::new();
         for group in groups {
@@ -212,7 +218,6 @@ impl MessageTally {
         }
     }
 
-    /// Counts a message for its partition and for each group that has already read it, and notes a gap in the offsets.
     fn add_message(&mut self, partition: i32, offset: i64) {
         let count = self.counts.entry(partition).or_default();
         self.has_gaps |= offset.unsigned_abs() != *count;
@@ -222,7 +227,6 @@ impl MessageTally {
         }
     }
 
-    /// Returns the number of all messages.
     fn total(&self) -> u64 {
         self.counts.values().sum()
     }
@@ -250,7 +254,6 @@ struct DumpSink<'a> {
 }
 
 impl MessageSink for DumpSink<'_> {
-    /// Counts a message, and keeps its line until the next flush.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()> {
         self.tally.add_message(message.partition, message.offset);
         let time = message.content.timestamp_ms;
@@ -261,7 +264,7 @@ impl MessageSink for DumpSink<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Passes the buffered lines to the task that writes the file, blocking while it is busy; `Break` if it has failed.
+    /// Blocks while the task that writes the file is busy.
     fn flush(&mut self) -> ControlFlow<()> {
         let lines = std::mem::take(&mut self.lines);
         match tokio::task::block_in_place(|| self.sender.blocking_send(lines)) {
@@ -270,7 +273,7 @@ impl MessageSink for DumpSink<'_> {
         }
     }
 
-    /// Does nothing: a consumer's notes for the user, such as on expired messages, don't matter for a backup.
+    /// A consumer's notes for the user, such as on expired messages, don't matter for a backup.
     fn show_note(&mut self, _text: &str) {}
 
     fn note_open_transaction(&mut self, partition: &TopicPartition, hidden: Range<i64>) {

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
+use tracing::debug;
 
 use sdtd_driver::messaging::{
     BatchCompression, ConsumerGroup, MessageContent, MessageSink, OffsetMetadata, PartitionOffsets,
@@ -119,6 +120,9 @@ impl TopicStore<'_> {
         files: &StoreFiles,
         file: &DumpFile,
     ) -> Result<(), Problem> {
+        debug!(topic = name, file = file.name, "loading a topic");
+
+        // Only the number of replicas that a write needs stays, beside the settings of rule 1.
         let mut while_loading = definition.clone();
         while_loading.config.retain(|key, _| key == MIN_IN_SYNC);
         while_loading
@@ -149,7 +153,10 @@ impl TopicStore<'_> {
         self.client
             .consume(&self.read_options(name), &mut stored)
             .await?;
-        let (mut expected, found) = (sent.to_summary(), stored.to_summary());
+
+        let mut expected = sent.to_summary();
+        let found = stored.to_summary();
+        // A partition that got no message must be empty, too.
         for partition in found.counts.keys() {
             expected.add_records(partition, 0, None);
         }
@@ -230,6 +237,7 @@ impl TopicStore<'_> {
                 users.extend(written.map(|(id, _)| format!("messages arrive in {}", id.topic)));
             }
 
+            // It takes two samples to see that no messages arrive.
             if users.is_empty() && (earlier_ends.is_some() || ends.is_empty()) {
                 return Ok(());
             }
@@ -241,6 +249,7 @@ impl TopicStore<'_> {
                 .with_log(users.into_iter().collect())
                 .with_help("stop them, and run the same command again"));
             }
+            debug!(?users, "waiting until the topics are unused");
             earlier_ends = Some(ends);
             tokio::time::sleep(QUIET_FOR).await;
         }
@@ -283,8 +292,10 @@ impl TopicStore<'_> {
 
         warn_of(
             expiring.to_vec(),
-            "messages of NAMES are older than the retention, and will be deleted minutes after the restore",
-            "to keep them, raise `retention.ms` of the topic under `topics:` in the inventory, and restore then",
+            "messages of NAMES are older than the retention, and will be deleted minutes after the \
+             restore",
+            "to keep them, raise `retention.ms` of the topic under `topics:` in the inventory, and \
+             restore then",
         );
         Ok(warnings)
     }
@@ -328,17 +339,23 @@ fn about_topic(name: &str, problem: Problem) -> Problem {
     }
 }
 
-/// Returns a line for each member of a group that reads one of the topics, or whose positions are restored.
+/// Describes the members of a group that reads one of the topics, or whose positions are restored.
 fn describe_members(group: &ConsumerGroup, dumps: &TopicDumps) -> Vec<String> {
     let assigned = group.members.iter().flat_map(|member| &member.partitions);
-    let is_concerned = assigned
+    let uses_topics = assigned
         .chain(group.committed.keys())
-        .any(|id| dumps.contains_key(&id.topic))
-        || dumps
-            .values()
-            .any(|dump| dump.positions.contains_key(&group.name));
-    let members = group.members.iter().filter(|_| is_concerned);
-    members
+        .any(|id| dumps.contains_key(&id.topic));
+    let is_restored = dumps
+        .values()
+        .any(|dump| dump.positions.contains_key(&group.name));
+    if !uses_topics && !is_restored {
+        return Vec::new();
+    }
+
+    // Clients choose these names, so they may have control characters.
+    group
+        .members
+        .iter()
         .map(|member| {
             let line = format!(
                 "group {}: {} at {}",
@@ -360,6 +377,7 @@ impl MessageDigests {
         hash.update(content.timestamp_ms.to_be_bytes());
         hash.update(content.headers.len().to_be_bytes());
 
+        // Each field comes with its length, so that no two messages give the same bytes.
         let headers = content.headers.iter();
         let fields = [content.key.as_ref(), content.value.as_ref()].into_iter();
         for field in fields.chain(headers.flat_map(|(name, value)| [Some(name), value.as_ref()])) {
@@ -403,6 +421,7 @@ async fn send_messages(
     let mut digests = MessageDigests::default();
     let mut text = Vec::new();
     while let Some(chunk) = reader.read_chunk().await? {
+        // A chunk may end within a line, whose beginning then waits for the next one.
         let last_break = chunk
             .iter()
             .rposition(|byte| *byte == b'\n')
@@ -426,7 +445,8 @@ async fn send_messages(
     Ok(digests)
 }
 
-/// Adapts a saved topic: the inventory's values win (never fewer partitions); unlisted, replicas are capped at brokers.
+/// Adapts a saved topic to the cluster. The inventory's values win, except that no partition is
+/// dropped. A topic that it does not list gets no more replicas than there are brokers.
 fn fit_definition(
     saved: &DesiredTopic,
     in_inventory: Option<&DesiredTopic>,
@@ -438,6 +458,7 @@ fn fit_definition(
         Some(wanted) => wanted.replication,
         None => saved.replication.min(most_replicas),
     };
+    // With another number of replicas, the saved minimum may never be reached.
     if fitted.replication != saved.replication {
         fitted.config.remove(MIN_IN_SYNC);
     }

@@ -20,7 +20,7 @@ use sdtd_run::verify::Prober;
 
 use crate::data_summary::RecordCounts;
 
-/// How long a partition may be unavailable, and how long a group may keep members that have stopped.
+/// How long a partition may be unavailable, and a group may keep members that have stopped.
 const SERVICE_WITHIN: Duration = Duration::from_secs(60);
 /// The beginning of the names of the topics in which a load is tried.
 pub(crate) const STAGED_PREFIX: &str = "sdtd-staged-";
@@ -39,7 +39,8 @@ pub(crate) struct TopicStore<'a> {
 }
 
 impl<'a> TopicStore<'a> {
-    /// Creates a client for a service's topics, without contacting it; fails if sdtd lacks its driver or credentials.
+    /// Creates a client without contacting the service; fails if sdtd lacks its driver or
+    /// credentials.
     pub fn new(
         session: &'a Session,
         prober: &'a Prober,
@@ -65,7 +66,7 @@ impl<'a> TopicStore<'a> {
         })
     }
 
-    /// Fetches the committed offsets of all consumer groups from the brokers, and keeps them for a later dump.
+    /// Fetches the positions of all consumer groups, and keeps them for a later dump.
     pub async fn read_positions(&mut self) -> Result<(), Problem> {
         let samples = self.sample_leaders().await?.into_iter();
         self.groups = samples.flat_map(|sample| sample.groups).collect();
@@ -85,23 +86,31 @@ impl<'a> TopicStore<'a> {
     /// Asks the brokers for the number of offsets in each selected topic. It fails if a partition
     /// does not tell, since that would pass for an empty one.
     pub async fn count_records(&self) -> Result<RecordCounts, Problem> {
-        self.retry_until_time_limit(async || {
-            let samples = self.sample_leaders().await?;
-            let mut counts = RecordCounts::new();
-            for topic in self.client.list_topics().await?.iter().filter(|one| self.is_selected(one)) {
-                let stored = samples.iter().flat_map(|sample| &sample.offsets);
-                let stored: Vec<_> = stored.filter(|(id, _)| id.topic == topic.name).collect();
-                if stored.len() != topic.partitions.len() {
-                    let cause = format!("partitions of the topic {} are unavailable", topic.name);
-                    return Err(Problem::new(ErrorCode::PartitionUnavailable, cause)
-                        .with_help("start their brokers; if these have lost them, `sdtd topics delete` the topic"));
-                }
-                let sizes = stored.iter().map(|(_, range)| range.end.abs_diff(range.start));
-                counts.insert(topic.name.clone(), sizes.sum());
+        self.retry_until_time_limit(async || self.count_records_once().await)
+            .await
+    }
+
+    async fn count_records_once(&self) -> Result<RecordCounts, Problem> {
+        let samples = self.sample_leaders().await?;
+        let topics = self.client.list_topics().await?;
+
+        let mut counts = RecordCounts::new();
+        for topic in topics.iter().filter(|topic| self.is_selected(topic)) {
+            let sizes: Vec<u64> = samples
+                .iter()
+                .flat_map(|sample| &sample.offsets)
+                .filter(|(id, _)| id.topic == topic.name)
+                .map(|(_, range)| range.end.abs_diff(range.start))
+                .collect();
+            if sizes.len() != topic.partitions.len() {
+                let cause = format!("partitions of the topic {} are unavailable", topic.name);
+                let help = "start their brokers; if these have lost them, `sdtd topics delete` \
+                            the topic";
+                return Err(Problem::new(ErrorCode::PartitionUnavailable, cause).with_help(help));
             }
-            Ok(counts)
-        })
-        .await
+            counts.insert(topic.name.clone(), sizes.iter().sum());
+        }
+        Ok(counts)
     }
 
     /// Returns the options with which a topic is read from its start to its present end.
@@ -117,11 +126,13 @@ impl<'a> TopicStore<'a> {
         }
     }
 
-    /// Asks each broker that leads a partition for its offsets and groups. Other brokers have none, and may be down.
+    /// Asks each broker that leads a partition for its offsets and groups. Other brokers have none,
+    /// and may be down.
     pub async fn sample_leaders(&self) -> Result<Vec<BrokerSample>, Problem> {
         let topics = self.client.list_topics().await?;
         let partitions = topics.iter().flat_map(|topic| &topic.partitions);
         let leaders: BTreeSet<i32> = partitions.filter_map(|p| p.leader).collect();
+
         let mut samples = Vec::new();
         for broker in leaders {
             let sample =
