@@ -6,6 +6,7 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use sdtd_driver::JsonBytes;
 use sdtd_driver::messaging::{MessageContent, QueuedMessage, StoredMessage};
 
 /// A message as it is stored. The value of a header is in base64 too.
@@ -18,33 +19,7 @@ struct MessageLine {
     key: Option<String>,
     value: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    headers: Vec<(HeaderName, Option<String>)>,
-}
-
-/// The name of a header: a string if it is UTF-8, else `{"base64": "…"}`.
-#[derive(Serialize, Deserialize)]
-#[serde(untagged)]
-enum HeaderName {
-    Text(String),
-    Binary { base64: String },
-}
-
-impl HeaderName {
-    fn encode(name: &Bytes) -> Self {
-        match str::from_utf8(name) {
-            Ok(text) => Self::Text(text.to_owned()),
-            Err(_) => Self::Binary {
-                base64: BASE64_STANDARD.encode(name),
-            },
-        }
-    }
-
-    fn decode(self) -> Result<Bytes, String> {
-        match self {
-            Self::Text(text) => Ok(text.into()),
-            Self::Binary { base64 } => Ok(decode_bytes(Some(base64))?.unwrap_or_default()),
-        }
-    }
+    headers: Vec<(JsonBytes, Option<String>)>,
 }
 
 /// Appends a message to a buffer as one line.
@@ -58,7 +33,7 @@ pub(crate) fn append_message_line(buffer: &mut Vec<u8>, message: &StoredMessage)
         key: encode_bytes(content.key.as_ref()),
         value: encode_bytes(content.value.as_ref()),
         headers: headers
-            .map(|(name, value)| (HeaderName::encode(name), encode_bytes(value.as_ref())))
+            .map(|(name, value)| (JsonBytes::encode(name), encode_bytes(value.as_ref())))
             .collect(),
     };
     // Writing numbers and texts into memory can't fail.
@@ -117,6 +92,9 @@ mod tests {
         };
         let mut line = Vec::new();
         append_message_line(&mut line, &stored);
+        let headers = r#""headers":[["twice","/woA"],["twice",null],[{"base64":"Z3L232U="},null]]"#;
+        assert!(String::from_utf8_lossy(&line).contains(headers));
+
         let parsed = parse_message_line(&line).expect("a message");
         assert_eq!((parsed.partition, parsed.content), (Some(2), content));
     }

@@ -5,10 +5,10 @@
 
 use std::fmt::Write;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use sdtd_driver::JsonBytes;
 use sdtd_driver::messaging::{MessageContent, StoredMessage};
 
 use crate::quantities::now_ms;
@@ -22,41 +22,6 @@ pub enum MessageFormat {
     Json,
     /// The value as hexadecimal digits.
     Hex,
-}
-
-/// Bytes in JSON: a string if they are UTF-8, else `{"base64": "…"}`.
-#[derive(Serialize, Deserialize)]
-#[serde(
-    untagged,
-    deny_unknown_fields,
-    expecting = r#"a key or value must be a string, null or {"base64": "…"}"#
-)]
-enum JsonBytes {
-    Text(String),
-    Binary { base64: String },
-}
-
-impl JsonBytes {
-    /// Wraps bytes as text if they are UTF-8, else as Base64.
-    fn encode(bytes: &Bytes) -> Self {
-        match str::from_utf8(bytes) {
-            Ok(text) => Self::Text(text.to_owned()),
-            Err(_) => Self::Binary {
-                base64: BASE64_STANDARD.encode(bytes),
-            },
-        }
-    }
-
-    /// Returns the bytes; fails on invalid Base64.
-    fn decode(self) -> Result<Bytes, String> {
-        match self {
-            Self::Text(text) => Ok(text.into()),
-            Self::Binary { base64 } => BASE64_STANDARD
-                .decode(base64)
-                .map(Bytes::from)
-                .map_err(|error| format!("invalid Base64: {error}")),
-        }
-    }
 }
 
 /// A message as a line of JSON. In input, only `value` is required.
