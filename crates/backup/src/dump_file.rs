@@ -20,6 +20,9 @@ use crate::script_stream::ScriptStream;
 
 /// The least time between two events about the progress of a store.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// The fewest bytes that are reported. With fewer, the time goes into starting scripts, and a line
+/// such as `10 B copied` says nothing.
+const LEAST_PROGRESS: u64 = 1 << 20;
 
 /// One service's compressed files in a backup. Whatever passes through them counts as its progress.
 #[derive(Clone)]
@@ -106,7 +109,7 @@ impl StoreFiles {
     fn add_progress(&self, bytes: usize) {
         let mut progress = self.progress.lock().unwrap_or_else(PoisonError::into_inner);
         progress.bytes += bytes as u64;
-        if progress.reported_at.elapsed() >= PROGRESS_INTERVAL {
+        if progress.bytes >= LEAST_PROGRESS && progress.reported_at.elapsed() >= PROGRESS_INTERVAL {
             progress.reported_at = Instant::now();
             self.events.emit(EventKind::BackupProgress {
                 service: self.service.to_string(),
