@@ -187,15 +187,19 @@ impl<'a> BackupDraft<'a> {
             let cause = format!("{service}: {}", failure.cause);
             self.add_failure(service, Problem { cause, ..failure });
         }
-        let detail = Some(describe_counts(&dumped.summary.counts));
-        emit_step(session, &store.name(), "saved", Outcome::Ok { detail });
-        self.backup.manifest.stores.push(StoreDump {
+
+        let dump = StoreDump {
             service: service.clone(),
             instance: store.instance.cloned(),
             version: session.cluster.services[service].version.clone(),
             summary: dumped.summary,
             content: dumped.content,
-        });
+        };
+        if !dump.is_of_empty_instance() {
+            let detail = Some(describe_counts(&dump.summary.counts));
+            emit_step(session, &store.name(), "saved", Outcome::Ok { detail });
+        }
+        self.backup.manifest.stores.push(dump);
         Ok(())
     }
 

@@ -99,6 +99,12 @@ impl StoreDump {
         }
     }
 
+    /// Whether it is the dump of an instance without data, as those of most apps are. It gets no
+    /// line of its own, but stays in the backup, so that a restore empties the instance.
+    pub(crate) fn is_of_empty_instance(&self) -> bool {
+        self.instance.is_some() && self.summary.counts.values().all(|count| *count == 0)
+    }
+
     /// Returns all files of the dump.
     pub(crate) fn files(&self) -> Vec<&DumpFile> {
         match &self.content {

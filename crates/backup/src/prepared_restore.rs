@@ -172,7 +172,7 @@ impl PreparedRestore {
         let staged =
             unless_interrupted(&self.session, async { Ok(store.stage(&files, dump).await) })
                 .await?;
-        if staged.is_ok() {
+        if staged.is_ok() && !dump.is_of_empty_instance() {
             let detail = Some(describe_counts(&dump.summary.counts));
             emit_step(
                 &self.session,
