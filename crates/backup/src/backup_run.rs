@@ -270,7 +270,7 @@ fn about_store(store: &Store<'_>, problem: Problem) -> Problem {
     }
 }
 
-/// Returns a new backup's name (cluster and timestamp) and its Unix time; waits while an earlier backup has that name.
+/// Returns a new backup's name and time. Names count seconds, so it may have to wait for the next.
 async fn choose_name(session: &Session, earlier: &[StoredBackup]) -> (String, u64) {
     loop {
         let time = unix_time_seconds();

@@ -20,7 +20,7 @@ use crate::manifest::{DumpContent, DumpFile};
 use crate::script_stream::{ScriptReport, ScriptStream};
 use crate::store_results::{DumpedData, ReplaceFailure, compare_data};
 
-/// Dumps, restores and counts a running service's data by running its backup hook script on its instances.
+/// A running service whose data are reached through its backup hook.
 pub(crate) struct HookStore<'a> {
     pub session: &'a Session,
     pub prober: &'a Prober,
@@ -132,8 +132,8 @@ impl HookStore<'_> {
         Ok(())
     }
 
-    /// Replaces the data of each target, and returns the problems of those that then lack `expected`.
-    /// One that fails does not keep the others from getting theirs.
+    /// Replaces the data of each target, and returns the problems of those that then lack
+    /// `expected`. One that fails does not keep the others from getting theirs.
     pub async fn replace(
         &self,
         files: &StoreFiles,
@@ -237,7 +237,7 @@ impl HookStore<'_> {
             match self.find_obstacle(instance).await {
                 None => usable.push(instance),
                 Some(reason) => {
-                    debug!(instance = %instance.id, reason, "an instance can't run the backup hook");
+                    debug!(instance = %instance.id, reason, "it can't run the backup hook");
                     reasons.push(format!("{}: {reason}", instance.id));
                 }
             }

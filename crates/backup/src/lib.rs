@@ -1,4 +1,5 @@
-//! Backups of the data that services store, their rehearsal and their restore. See `docs/backup.md`.
+//! Backups of the data that services store, their rehearsal and their restore. See
+//! `docs/backup.md`.
 //!
 //! 1. A store is a service with a backup hook, or one with topics. Its dump is logical, so it fits
 //!    other hosts too.

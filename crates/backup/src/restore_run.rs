@@ -191,8 +191,8 @@ impl<'a> RestoreRun<'a> {
         })
     }
 
-    /// Fails if others use a store, or if it has data that may not be replaced. Returns the dumps of
-    /// the stores whose data must be saved.
+    /// Fails if others use a store, or if it has data that may not be replaced. Returns the dumps
+    /// of the stores whose data must be saved.
     async fn check_present_data(&self) -> Result<Vec<&'a StoreDump>, CommandFailure> {
         let restore = self.restore;
         let mut to_save = Vec::new();

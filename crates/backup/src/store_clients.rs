@@ -108,7 +108,7 @@ impl StoreClients {
     }
 }
 
-/// Returns the jobs of the inventory that are deployed and have not finished; fails if an engine does not answer.
+/// Returns the jobs of the inventory that are deployed and have not finished.
 async fn find_unfinished_jobs(
     session: &Session,
     facts: &Facts,
@@ -139,7 +139,7 @@ fn job_request(session: &Session, job: &JobName, action: JobAction) -> Requested
     }
 }
 
-/// Plans an action and executes it without asking the user; fails unless it completes. The caller holds the lock.
+/// Plans an action and executes it without asking the user. The caller holds the lock.
 async fn apply_action(session: &Session, action: RequestedAction) -> Result<(), CommandFailure> {
     let (mut planner, request) = (session.without_events(), action.into());
     let prepared = Box::pin(planner.prepare_plan(&request, PackagePolicy::OnlyName)).await?;

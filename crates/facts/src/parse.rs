@@ -422,7 +422,7 @@ fn parse_first_address(line: &str) -> Option<String> {
 
 /// Parses a line of `df -Pk`.
 fn parse_df_line(line: &str) -> Option<DiskSpace> {
-    // The device's name may have blanks. After the sizes comes a percentage, or `-` if there is none.
+    // The device's name may have blanks. After the sizes comes a percentage, or else `-`.
     let fields: Vec<&str> = line.split_whitespace().collect();
     let sizes = fields
         .windows(4)

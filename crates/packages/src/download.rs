@@ -238,7 +238,8 @@ impl NetworkAccess {
             })
             .inspect_err(|error| debug!(host, %error, "a request failed"))?;
         // Only the path: the rest of an address may have a token.
-        debug!(host, path = response.url().path(), status = %response.status(), "a server answered");
+        let path = response.url().path();
+        debug!(host, path, status = %response.status(), "a server answered");
 
         // An error status or a web page may come from a proxy that will never reach the server.
         if response.status().is_success() && !is_web_page(&response) {

@@ -234,7 +234,7 @@ impl PackageCache {
         .await
     }
 
-    /// Downloads the checksum file that upstream publishes, and returns the archive's checksum from it.
+    /// Returns the archive's checksum from the file that upstream publishes at `address`.
     async fn published_checksum(
         &self,
         address: &str,

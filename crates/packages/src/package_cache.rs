@@ -160,8 +160,8 @@ impl PackageCache {
         self.try_sources(package_request, &sources, progress).await
     }
 
-    /// Returns the sources in the catalog's order, except that an archive comes first if the cluster
-    /// runs from it, or the user has put it into their folder.
+    /// Returns the sources in the catalog's order, except that an archive comes first if the
+    /// cluster runs from it, or the user has put it into their folder.
     fn sources_in_order<'a>(&self, package_request: &'a PackageRequest) -> Vec<&'a PackageSource> {
         let mut sources: Vec<_> = package_request.sources.iter().collect();
         sources.sort_by_cached_key(|source| {

@@ -1,4 +1,5 @@
-//! How sdtd proves who it is: with a certificate that each run issues for itself and keeps in memory.
+//! How sdtd proves who it is: with a certificate that each run issues for itself and keeps in
+//! memory.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -31,7 +31,7 @@ impl Executor {
         let Some(Step::Distribution { package, .. }) = batch.steps.get(n) else {
             return Err(refused.into());
         };
-        debug!(host = %batch.host, %package, "the host can't download a package; this machine tries");
+        debug!(host = %batch.host, %package, "downloading a package for its host");
 
         // Only the host knows its release and its mirrors.
         let mut lines = Vec::new();

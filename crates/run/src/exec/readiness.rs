@@ -131,7 +131,8 @@ impl Executor {
                     .await
             }
             None => Problem::new(ErrorCode::GateClosed, cause).with_help(
-                "repair this first (`sdtd status` shows the cluster), then run the same command again",
+                "repair this first (`sdtd status` shows the cluster), then run the same command \
+                 again",
             ),
         }
     }

@@ -3,7 +3,7 @@
 //! 1. Only one wave rolls at a time.
 //! 2. Instances that serve no clients go first, behind a gate of their own. They are awaited
 //!    together, since they may need each other to become ready.
-//! 3. Every other turn begins with an open gate, and ends when its instances are ready.
+//! 3. Each further turn begins with an open gate, and ends when its instances are ready.
 //! 4. Who goes last, such as a leader, is asked again before each turn.
 //! 5. The first failure ends the wave.
 
@@ -99,7 +99,7 @@ impl Executor {
         let mut begun = Vec::new();
         let mut failed = 0;
         for batch in &down.batches {
-            debug!(wave = %rolling.wave.title, host = %batch.host, "an unhealthy instance goes first");
+            debug!(wave = %rolling.wave.title, host = %batch.host, "changing an unhealthy one");
             if !self.run_behind_gate(rolling, batch, down.before).await {
                 failed += 1;
                 break;
@@ -300,7 +300,7 @@ impl Executor {
                 let mut batches = Vec::new();
                 for instance in &silent {
                     if self.had_time_to_start(instance.member).await {
-                        debug!(instance = %instance.member.id, why = instance.why, "it is unhealthy");
+                        debug!(instance = %instance.member.id, why = instance.why, "unhealthy");
                         batches.push(instance.batch);
                     }
                 }

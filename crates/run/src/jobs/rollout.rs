@@ -389,7 +389,8 @@ impl<A: JobAgent> JobRollout<'_, A> {
         loop {
             let status = self.fetch_status(run).await?;
             if last_state.replace(status.state) != Some(status.state) {
-                debug!(job = %self.job, run = run.id, state = status.state.as_str(), "a job's state");
+                let state = status.state.as_str();
+                debug!(job = %self.job, run = run.id, state, "the state of a job's run");
             }
             if !condition(status.state) || Instant::now() >= deadline {
                 return Ok(status);

@@ -411,7 +411,8 @@ impl Prober {
                 last.unwrap_or_else(|| format!("{hook} reports that it is not ready yet")),
             ),
             code => {
-                debug!(instance = %member.id, hook, code, output = ?answer.lines, "a hook is broken");
+                let output = &answer.lines;
+                debug!(instance = %member.id, hook, code, ?output, "a hook is broken");
                 ProbeAnswer::Broken(last.unwrap_or_else(|| format!("{hook} ended with {code:?}")))
             }
         }
