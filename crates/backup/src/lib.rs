@@ -1,4 +1,5 @@
-//! Backups of the data that services store, their rehearsal and their restore. See `docs/backup.md`.
+//! Backups of the data that services store, their rehearsal and their restore. See
+//! `docs/backup.md`.
 //!
 //! 1. A store is a service with a backup hook, or one with topics. Its dump is logical, so it fits
 //!    other hosts too.
@@ -8,6 +9,14 @@
 //! 4. The counts and digests in the manifest are those of the dump, not those of the running store.
 //! 5. A restore replaces nothing before every store has loaded its dump beside its data, and given
 //!    the same records back.
+//!
+//! [`create_backup`] writes a backup into a [`BackupFolder`], and its [`Manifest`] says what is in
+//! it. A restore begins with a [`PreparedRestore`], which has checked the files and can rehearse
+//! them; its `restore` stops the [`StoreClients`] and replaces the data.
+//!
+//! Both work on a `Store`, of which there are two kinds: `hook_store` runs a service's hook, and
+//! `topic_store` is a client of its driver. Hooks and files alike are shell scripts whose input or
+//! output is a stream (`script_stream`), so a folder may be on this machine or on a host.
 
 mod backup_folder;
 mod backup_run;
