@@ -13,9 +13,10 @@ use kafka_protocol::messages::{
     UnregisterBrokerRequest,
 };
 
-use super::client::{KafkaClient, to_str_bytes, topic_name};
-use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use super::client::KafkaClient;
+use super::error::{BrokerError, BrokerRefusal, Result, check_error_code, check_refusals};
 use super::metadata::{ClusterMetadata, TopicMetadata};
+use super::request::{to_str_bytes, topic_name};
 
 /// The last version of `DeleteTopics` that names topics, rather than using their IDs.
 const DELETE_BY_NAME: i16 = 5;
@@ -117,7 +118,7 @@ impl KafkaClient {
         let sent = self.send_to_controller(&request, i16::MAX, |answer| {
             let message = answer.error_message.as_deref();
             let what = format!("the registration of broker {id}");
-            check_refusals([BrokerRefusal::from_code(what, answer.error_code, message)])
+            check_error_code(what, answer.error_code, message)
         });
         let nothing = [
             ResponseError::BrokerIdNotRegistered,

@@ -1,54 +1,53 @@
-//! Which broker a request goes to, over which connection, and when it is asked again.
+//! The client for administration: which broker a request goes to, and when it is sent again.
+//!
+//! 1. The client begins with bootstrap addresses, and learns all others from the metadata.
+//! 2. A request that any broker can answer goes to one after the other, until one answers.
+//! 3. A broker that does not answer is looked up again before the next request to it.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
-use kafka_protocol::messages::{MetadataRequest, TopicName};
-use kafka_protocol::protocol::{Request, StrBytes};
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
 use sdtd_model::dialer::Dialer;
 use sdtd_security::ClientIdentity;
 
-use super::connection::BrokerConnection;
 use super::endpoint::BrokerEndpoint;
 use super::error::{BrokerError, Result};
 use super::metadata::ClusterMetadata;
+use super::pool::ConnectionPool;
+use super::request::{KafkaRequest, topic_name};
 
 /// The default time limit of one request.
 const REQUEST: Duration = Duration::from_secs(10);
-/// The first and the longest pause between two calls while polling.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(250));
+const FIRST_POLL_PAUSE: Duration = Duration::from_millis(20);
+const LONGEST_POLL_PAUSE: Duration = Duration::from_millis(250);
 
-/// A shared slot for the connection to one broker; it is locked during a request, and empty until the first one.
-type PooledConnection = Arc<tokio::sync::Mutex<Option<BrokerConnection>>>;
-
-/// The brokers, controller and open connections that a client knows.
+/// What the last metadata said about where to send requests.
 #[derive(Default)]
 struct ClientState {
     brokers: BTreeMap<i32, BrokerEndpoint>,
     controller: Option<i32>,
-    connections: BTreeMap<BrokerEndpoint, PooledConnection>,
 }
 
-/// A client for a Kafka cluster, which keeps one connection to each broker open.
+/// A client that asks a Kafka cluster about its state, and changes it.
 pub struct KafkaClient {
-    dialer: Arc<dyn Dialer>,
+    pool: ConnectionPool,
     bootstrap: Vec<BrokerEndpoint>,
     identity: Option<ClientIdentity>,
-    limit: Duration,
     state: Mutex<ClientState>,
 }
 
 impl KafkaClient {
     /// Creates a client with these bootstrap brokers. It connects when the first request is sent.
     pub fn new(dialer: Arc<dyn Dialer>, bootstrap: Vec<BrokerEndpoint>) -> Self {
+        let timeout = REQUEST * dialer.patience();
         Self {
-            limit: REQUEST * dialer.patience(),
-            dialer,
+            pool: ConnectionPool::new(dialer, timeout),
             bootstrap,
             identity: None,
             state: Mutex::default(),
@@ -58,7 +57,7 @@ impl KafkaClient {
     /// Sets the time limit of a single request, which by default is 10 s times the dialer's patience.
     #[must_use]
     pub fn with_timeout(mut self, limit: Duration) -> Self {
-        self.limit = limit;
+        self.pool.set_timeout(limit);
         self
     }
 
@@ -88,7 +87,7 @@ impl KafkaClient {
 
     /// Returns the time limit of a single request.
     pub fn timeout(&self) -> Duration {
-        self.limit
+        self.pool.timeout()
     }
 
     /// Returns the bootstrap brokers as `HOST:PORT,HOST:PORT`.
@@ -143,7 +142,7 @@ impl KafkaClient {
     ///
     /// # Errors
     /// When no broker answers, or the first that answers does not support the request.
-    pub async fn send_to_any<R: Request>(&self, request: &R) -> Result<R::Response> {
+    pub(crate) async fn send_to_any<R: KafkaRequest>(&self, request: &R) -> Result<R::Response> {
         self.send_to_any_capped(request, i16::MAX).await
     }
 
@@ -151,7 +150,7 @@ impl KafkaClient {
     ///
     /// # Errors
     /// As [`KafkaClient::send_to_any`].
-    pub(crate) async fn send_to_any_capped<R: Request>(
+    pub(crate) async fn send_to_any_capped<R: KafkaRequest>(
         &self,
         request: &R,
         cap: i16,
@@ -159,7 +158,7 @@ impl KafkaClient {
         let mut failures = Vec::new();
         for endpoint in self.endpoints_to_try() {
             match self.send_to_endpoint(&endpoint, request, cap).await {
-                Err(e) if e.is_transport_error() => failures.push(e),
+                Err(error) if error.is_transport_error() => failures.push(error),
                 done => return done,
             }
         }
@@ -170,7 +169,7 @@ impl KafkaClient {
     ///
     /// # Errors
     /// When the cluster does not know that broker, or it does not answer.
-    pub async fn send_to_broker<R: Request>(
+    pub(crate) async fn send_to_broker<R: KafkaRequest>(
         &self,
         broker: i32,
         request: &R,
@@ -182,7 +181,7 @@ impl KafkaClient {
     ///
     /// # Errors
     /// As [`KafkaClient::send_to_broker`].
-    pub async fn send_to_broker_capped<R: Request>(
+    pub(crate) async fn send_to_broker_capped<R: KafkaRequest>(
         &self,
         broker: i32,
         request: &R,
@@ -204,81 +203,67 @@ impl KafkaClient {
         sent
     }
 
-    /// Sends a request to an address in a version up to `cap`, on a pooled connection; reconnects once if that broke.
-    pub(crate) async fn send_to_endpoint<R: Request>(
+    /// Sends a request to an address, which need not be in the metadata, as a controller's is not.
+    pub(crate) async fn send_to_endpoint<R: KafkaRequest>(
         &self,
-        at: &BrokerEndpoint,
+        endpoint: &BrokerEndpoint,
         request: &R,
         cap: i16,
     ) -> Result<R::Response> {
-        let pooled = Arc::clone(self.lock_state().connections.entry(at.clone()).or_default());
-        let mut slot = pooled.lock().await;
-        if let Some(mut connection) = slot.take().filter(|c| !c.is_broken()) {
-            match connection.send_capped(request, cap, self.limit).await {
-                // Closed by the other side, most likely while idle. Every request made here may be sent
-                // twice; at worst the second is refused since the first was done.
-                Err(BrokerError::Io { .. }) => {}
-                done => {
-                    *slot = Some(connection);
-                    return done;
-                }
-            }
-        }
-        let mut fresh =
-            BrokerConnection::open(&*self.dialer, &at.host, at.port, self.limit).await?;
-        let done = fresh.send_capped(request, cap, self.limit).await;
-        *slot = Some(fresh);
-        done
+        self.pool.send(endpoint, request, cap).await
     }
 
-    /// Polls `look` until it returns `Some`; fails on a non-retriable error, or after `limit` with the text of `what`.
+    /// Calls `look` until it returns `Some`, also after errors that are retriable.
+    ///
+    /// # Errors
+    /// An error that is not retriable, at once. After `limit`, the last error, or else
+    /// [`BrokerError::NotYet`] with the text of `describe_timeout`.
     pub(crate) async fn poll_until_found<T, F>(
         &self,
         limit: Duration,
-        what: impl Fn() -> String,
+        describe_timeout: impl Fn() -> String,
         mut look: impl FnMut() -> F,
     ) -> Result<T>
     where
         F: Future<Output = Result<Option<T>>>,
     {
         let start = Instant::now();
-        let (mut pause, longest) = PAUSES;
+        let mut pause = FIRST_POLL_PAUSE;
         loop {
             let seen = look().await;
-            let late = start.elapsed() >= limit;
+            let is_late = start.elapsed() >= limit;
             match seen {
                 Ok(Some(found)) => return Ok(found),
-                Err(e) if late || !e.is_retriable() => return Err(e),
-                Ok(None) if late => {
+                Ok(None) if is_late => {
                     return Err(BrokerError::NotYet {
-                        what: what(),
+                        what: describe_timeout(),
                         after: limit,
                     });
                 }
-                Ok(None) | Err(_) => sleep(pause).await,
+                Ok(None) => {}
+                Err(error) if is_late || !error.is_retriable() => return Err(error),
+                Err(error) => debug!(?pause, %error, "asking the cluster again"),
             }
-            pause = longest.min(pause * 3 / 2);
+
+            sleep(pause).await;
+            pause = LONGEST_POLL_PAUSE.min(pause * 3 / 2);
         }
     }
 
-    /// Returns all known addresses in the order to try them: open connections, then bootstrap brokers, then others.
+    /// Addresses with an idle connection come first, then the bootstrap brokers, then all others.
     fn endpoints_to_try(&self) -> Vec<BrokerEndpoint> {
         let state = self.lock_state();
-        let has_open_connection = |e: &&BrokerEndpoint| {
-            let slot = state.connections.get(*e).and_then(|k| k.try_lock().ok());
-            slot.is_some_and(|s| s.as_ref().is_some_and(|c| !c.is_broken()))
-        };
-        let known_endpoints = || self.bootstrap.iter().chain(state.brokers.values());
-        let mut order: Vec<BrokerEndpoint> = Vec::new();
-        for endpoint in known_endpoints()
-            .filter(has_open_connection)
-            .chain(known_endpoints())
-        {
-            if !order.contains(endpoint) {
-                order.push(endpoint.clone());
+        let mut endpoints: Vec<BrokerEndpoint> = Vec::new();
+        for endpoint in self.bootstrap.iter().chain(state.brokers.values()) {
+            if !endpoints.contains(endpoint) {
+                endpoints.push(endpoint.clone());
             }
         }
-        order
+
+        let (idle, others): (Vec<_>, Vec<_>) = endpoints
+            .into_iter()
+            .partition(|endpoint| self.pool.has_idle_connection(endpoint));
+        [idle, others].concat()
     }
 
     /// Replaces the cached broker addresses and controller by those in the metadata.
@@ -323,14 +308,4 @@ pub(crate) fn metadata_request(topics: Option<&[&str]>) -> MetadataRequest {
     MetadataRequest::default()
         .with_topics(topics)
         .with_allow_auto_topic_creation(false)
-}
-
-/// Converts a topic name to the type that the protocol uses.
-pub(crate) fn topic_name(name: &str) -> TopicName {
-    TopicName(to_str_bytes(name))
-}
-
-/// Converts a string to the type that the protocol uses.
-pub(crate) fn to_str_bytes(text: &str) -> StrBytes {
-    StrBytes::from_string(text.to_owned())
 }

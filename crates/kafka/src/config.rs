@@ -13,9 +13,10 @@ use kafka_protocol::messages::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::client::{KafkaClient, to_str_bytes};
+use super::client::KafkaClient;
 use super::error::{BrokerRefusal, Result, check_refusals};
 use super::metadata::ClusterMetadata;
+use super::request::to_str_bytes;
 
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;

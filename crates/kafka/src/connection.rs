@@ -1,4 +1,7 @@
-//! One connection to one broker: frames, correlation ids, and the choice of versions.
+//! One connection to one broker or controller: frames, correlation IDs, and the choice of versions.
+//!
+//! Every request passes here, so this is where requests and refusals get into the debug log. The
+//! contents of requests and responses never do.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -6,6 +9,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     ApiVersionsRequest, ApiVersionsResponse, RequestHeader, ResponseHeader,
 };
@@ -13,11 +17,13 @@ use kafka_protocol::protocol::{
     Decodable, Encodable, HeaderVersion, Request, StrBytes, VersionRange,
 };
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
+use tracing::{Level, debug, trace};
 
 use sdtd_model::dialer::{BoxedStream, Dialer};
 
-use super::error::{BrokerError, Result};
+use super::error::{BrokerError, Result, upstream_name};
+use super::request::{KafkaRequest, api_name, is_frequent};
 
 /// The longest response that is accepted. Responses to admin requests are far shorter.
 const FRAME_LIMIT: usize = 32 << 20;
@@ -41,23 +47,30 @@ pub struct BrokerConnection {
 }
 
 impl BrokerConnection {
-    /// Connects to a broker and asks which API versions it supports. Each step may take as long as `limit`.
+    /// Connects to a broker and asks which API versions it supports. Each of the two steps may take
+    /// as long as `limit`.
     ///
     /// # Errors
-    /// When it cannot be reached, or what answers is not a broker.
+    /// [`BrokerError::Dial`] if it can't be reached, or an error of [`Self::send`] if what answers
+    /// is not a broker.
     pub async fn open(dialer: &dyn Dialer, host: &str, port: u16, limit: Duration) -> Result<Self> {
         let addr = format!("{host}:{port}");
-        let stream = match timeout(limit, dialer.dial(host, port)).await {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(source)) => return Err(BrokerError::Dial { addr, source }),
-            Err(_) => {
-                return Err(BrokerError::Dial {
-                    addr,
-                    source: io::ErrorKind::TimedOut.into(),
-                });
-            }
+        let started = Instant::now();
+
+        let dialed = timeout(limit, dialer.dial(host, port)).await;
+        let opened = match dialed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+            Ok(stream) => Self::over_stream(addr, stream, limit).await,
+            Err(source) => Err(BrokerError::Dial { addr, source }),
         };
-        Self::over_stream(addr, stream, limit).await
+
+        let duration = started.elapsed();
+        match &opened {
+            Ok(connection) => {
+                debug!(address = %connection.addr, ?duration, "connected to a broker")
+            }
+            Err(error) => debug!(?duration, %error, "could not connect to a broker"),
+        }
+        opened
     }
 
     /// Creates a connection over an existing stream, and asks the broker which API versions it supports.
@@ -113,47 +126,56 @@ impl BrokerConnection {
         self.broken
     }
 
-    /// Returns the highest version of a request type that both sides support; `None` if there is none.
-    pub fn common_version<R: Request>(&self) -> Option<i16> {
-        let common = self.offered.get(&R::KEY)?.intersect(&R::VERSIONS);
+    /// Returns the highest version of a request, up to `cap`, that both sides support.
+    pub fn common_version<R: Request>(&self, cap: i16) -> Option<i16> {
+        let known = VersionRange {
+            min: R::VERSIONS.min,
+            max: R::VERSIONS.max.min(cap),
+        };
+        let common = self.offered.get(&R::KEY)?.intersect(&known);
         (!common.is_empty()).then_some(common.max)
     }
 
-    /// Sends a request in the highest common version and waits for the response, at most for `limit`.
+    /// Sends a request in the highest common version, and waits at most `limit` for the response.
+    /// Error codes in the response are left to the caller.
     ///
     /// # Errors
-    /// When there is no common version, the stream breaks, the time is over, or the answer makes no sense.
-    pub async fn send<R: Request>(&mut self, request: &R, limit: Duration) -> Result<R::Response> {
+    /// [`BrokerError::Unsupported`] without a common version; `Encode`, `Io`, `Timeout` or
+    /// `Malformed` if no valid response comes.
+    pub async fn send<R: KafkaRequest>(
+        &mut self,
+        request: &R,
+        limit: Duration,
+    ) -> Result<R::Response> {
         self.send_capped(request, i16::MAX, limit).await
     }
 
-    /// Sends a request in the highest version up to `cap` that both sides know, and returns the decoded response.
-    ///
-    /// # Errors
-    /// As [`BrokerConnection::send`].
-    pub async fn send_capped<R: Request>(
+    /// Like [`Self::send`], but uses no version of the request above `cap`.
+    pub async fn send_capped<R: KafkaRequest>(
         &mut self,
         request: &R,
         cap: i16,
         limit: Duration,
     ) -> Result<R::Response> {
         let api = api_name::<R>();
-        let unsupported_error = || BrokerError::Unsupported {
-            addr: self.addr.clone(),
-            api,
+        let Some(version) = self.common_version::<R>(cap) else {
+            debug!(api, address = %self.addr, "the broker supports no known version of a request");
+            return Err(BrokerError::Unsupported {
+                addr: self.addr.clone(),
+                api,
+            });
         };
-        let offered = self.offered.get(&R::KEY).ok_or_else(unsupported_error)?;
-        let known = VersionRange {
-            min: R::VERSIONS.min,
-            max: R::VERSIONS.max.min(cap),
-        };
-        let common = offered.intersect(&known);
-        if common.is_empty() {
-            return Err(unsupported_error());
-        }
-        let mut body = self.exchange_frames(request, common.max, limit).await?;
-        R::Response::decode(&mut body, common.max)
-            .map_err(|e| self.malformed_response(api, format!("version {}: {e}", common.max)))
+
+        let started = Instant::now();
+        let body = self.exchange_frames(request, version, limit).await;
+        let result = body.and_then(|mut body| {
+            R::Response::decode(&mut body, version).map_err(|error| {
+                self.malformed_response(api, format!("version {version}: {error}"))
+            })
+        });
+
+        log_request::<R>(&self.addr, version, started.elapsed(), &result);
+        result
     }
 
     /// Asks the broker which API versions it supports, using this version of the request.
@@ -237,11 +259,45 @@ impl BrokerConnection {
     }
 }
 
-/// Returns the name of a request type without "Request", such as `Metadata`.
-pub(crate) fn api_name<R: Request>() -> &'static str {
-    let full = std::any::type_name::<R>();
-    let last = full.rsplit("::").next().unwrap_or(full);
-    last.strip_suffix("Request").unwrap_or(last)
+fn log_request<R: KafkaRequest>(
+    address: &str,
+    version: i16,
+    duration: Duration,
+    result: &Result<R::Response>,
+) {
+    let api = api_name::<R>();
+    match result {
+        Ok(_) if is_frequent::<R>() => trace!(api, version, address, ?duration, "sent a request"),
+        Ok(_) => debug!(api, version, address, ?duration, "sent a request"),
+        Err(error) => debug!(api, version, address, ?duration, %error, "a request failed"),
+    }
+
+    if let Ok(response) = result
+        && tracing::enabled!(Level::DEBUG)
+    {
+        log_refusals::<R>(address, response);
+    }
+}
+
+/// Logs each kind of error once, since a response may repeat it for thousands of partitions.
+fn log_refusals<R: KafkaRequest>(address: &str, response: &R::Response) {
+    let mut by_code: BTreeMap<i16, (Option<&str>, usize)> = BTreeMap::new();
+    for (code, message) in R::list_errors(response) {
+        let (_first_message, count) = by_code.entry(code).or_insert((message, 0));
+        *count += 1;
+    }
+
+    for (code, (message, count)) in by_code {
+        let error = ResponseError::try_from_code(code).map(upstream_name);
+        debug!(
+            api = api_name::<R>(),
+            address,
+            error = %error.unwrap_or_default(),
+            broker_message = message.unwrap_or_default(),
+            count,
+            "the broker refused a request"
+        );
+    }
 }
 
 /// Encodes a request with its length and header, as it is sent.

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::protocol::Request;
-use tokio::time::{Instant, sleep};
+
+use sdtd_model::retry::Retry;
 
 use super::client::KafkaClient;
 use super::error::{BrokerError, Result};
+use super::request::KafkaRequest;
 
 /// How long to wait for a new controller. A dead one is replaced when its session expires, after 18 s by default.
 const FAILOVER: Duration = Duration::from_secs(30);
@@ -15,16 +16,20 @@ const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 
 impl KafkaClient {
-    /// Sends the controller a request and converts the response with `judge`. Retries for 30 s if the controller moves.
-    /// `judge` may return the refusals in the response. No version of the request above `cap` is used.
-    pub(crate) async fn send_to_controller<R: Request, T>(
+    /// Sends the controller a request in no version above `cap`, and converts the response with
+    /// `judge`.
+    ///
+    /// If the controller has moved, the request is repeated for up to 30 s. A former controller
+    /// says so by an error code, so `judge` must return the refusals in the response.
+    pub(crate) async fn send_to_controller<R: KafkaRequest, T>(
         &self,
         request: &R,
         cap: i16,
         judge: impl Fn(R::Response) -> Result<T>,
     ) -> Result<T> {
-        let start = Instant::now();
-        let mut pause = FIRST_PAUSE;
+        let mut retry = Retry::new("reach the controller", FIRST_PAUSE)
+            .doubling_up_to(LONGEST_PAUSE)
+            .within(FAILOVER);
         loop {
             let failure = match self.find_controller().await? {
                 Some(id) => match self
@@ -32,17 +37,15 @@ impl KafkaClient {
                     .await
                     .and_then(&judge)
                 {
-                    Err(e) if may_have_moved(&e) => e,
-                    done => return done,
+                    Err(error) if may_have_moved(&error) => error,
+                    result => return result,
                 },
                 None => BrokerError::NoController(FAILOVER),
             };
-            if start.elapsed() >= FAILOVER {
-                return Err(failure);
-            }
+
+            let pause = retry.next_pause(&failure).ok_or(failure)?;
             self.clear_cached_controller();
-            sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            tokio::time::sleep(pause).await;
         }
     }
 

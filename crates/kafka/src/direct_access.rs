@@ -4,6 +4,8 @@ use std::io;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
+use tracing::debug;
+
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_plan_model::InstanceView;
 
@@ -46,11 +48,15 @@ pub async fn unreachable_endpoints<'a>(
         .unwrap_or(all)
 }
 
-/// Whether a connection from this machine to this address succeeds within 0.7 s.
-fn accepts_connection(at: &BrokerEndpoint) -> bool {
-    let addresses = (at.host.as_str(), at.port).to_socket_addrs();
-    let mut addresses = addresses.into_iter().flatten();
-    addresses.any(|a| TcpStream::connect_timeout(&a, DIRECT).is_ok())
+fn accepts_connection(endpoint: &BrokerEndpoint) -> bool {
+    let addresses = (endpoint.host.as_str(), endpoint.port)
+        .to_socket_addrs()
+        .inspect_err(|error| debug!(%endpoint, %error, "could not resolve a broker's name"));
+    addresses.into_iter().flatten().any(|address| {
+        TcpStream::connect_timeout(&address, DIRECT)
+            .inspect_err(|error| debug!(%address, %error, "could not reach a broker directly"))
+            .is_ok()
+    })
 }
 
 /// Returns an exchange that writes, and usually reads, through librdkafka; `None` if a broker isn't directly reachable.
@@ -73,7 +79,7 @@ pub async fn direct_exchange<'a>(
     Ok(Some(if had_consumers {
         Box::new(write)
     } else {
-        let read = super::ThinClient(client);
+        let read = super::OwnExchange(client);
         Box::new(super::exchange::MixedExchange { write, read })
     }))
 }

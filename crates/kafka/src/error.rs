@@ -221,6 +221,15 @@ pub(crate) fn check_refusals(
     }
 }
 
+/// Fails with a refusal of `what`, unless the protocol's error code means success.
+pub(crate) fn check_error_code(
+    what: impl Into<String>,
+    code: i16,
+    message: Option<&str>,
+) -> Result<()> {
+    check_refusals([BrokerRefusal::from_code(what, code, message)])
+}
+
 /// Returns the name of an error code in Kafka's documentation, such as `NOT_CONTROLLER`.
 pub fn upstream_name(code: ResponseError) -> String {
     if let ResponseError::Unknown(number) = code {
@@ -279,7 +288,6 @@ pub fn explain_code(code: ResponseError) -> Option<&'static str> {
     })
 }
 
-/// Joins items with semicolons.
 fn join_items<T: fmt::Display>(items: &[T]) -> String {
     items
         .iter()

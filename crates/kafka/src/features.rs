@@ -13,18 +13,19 @@ use kafka_protocol::messages::{
     UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, FeatureUpgrade};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 
-use super::client::to_str_bytes;
 use super::controller_probes::{self, CONTROLLER};
 use super::driver::KafkaDriver;
-use super::error::{BrokerRefusal, check_refusals};
+use super::error::{BrokerRefusal, check_error_code, check_refusals};
 use super::members::{CLIENT, brokers_of, client_of_service, expected_broker_ids, node_ids};
 use super::quorum::ControllerQuorum;
+use super::request::to_str_bytes;
 use super::resource_change::resource_change;
 use super::{BrokerEndpoint, BrokerError, KafkaClient, Result, voters};
 
@@ -224,8 +225,12 @@ async fn unknown_brokers(client: &KafkaClient, driver_request: DriverRequest<'_>
     let request = DescribeClusterRequest::default()
         .with_endpoint_type(BROKERS)
         .with_include_fenced_brokers(true);
-    let Ok(answer) = client.send_to_any(&request).await else {
-        return Vec::new();
+    let answer = match client.send_to_any(&request).await {
+        Ok(answer) => answer,
+        Err(error) => {
+            debug!(%error, "could not list the registered brokers");
+            return Vec::new();
+        }
     };
     let expected_ids = expected_broker_ids(driver_request);
     let unknown = answer
@@ -268,6 +273,7 @@ pub async fn apply_levels(
             .filter(|id| is_departed_controller(driver_request, &quorum, *id));
         match departed {
             Some(id) if reregistered.insert(id) => {
+                debug!(controller = id, %error, "registering a departed controller again");
                 reregister_departed_controller(driver_request, &quorum, id).await?
             }
             _ => return Err(error),
@@ -320,6 +326,7 @@ async fn controller_refusal(
     let refused = send_update(client, &asked).await.err()?.to_string();
     let quorum = controller_probes::describe_quorum(driver_request)
         .await
+        .inspect_err(|error| debug!(%error, "could not judge a refusal of feature levels"))
         .ok()?;
     let gone = refused_for_controller(&refused)
         .is_some_and(|id| is_departed_controller(driver_request, &quorum, id));
@@ -330,11 +337,7 @@ async fn controller_refusal(
 async fn send_update(client: &KafkaClient, request: &UpdateFeaturesRequest) -> Result<()> {
     let check_answer = |answer: UpdateFeaturesResponse| {
         let message = answer.error_message.as_deref();
-        check_refusals([BrokerRefusal::from_code(
-            "the features",
-            answer.error_code,
-            message,
-        )])?;
+        check_error_code("the features", answer.error_code, message)?;
         check_refusals(answer.results.iter().map(|one| {
             let message = one.error_message.as_deref();
             BrokerRefusal::from_code(one.feature.to_string(), one.error_code, message)
@@ -403,11 +406,7 @@ async fn reregister_departed_controller(
         .with_features(metadata.supported_features.iter().map(to_feature).collect());
     let answer = voters::send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the registration of controller {id}, which is gone");
-    check_refusals([BrokerRefusal::from_code(
-        what,
-        answer.error_code,
-        answer.error_message.as_deref(),
-    )])
+    check_error_code(what, answer.error_code, answer.error_message.as_deref())
 }
 
 #[cfg(test)]

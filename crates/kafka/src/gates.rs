@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, ProbeAnswer};
 use sdtd_model::text_for_people::join_first;
@@ -90,6 +91,7 @@ async fn is_broker_at(
     client
         .describe_configs(&[ConfigResource::Broker(id)], &[])
         .await
+        .inspect_err(|error| debug!(broker = id, %endpoint, %error, "it does not answer there"))
         .is_ok()
 }
 

@@ -40,11 +40,13 @@ mod messaging;
 pub mod metadata;
 mod outage;
 mod outside_address;
+mod pool;
 pub mod quorum;
 #[cfg(feature = "rdkafka")]
 pub mod rdkafka_exchange;
 pub mod reassign;
 pub mod reassignment;
+mod request;
 mod resource_change;
 mod round_trip;
 pub mod topics;
@@ -56,7 +58,7 @@ pub use admin::NewTopic;
 pub use client::KafkaClient;
 pub use endpoint::BrokerEndpoint;
 pub use error::{BrokerError, BrokerRefusal, Result};
-pub use exchange::{MessageExchange, MessageLatency, OutgoingMessage, ThinClient};
+pub use exchange::{MessageExchange, OutgoingMessage, OwnExchange};
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata};
 #[cfg(test)]
 mod tests;

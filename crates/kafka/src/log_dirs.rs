@@ -5,7 +5,7 @@ use kafka_protocol::messages::describe_log_dirs_response::DescribeLogDirsResult;
 use serde::{Deserialize, Serialize};
 
 use super::client::KafkaClient;
-use super::error::{BrokerRefusal, Result, check_refusals};
+use super::error::{BrokerRefusal, Result, check_error_code};
 
 /// A broker's log directory: its path, its error if it is unusable, total and free space, and the replicas in it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,11 +45,11 @@ impl KafkaClient {
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Vec<LogDir>> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
         let answer = self.send_to_broker(broker, &request).await?;
-        check_refusals([BrokerRefusal::from_code(
+        check_error_code(
             format!("log directories of broker {broker}"),
             answer.error_code,
             None,
-        )])?;
+        )?;
         Ok(answer.results.iter().map(read_log_dir).collect())
     }
 }

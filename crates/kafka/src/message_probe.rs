@@ -2,16 +2,18 @@
 //! One message is also read at a consumer group's committed offset.
 
 use std::collections::BTreeMap;
-use std::future::Future;
-use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use tracing::debug;
+
+use sdtd_driver::messaging::{OffsetMetadata, PartitionOffsets, TopicPartition};
 
 use super::admin::{NewTopic, ignore_unknown_topic};
 use super::client::KafkaClient;
 use super::error::{BrokerError, Result};
-use super::exchange::{MessageExchange, MessageLatency, OutgoingMessage, check_same_payload};
+use super::exchange::{MessageExchange, OutgoingMessage, check_same_payload};
+use super::groups::{GroupOffsets, MemberIdentity, describe_group};
 use super::metadata::ClusterMetadata;
 
 /// The start of the names of probe topics. Eight hex digits for the time and eight random ones follow.
@@ -26,7 +28,7 @@ pub struct ProbeReport {
     /// The temporary topic that was used. It is deleted unless `leftover` says otherwise.
     pub topic: String,
     /// The result for each broker, by its ID.
-    pub brokers: BTreeMap<i32, Result<MessageLatency>>,
+    pub brokers: BTreeMap<i32, Result<()>>,
     /// Whether a consumer group could commit an offset and read the message at it.
     pub group: Result<()>,
     /// Topics of earlier, interrupted probes that were deleted.
@@ -51,7 +53,7 @@ impl ProbeReport {
 
 /// The latency or error of each broker's test message, and whether the consumer group worked.
 struct MessageProbeResult {
-    brokers: BTreeMap<i32, Result<MessageLatency>>,
+    brokers: BTreeMap<i32, Result<()>>,
     group: Result<()>,
 }
 
@@ -79,7 +81,7 @@ pub async fn run_message_probe(
     let topic = new_topic_name();
     let tried = write_and_read(client, via, &topic, &metadata, limit).await;
     // Brokers forget a group once they have deleted all its topics; this is only sooner.
-    let _ = client.delete_group(&topic).await;
+    delete_probe_group(client, &topic).await;
     let mut deleted = ignore_unknown_topic(client.delete_topics(&[&topic]).await);
     if deleted.is_ok() && tried.as_ref().is_ok_and(MessageProbeResult::is_successful) {
         deleted = client.wait_for_topic_deletion(&[&topic]).await;
@@ -139,7 +141,8 @@ async fn write_and_read(
     })
 }
 
-/// Commits offset 0 for a group named after the topic, and returns the offset read back. Retries for `limit`.
+/// Commits offset 0 for a group named after the topic, and returns the offset that the coordinator
+/// then has. On a new cluster this takes a while, since the topic for offsets is created first.
 async fn commit_and_fetch_offset(
     client: &KafkaClient,
     topic: &str,
@@ -148,15 +151,39 @@ async fn commit_and_fetch_offset(
     let describe_timeout = || "no consumer group can commit an offset".to_owned();
     client
         .poll_until_found(limit, describe_timeout, || async {
-            client.commit_offset(topic, topic, 0, 0).await?;
-            client.committed_offset(topic, topic, 0).await.map(Some)
+            try_commit_and_fetch_offset(client, topic).await.map(Some)
         })
         .await
 }
 
+async fn try_commit_and_fetch_offset(client: &KafkaClient, topic: &str) -> Result<i64> {
+    let group = topic;
+    let coordinator = client.find_coordinator(group).await?;
+
+    let identity = MemberIdentity::outside_group(group, coordinator);
+    let offsets = PartitionOffsets::from([(TopicPartition::new(topic, 0), 0)]);
+    client
+        .commit_offsets(&identity, &offsets, &OffsetMetadata::new())
+        .await?;
+
+    let committed = client.fetch_committed_offsets(coordinator, group).await?;
+    committed.into_values().next().ok_or_else(|| {
+        BrokerError::Exchange(format!(
+            "{}: its offset was not stored",
+            describe_group(group)
+        ))
+    })
+}
+
+async fn delete_probe_group(client: &KafkaClient, group: &str) {
+    if let Err(error) = client.delete_group(group).await {
+        debug!(group, %error, "could not delete the group of a probe");
+    }
+}
+
 /// Creates a message with random content for a partition.
 fn probe_message(topic: &str, partition: i32, leader: i32) -> OutgoingMessage {
-    let payload = format!("{topic} {leader} {:016x}", random_number(topic)).into_bytes();
+    let payload = format!("{topic} {leader} {:016x}", fastrand::u64(..)).into_bytes();
     OutgoingMessage {
         topic: topic.to_owned(),
         partition,
@@ -166,10 +193,7 @@ fn probe_message(topic: &str, partition: i32, leader: i32) -> OutgoingMessage {
 }
 
 /// Waits for an exchange, and fails if it takes longer than `limit`.
-async fn with_timeout(
-    limit: Duration,
-    work: impl Future<Output = Result<MessageLatency>>,
-) -> Result<MessageLatency> {
+async fn with_timeout(limit: Duration, work: impl Future<Output = Result<()>>) -> Result<()> {
     let late = BrokerError::NotYet {
         what: "the test message could not be read".to_owned(),
         after: limit,
@@ -184,7 +208,7 @@ async fn delete_old_probe_topics(
 ) -> (Vec<String>, Option<BrokerError>) {
     let old: Vec<&str> = old_probe_topics(metadata, sdtd_model::unix_time_seconds(), LEFTOVER_AGE);
     for group in &old {
-        let _ = client.delete_group(group).await;
+        delete_probe_group(client, group).await;
     }
     match ignore_unknown_topic(client.delete_topics(&old).await) {
         Ok(()) => (old.into_iter().map(str::to_owned).collect(), None),
@@ -223,7 +247,6 @@ fn probe_topic(name: &str, brokers: &[i32]) -> NewTopic {
             "min.insync.replicas",
             if copies == COPIES { "2" } else { "1" },
         ),
-        // The thin client has no decompressors.
         ("compression.type", "uncompressed"),
         ("cleanup.policy", "delete"),
     ];
@@ -238,13 +261,5 @@ fn probe_topic(name: &str, brokers: &[i32]) -> NewTopic {
 /// Returns a unique name for a probe's topic, which contains the current time.
 fn new_topic_name() -> String {
     let creation_time = sdtd_model::unix_time_seconds() & 0xffff_ffff;
-    format!(
-        "{PREFIX}{creation_time:08x}{:08x}",
-        random_number(PREFIX) & 0xffff_ffff
-    )
-}
-
-/// Returns a random number.
-fn random_number(salt: &str) -> u64 {
-    RandomState::new().hash_one(salt)
+    format!("{PREFIX}{creation_time:08x}{:08x}", fastrand::u32(..))
 }

@@ -7,6 +7,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tracing::debug;
+
 use sdtd_driver::{DriverRequest, ProbeAnswer};
 use sdtd_model::dialer::Dialer;
 use sdtd_model::security::SecurityPhase;
@@ -90,14 +92,18 @@ async fn probe_certificate_at(
             )
             .await
     };
-    match tokio::time::timeout(REQUEST, handshake).await {
-        Ok(Ok(_)) => ProbeAnswer::Yes(Some(format!("its certificate at {endpoint}"))),
-        Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+    let result = tokio::time::timeout(REQUEST, handshake).await;
+    match result.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+        Ok(_) => ProbeAnswer::Yes(Some(format!("its certificate at {endpoint}"))),
+        Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             ProbeAnswer::NotYet(format!("{endpoint}: {error}"))
         }
-        _ => ProbeAnswer::Yes(Some(format!(
-            "{endpoint} is unreachable from this machine, maybe because of the router: try it from outside"
-        ))),
+        Err(error) => {
+            debug!(%endpoint, %error, "could not reach an outside address");
+            ProbeAnswer::Yes(Some(format!(
+                "{endpoint} is unreachable from this machine, maybe because of the router: try it from outside"
+            )))
+        }
     }
 }
 

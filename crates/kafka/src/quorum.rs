@@ -7,9 +7,10 @@ use kafka_protocol::messages::describe_quorum_response::{Node, ReplicaState};
 use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 use serde::{Deserialize, Serialize};
 
-use super::client::{KafkaClient, topic_name};
+use super::client::KafkaClient;
 use super::endpoint::BrokerEndpoint;
 use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use super::request::topic_name;
 
 const METADATA_LOG: &str = "__cluster_metadata";
 

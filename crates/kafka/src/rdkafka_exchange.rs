@@ -15,7 +15,8 @@ use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 use tokio::sync::OnceCell;
 
 use super::error::{BrokerError, Result};
-use super::exchange::{MessageExchange, OutgoingMessage, not_read_back, partition_label};
+use super::exchange::{MessageExchange, OutgoingMessage};
+use super::messaging::single_message::not_read_back;
 
 /// The topic in which brokers store the offsets of consumer groups. It is created for the first consumer.
 pub const OFFSETS: &str = "__consumer_offsets";
@@ -126,14 +127,11 @@ fn consume_message(
     }
     Err(match last {
         Some(e) => exchange_error(message, "not read", &e),
-        None => BrokerError::NotYet {
-            what: not_read_back(message, offset),
-            after: limit,
-        },
+        None => not_read_back(&message.topic_partition(), offset, limit),
     })
 }
 
 /// Returns the error for a message that could not be written or read.
 fn exchange_error(message: &OutgoingMessage, what: &str, cause: &KafkaError) -> BrokerError {
-    BrokerError::Exchange(format!("{}: {what}: {cause}", partition_label(message)))
+    BrokerError::Exchange(format!("{}: {what}: {cause}", message.topic_partition()))
 }

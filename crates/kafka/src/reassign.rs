@@ -13,8 +13,9 @@ use kafka_protocol::messages::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::client::{KafkaClient, topic_name};
-use super::error::{BrokerRefusal, Result, check_refusals};
+use super::client::KafkaClient;
+use super::error::{BrokerRefusal, Result, check_error_code, check_refusals};
+use super::request::topic_name;
 
 const PREFERRED: i8 = 0;
 /// The election of any live replica, even if it lacks messages.
@@ -58,11 +59,7 @@ impl KafkaClient {
         let answer = self
             .send_to_controller(&request, i16::MAX, |answer| {
                 let message = answer.error_message.as_deref();
-                check_refusals([BrokerRefusal::from_code(
-                    "the list of reassignments",
-                    answer.error_code,
-                    message,
-                )])?;
+                check_error_code("the list of reassignments", answer.error_code, message)?;
                 Ok(answer)
             })
             .await?;
@@ -112,11 +109,7 @@ impl KafkaClient {
             .with_topics(topics.into_iter().map(to_request_topic).collect());
         self.send_to_controller(&request, i16::MAX, |answer| {
             let message = answer.error_message.as_deref();
-            check_refusals([BrokerRefusal::from_code(
-                "the reassignment",
-                answer.error_code,
-                message,
-            )])?;
+            check_error_code("the reassignment", answer.error_code, message)?;
             let partitions = answer.responses.iter().flat_map(|t| {
                 t.partitions.iter().map(|p| {
                     let message = p.error_message.as_deref();
@@ -172,11 +165,7 @@ impl KafkaClient {
             .with_topic_partitions(partitions)
             .with_timeout_ms(self.change_timeout_ms());
         self.send_to_controller(&request, i16::MAX, |answer| {
-            check_refusals([BrokerRefusal::from_code(
-                "the election",
-                answer.error_code,
-                None,
-            )])?;
+            check_error_code("the election", answer.error_code, None)?;
             let partitions = answer.replica_election_results.iter().flat_map(|t| {
                 t.partition_result.iter().map(|p| {
                     let message = p.error_message.as_deref();

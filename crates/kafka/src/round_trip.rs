@@ -5,7 +5,7 @@ use std::time::Duration;
 use sdtd_driver::{DriverRequest, ProbeAnswer};
 
 use super::members::{brokers_of, expected_broker_ids};
-use super::{KafkaClient, ThinClient, direct_access, message_probe};
+use super::{KafkaClient, OwnExchange, direct_access, message_probe};
 
 /// How long a message may take to be written and read back.
 const MESSAGE: Duration = Duration::from_secs(20);
@@ -19,7 +19,7 @@ pub(super) async fn probe_round_trip(
         Some(exchange) => {
             message_probe::run_message_probe(client, exchange.as_ref(), MESSAGE).await?
         }
-        None => message_probe::run_message_probe(client, &ThinClient(client), MESSAGE).await?,
+        None => message_probe::run_message_probe(client, &OwnExchange(client), MESSAGE).await?,
     };
     let absent: Vec<String> = expected_broker_ids(driver_request)
         .into_iter()

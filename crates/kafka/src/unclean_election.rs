@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use kafka_protocol::messages::BrokerId;
 use kafka_protocol::messages::ListOffsetsRequest;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, LeaderlessPartition, UncleanElections};
 use sdtd_model::error_code::ErrorCode;
@@ -15,11 +16,12 @@ use sdtd_model::event::Problem;
 use sdtd_plan_model::service_change::LeaderElection;
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
-use super::client::{KafkaClient, topic_name};
+use super::client::KafkaClient;
 use super::driver::KafkaDriver;
-use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use super::error::{BrokerError, Result, check_error_code};
 use super::members::client_of_service;
 use super::metadata::{ClusterMetadata, PartitionMetadata};
+use super::request::topic_name;
 use super::resource_change::resource_change;
 
 /// How long to wait until all elected partitions have a leader.
@@ -80,9 +82,9 @@ async fn leaderless_partitions(
             .iter()
             .filter(|b| metadata.broker(**b).is_some())
         {
-            // The end offset of a replica that does not answer stays unknown.
-            if let Ok(end) = client.log_end_offset(*broker, topic, one.index).await {
-                one.ends.insert(*broker, end);
+            match client.log_end_offset(*broker, topic, one.index).await {
+                Ok(end) => _ = one.ends.insert(*broker, end),
+                Err(error) => debug!(broker, %error, "the end offset of a replica stays unknown"),
             }
         }
     }
@@ -219,7 +221,7 @@ impl KafkaClient {
         let Some(found) = found else {
             return Err(BrokerError::Unsafe(format!("{what} is unknown")));
         };
-        check_refusals([BrokerRefusal::from_code(what, found.error_code, None)])?;
+        check_error_code(what, found.error_code, None)?;
         Ok(found.offset)
     }
 }

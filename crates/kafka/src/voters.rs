@@ -3,6 +3,7 @@
 //! The active controller adds or removes one voter at a time, once all other voters are in sync. So the majorities
 //! before and after have a member in common. Repeating a change does nothing.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -14,8 +15,8 @@ use kafka_protocol::messages::update_raft_voter_request::{
 use kafka_protocol::messages::{
     AddRaftVoterRequest, RemoveRaftVoterRequest, UpdateRaftVoterRequest,
 };
-use kafka_protocol::protocol::Request;
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, ProbeAnswer, VoterStatus, Voters};
 use sdtd_model::error_code::ErrorCode;
@@ -23,14 +24,15 @@ use sdtd_model::event::Problem;
 use sdtd_plan_model::InstanceView;
 use sdtd_plan_model::service_change::VoterChange;
 
-use super::client::to_str_bytes;
 use super::controller_probes::{
     CONTROLLER, LAGS, describe_lagging, describe_quorum, is_controller,
 };
 use super::driver::KafkaDriver;
-use super::error::{BrokerRefusal, check_refusals};
-use super::members::{client_of_brokers, member_id, missing_number, node_ids};
+use super::error::check_error_code;
+use super::members::{member_id, missing_number, node_ids};
+use super::pool::ConnectionPool;
 use super::quorum::{ControllerQuorum, QuorumMember as Voter};
+use super::request::{KafkaRequest, to_str_bytes};
 use super::{BrokerEndpoint, BrokerError, Result};
 
 /// How long to wait for a change of voters: another may be under way, or a new voter still catching up.
@@ -216,6 +218,7 @@ pub async fn apply_voter_change(
         match done {
             Ok(()) => {}
             Err(error) if error.is_retriable() || error.is_refused_only_with(&BY_NOW) => {
+                debug!(controller = id, %error, "trying the change of voters again");
                 why = error.to_string();
             }
             Err(error) => return Err(error),
@@ -300,11 +303,7 @@ async fn add_voter(
         .with_listeners(listeners.collect());
     let answer = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the vote of controller {id}");
-    check_refusals([BrokerRefusal::from_code(
-        what,
-        answer.error_code,
-        answer.error_message.as_deref(),
-    )])
+    check_error_code(what, answer.error_code, answer.error_message.as_deref())
 }
 
 /// Requests that the quorum list a voter with its present address.
@@ -334,7 +333,7 @@ async fn update_voter(
         .with_k_raft_version_feature(versions);
     let answer = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the address of controller {id}");
-    check_refusals([BrokerRefusal::from_code(what, answer.error_code, None)])
+    check_error_code(what, answer.error_code, None)
 }
 
 /// Requests that the vote of a controller with this directory ID be removed.
@@ -350,15 +349,11 @@ async fn remove_voter(
         .with_voter_directory_id(uuid::Uuid::from_bytes(directory));
     let answer = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the removal of voter {id}");
-    check_refusals([BrokerRefusal::from_code(
-        what,
-        answer.error_code,
-        answer.error_message.as_deref(),
-    )])
+    check_error_code(what, answer.error_code, answer.error_message.as_deref())
 }
 
 /// Sends a request to the active controller, even if that is a leaving member.
-pub(super) async fn send_to_active_controller<R: Request>(
+pub(super) async fn send_to_active_controller<R: KafkaRequest>(
     driver_request: DriverRequest<'_>,
     quorum: &ControllerQuorum,
     request: &R,
@@ -373,9 +368,9 @@ pub(super) async fn send_to_active_controller<R: Request>(
     let leader = all
         .find(|m| m.number == number)
         .ok_or(BrokerError::NoLeader)?;
-    let client = client_of_brokers(driver_request, std::iter::empty()).with_timeout(COMMITTED * 2);
-    let at = BrokerEndpoint::new(&leader.address, controller_port(leader));
-    client.send_to_endpoint(&at, request, i16::MAX).await
+    let pool = ConnectionPool::new(Arc::clone(driver_request.dialer), COMMITTED * 2);
+    let endpoint = BrokerEndpoint::new(&leader.address, controller_port(leader));
+    pool.send(&endpoint, request, i16::MAX).await
 }
 
 /// Returns the listeners of a controller, each with its name in the configuration files and its port.

@@ -4,14 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tracing::debug;
+
 use sdtd_driver::DriverRequest;
 use sdtd_driver::drill::record::LoadRecord;
 use sdtd_driver::drill::{LoadCheck, LoadVerdict, TopicPosition};
+use sdtd_driver::messaging::TopicPartition;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
-use super::super::exchange::{OutgoingMessage, ThinClient};
 use super::super::members::client_of_service;
+use super::super::messaging::single_message::LedPartition;
 use super::super::{KafkaClient, Result as Answered};
 use super::leaders::{self, ReplicasByPartition};
 use super::load::{check_reachable, choose_load_client};
@@ -176,18 +179,18 @@ async fn find_writer(
     reading: &TopicReadResult,
     position: TopicPosition,
 ) -> Option<MessageWriter> {
-    let message = OutgoingMessage {
-        topic: topic.to_owned(),
-        partition: position.partition,
+    let partition = LedPartition {
+        client,
         leader: *reading.leaders.get(&position.partition)?,
-        payload: Vec::new(),
+        partition: TopicPartition::new(topic, position.partition),
     };
-    let record = ThinClient(client)
-        .fetch_record(&message, position.offset, LOOK)
+    let message = partition
+        .read_message(position.offset, LOOK)
         .await
+        .inspect_err(|error| debug!(%error, "could not find the producer of a duplicate"))
         .ok()?;
     Some(MessageWriter {
-        id: record.producer_id,
-        epoch: record.producer_epoch,
+        id: message.producer_id,
+        epoch: message.producer_epoch,
     })
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
 use super::super::reassign::ReplicaMove;
 use super::super::{BrokerError, ClusterMetadata, KafkaClient, Result};
@@ -79,6 +80,9 @@ pub async fn make_first_replicas_lead(
                 what: format!("the leaders of topic {topic} are not {wanted:?}"),
                 after: ELECTED,
             });
+        }
+        if let Err(error) = elected {
+            debug!(topic, %error, "repeating the election of the preferred leaders");
         }
         sleep(PAUSE).await;
     }

@@ -34,7 +34,7 @@ use super::load_client::{
 use crate::direct_access::DirectDialer;
 use crate::driver::KafkaDriver;
 use crate::members::{CLIENT, brokers_of};
-use crate::messaging::broker_pool::BrokerPool;
+use crate::messaging::client::MessagingClient;
 use crate::messaging::consumer::{MissingOffset, consume_topic};
 use crate::messaging::producer::TopicProducer;
 
@@ -43,7 +43,7 @@ const QUEUE_LENGTH: usize = 100_000;
 
 /// sdtd's own client, with direct connections to the brokers.
 pub struct OwnClient {
-    pool: BrokerPool,
+    client: MessagingClient,
     runtime: Handle,
 }
 
@@ -51,7 +51,7 @@ impl OwnClient {
     /// Creates a client that runs on the current runtime. It connects when it is first used.
     pub fn new(dialer: Arc<dyn Dialer>, brokers: &[BrokerAddress]) -> Self {
         Self {
-            pool: BrokerPool::new(dialer, brokers),
+            client: MessagingClient::new(dialer, brokers),
             runtime: Handle::current(),
         }
     }
@@ -98,10 +98,10 @@ impl LoadClient for OwnClient {
         let (queue, input) = mpsc::channel(QUEUE_LENGTH);
 
         let task = self.runtime.spawn({
-            let pool = self.pool.clone();
+            let client = self.client.clone();
             let deliveries = Arc::clone(&deliveries);
             async move {
-                if let Err(problem) = write_messages(&pool, &options, input, &deliveries).await {
+                if let Err(problem) = write_messages(&client, &options, input, &deliveries).await {
                     deliveries.give_up(&problem.cause);
                 }
             }
@@ -132,10 +132,10 @@ impl LoadClient for OwnClient {
         };
 
         let (sender, received) = mpsc::unbounded_channel();
-        let pool = self.pool.clone();
+        let client = self.client.clone();
         let reading = async move {
             consume_topic(
-                &pool,
+                &client,
                 &options,
                 MissingOffset::Fail,
                 &mut ChannelSink(sender),
@@ -144,7 +144,7 @@ impl LoadClient for OwnClient {
         };
         Ok(Box::new(OwnConsumer {
             topic: header.topic.clone(),
-            pool: self.pool.clone(),
+            client: self.client.clone(),
             reading: reading.boxed().fuse(),
             received,
             runtime: self.runtime.clone(),
@@ -186,12 +186,12 @@ impl Deliveries {
 }
 
 async fn write_messages(
-    pool: &BrokerPool,
+    client: &MessagingClient,
     options: &ProducerOptions,
     input: mpsc::Receiver<Vec<QueuedMessage>>,
     deliveries: &Deliveries,
 ) -> Result<(), Problem> {
-    TopicProducer::connect(pool, options)
+    TopicProducer::connect(client, options)
         .await?
         .limit_requests_to(REQUEST_TIMEOUT)
         .run(input, &mut |batch, first_offset| {
@@ -252,7 +252,7 @@ impl LoadProducer for OwnProducer {
 /// sdtd's consumer. It only runs while it is polled, so a slow caller does not fill the memory.
 struct OwnConsumer {
     topic: String,
-    pool: BrokerPool,
+    client: MessagingClient,
     reading: Fuse<BoxFuture<'static, Result<(), Problem>>>,
     received: mpsc::UnboundedReceiver<Result<ReceivedMessage, PollError>>,
     runtime: Handle,
@@ -273,7 +273,7 @@ impl LoadConsumer for OwnConsumer {
     fn fetch_offsets(&self, partition: i32, timeout: Duration) -> Result<Range<i64>, String> {
         let partition = TopicPartition::new(&self.topic, partition);
         self.runtime.block_on(async {
-            tokio::time::timeout(timeout, ask_leader_for_offsets(&self.pool, &partition))
+            tokio::time::timeout(timeout, ask_leader_for_offsets(&self.client, &partition))
                 .await
                 .map_err(|_| format!("no answer within {} s", timeout.as_secs()))?
                 .map_err(|error| error.to_string())?
@@ -284,10 +284,10 @@ impl LoadConsumer for OwnConsumer {
 
 /// Returns `None` if the partition has no leader, or its leader has just changed.
 async fn ask_leader_for_offsets(
-    pool: &BrokerPool,
+    client: &MessagingClient,
     partition: &TopicPartition,
 ) -> crate::Result<Option<Range<i64>>> {
-    let metadata = pool.fetch_metadata(Some(&[&partition.topic])).await?;
+    let metadata = client.fetch_metadata(Some(&[&partition.topic])).await?;
     let leader = metadata
         .partitions()
         .find(|(_, listed)| listed.index == partition.partition)
@@ -296,7 +296,7 @@ async fn ask_leader_for_offsets(
         return Ok(None);
     };
 
-    let mut ranges = pool
+    let mut ranges = client
         .fetch_offset_ranges(leader, std::slice::from_ref(partition))
         .await?;
     Ok(ranges.remove(partition))

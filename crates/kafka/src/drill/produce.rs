@@ -4,6 +4,8 @@ use std::sync::atomic::Ordering;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+use tracing::debug;
+
 use sdtd_driver::drill::LoadSpec;
 use sdtd_driver::drill::record::LoadRecordEntry;
 use sdtd_model::StopSignal;
@@ -60,6 +62,7 @@ pub fn produce_messages(
                 Err(SendError::QueueFull) => break,
                 // As an application would, the load goes on with a new producer.
                 Err(SendError::ProducerFailed) => {
+                    debug!("the producer of the load has failed; creating a new one");
                     std::thread::sleep(RESTART_PAUSE);
                     producer = shared.client.create_producer(load, reporter.clone())?;
                     break;

@@ -6,15 +6,16 @@ use std::time::Duration;
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use tracing::debug;
 
 use sdtd_driver::DriverRequest;
 use sdtd_plan_model::InstanceView;
 use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 
-use crate::client::to_str_bytes;
 use crate::config::{AlterMode, ConfigAlteration, ConfigResource, ConfigSource};
 use crate::error::{BrokerRefusal, check_refusals};
 use crate::members::client_of_brokers;
+use crate::request::to_str_bytes;
 use crate::topics::is_same_value;
 use crate::{BrokerError, KafkaClient, Result};
 
@@ -98,6 +99,7 @@ impl SingleBrokerClient {
             let Some(next) = next else {
                 return Err(refused);
             };
+            debug!(broker = self.id, key = %alter.key, "approaching a refused value in steps");
             let step = ConfigAlteration::Set(alter.key.clone(), next.clone());
             self.alter_settings(&[step], AlterMode::Apply).await?;
             self.wait_for_value(&alter.key, Some(&next)).await?;
@@ -125,36 +127,49 @@ impl SingleBrokerClient {
     }
 }
 
-/// Asks a broker which settings differ, and in a dry run which need a restart; `None` if it does not answer.
-/// The broker validates the changes without making them.
+/// Asks a broker which settings differ, and in a dry run which of them need a restart. Returns
+/// `None` if it does not answer.
 pub async fn compare_broker_config(
     driver_request: DriverRequest<'_>,
     dynamic_config: &DynamicConfig,
 ) -> Option<DynamicConfigDrift> {
     let broker = SingleBrokerClient::for_member(driver_request, driver_request.member?)?;
-    let judged = decide_changes(&broker.fetch_settings().await.ok()?, dynamic_config);
-    let mut not = judged.not;
-    // Changes that a restart would not make can be made in steps; the broker must accept the others at once.
-    let own_changes: Vec<&SettingAlteration> = judged
+    find_drift(&broker, dynamic_config)
+        .await
+        .inspect_err(|error| debug!(broker = broker.id, %error, "could not compare the settings"))
+        .ok()
+}
+
+async fn find_drift(
+    broker: &SingleBrokerClient,
+    dynamic_config: &DynamicConfig,
+) -> Result<DynamicConfigDrift> {
+    let decision = decide_changes(&broker.fetch_settings().await?, dynamic_config);
+    let mut needing_restart = decision.not;
+
+    // Changes that a restart would not make can be made in steps. The broker must accept the others
+    // at once.
+    let at_once: Vec<&SettingAlteration> = decision
         .alter
         .iter()
-        .filter(|one| !one.is_restart_useless)
+        .filter(|change| !change.is_restart_useless)
         .collect();
-    if !own_changes.is_empty() && !broker.would_accept(&own_changes).await.ok()? {
-        for one in own_changes {
-            if !broker.would_accept(&[one]).await.ok()? {
-                not.push(one.to_string());
+    if !at_once.is_empty() && !broker.would_accept(&at_once).await? {
+        for change in at_once {
+            if !broker.would_accept(&[change]).await? {
+                needing_restart.push(change.to_string());
             }
         }
     }
-    Some(DynamicConfigDrift {
-        change: judged
+
+    Ok(DynamicConfigDrift {
+        change: decision
             .alter
             .iter()
             .map(SettingAlteration::to_string)
             .collect(),
-        not,
-        left: judged.left,
+        not: needing_restart,
+        left: decision.left,
     })
 }
 
@@ -179,8 +194,9 @@ pub async fn apply_broker_config(
     };
     for one in decide_changes(&broker.fetch_settings().await?, dynamic_config).alter {
         match broker.change_setting(&one).await {
-            // The broker's restart makes this change.
-            Err(BrokerError::Refused(_)) if !one.is_restart_useless => {}
+            Err(BrokerError::Refused(_)) if !one.is_restart_useless => {
+                debug!(broker = broker.id, key = %one.key, "a refused change is left to the restart");
+            }
             done => done?,
         }
     }

@@ -11,6 +11,7 @@ mod judge;
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, DynamicConfiguration};
 use sdtd_model::event::Problem;
@@ -36,7 +37,10 @@ impl DynamicConfiguration for KafkaDriver {
         let client = client_of_service(request);
         let changes = match cluster_settings::compare_cluster_settings(&client, wanted).await {
             // The brokers run but do not serve yet: the next run compares the settings.
-            Err(e) if e.is_retriable() => Vec::new(),
+            Err(error) if error.is_retriable() => {
+                debug!(%error, "could not compare the cluster's settings");
+                Vec::new()
+            }
             other => other.map_err(|e| Problem::new(e.code(), format!("settings: {e}")))?,
         };
         let changes = changes.into_iter().map(|change| {

@@ -12,10 +12,9 @@ use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::FetchRequest;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_driver::messaging::{
     ConsumerOptions, LogPosition, MessageSink, PartitionOffsets, PartitionSelection, TopicPartition,
@@ -24,24 +23,18 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::text_for_people::join_first;
 
-use super::broker_pool::{BrokerPool, RETRY_PAUSE};
+use super::client::{MessagingClient, RETRY_PAUSE};
 use super::group_admin::name_partitions;
 use super::group_membership::{AssignedOffsets, GroupMembership, is_temporary};
 use super::partition_leaders::PartitionLeaders;
 use super::record_batches::BatchReader;
-use crate::client::topic_name;
-use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
-use crate::exchange::BY_NAME;
+use super::requests::{BY_NAME, FETCH_BYTES, READ_COMMITTED, waiting_fetch_request};
+use crate::error::{BrokerError, BrokerRefusal, Result, check_error_code};
 
-/// The most bytes in a response, unless its first batch is larger (KIP-74).
-pub(super) const FETCH_BYTES: i32 = 2 << 20;
 /// How long a broker holds back a request while it has no new messages.
 const FETCH_WAIT_MS: i32 = 200;
 /// How long a response is passed to a slow sink before offsets are committed; the rest is fetched again.
 const DELIVERY_TIME: Duration = Duration::from_secs(1);
-/// The isolation level that hides messages of open transactions and lists aborted ones.
-pub(super) const READ_COMMITTED: i8 = 1;
-pub(super) const READ_UNCOMMITTED: i8 = 0;
 
 /// What a consumer does if the offset that it wants does not exist.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,23 +47,23 @@ pub(crate) enum MissingOffset {
 
 /// Reads a topic's committed messages into `sink`; if the options name a group, also joins it, commits and leaves.
 pub(crate) async fn consume_topic(
-    pool: &BrokerPool,
+    client: &MessagingClient,
     options: &ConsumerOptions,
     missing_offset: MissingOffset,
     sink: &mut dyn MessageSink,
 ) -> Result<(), Problem> {
-    let leaders = PartitionLeaders::watch(pool, &options.topic).await?;
+    let leaders = PartitionLeaders::watch(client, &options.topic).await?;
     let mut consumer = TopicConsumer {
         options,
         missing_offset,
         sink,
-        pool: pool.with_own_connections(options.timeout),
+        client: client.with_own_connections(options.timeout),
         initial_partition_count: leaders.partition_count(),
         leaders,
         cursors: BTreeMap::new(),
         requests: JoinSet::new(),
     };
-    consumer.pool.isolation_level = READ_COMMITTED;
+    consumer.client.isolation_level = READ_COMMITTED;
     match &options.partitions {
         PartitionSelection::All => {
             consumer.add_new_partitions();
@@ -90,7 +83,7 @@ pub(crate) async fn consume_topic(
             consumer.read_assigned(None).await.map(drop)
         }
         PartitionSelection::Group(group) => {
-            let mut membership = GroupMembership::new(pool, group);
+            let mut membership = GroupMembership::new(client, group);
             let result = consumer.read_as_member(&mut membership).await;
             membership.leave().await;
             result
@@ -190,7 +183,7 @@ struct TopicConsumer<'a> {
     options: &'a ConsumerOptions,
     missing_offset: MissingOffset,
     sink: &'a mut dyn MessageSink,
-    pool: BrokerPool,
+    client: MessagingClient,
     leaders: PartitionLeaders,
     initial_partition_count: i32,
     cursors: BTreeMap<i32, PartitionCursor>,
@@ -394,17 +387,18 @@ impl TopicConsumer<'_> {
             }
         }
         for (broker, reads) in reads {
-            let (pool, topic, is_retry) = (
-                self.pool.clone(),
+            let (client, topic, is_retry) = (
+                self.client.clone(),
                 self.options.topic.clone(),
                 failing.contains(&broker),
             );
             self.requests.spawn(async move {
                 if is_retry {
+                    debug!(broker, %topic, "reading again after a failure");
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 let started = Instant::now();
-                let answers = ask_leader(&pool, broker, &topic, &reads).await;
+                let answers = ask_leader(&client, broker, &topic, &reads).await;
                 LeaderResponse {
                     broker,
                     took: started.elapsed(),
@@ -580,7 +574,7 @@ fn deliver_records(
 
 /// Looks up offsets or fetches records for each partition in `reads`, and returns the answers by partition index.
 async fn ask_leader(
-    pool: &BrokerPool,
+    client: &MessagingClient,
     broker: i32,
     topic: &str,
     reads: &BTreeMap<i32, NextRead>,
@@ -589,17 +583,12 @@ async fn ask_leader(
     for (partition, next) in reads {
         match next {
             NextRead::Lookup(position) => lookups.entry(*position).or_default().push(*partition),
-            NextRead::Fetch(offset) => fetches.push(
-                FetchPartition::default()
-                    .with_partition(*partition)
-                    .with_fetch_offset(*offset)
-                    .with_partition_max_bytes(FETCH_BYTES),
-            ),
+            NextRead::Fetch(offset) => fetches.push((*partition, *offset)),
         }
     }
     let mut answers = BTreeMap::new();
     for (position, partitions) in lookups {
-        for (id, offset) in pool
+        for (id, offset) in client
             .resolve_position(broker, &name_partitions(topic, &partitions), position)
             .await?
         {
@@ -611,18 +600,10 @@ async fn ask_leader(
     }
     // The broker fills its response in this order, so every partition must be the first at times.
     fastrand::shuffle(&mut fetches);
-    let request = FetchRequest::default()
-        .with_max_wait_ms(FETCH_WAIT_MS)
-        .with_min_bytes(1)
-        .with_max_bytes(FETCH_BYTES)
-        .with_isolation_level(READ_COMMITTED)
-        .with_topics(vec![
-            FetchTopic::default()
-                .with_topic(topic_name(topic))
-                .with_partitions(fetches),
-        ]);
-    let response = pool.send_to_broker(broker, &request, BY_NAME).await?;
-    check_refusals([BrokerRefusal::from_code(topic, response.error_code, None)])?;
+    let request = waiting_fetch_request(topic, &fetches, FETCH_BYTES, FETCH_WAIT_MS)
+        .with_isolation_level(READ_COMMITTED);
+    let response = client.send_to_broker(broker, &request, BY_NAME).await?;
+    check_error_code(topic, response.error_code, None)?;
     for data in response
         .responses
         .into_iter()

@@ -1,26 +1,21 @@
-//! Describes consumer groups of both protocols, classic and KIP-848, and reads and commits their offsets.
+//! Describes the consumer groups of a broker, of both protocols: classic and KIP-848.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
-    ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest,
-    FindCoordinatorRequest, GroupId, ListGroupsRequest, OffsetFetchRequest,
+    ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest, GroupId,
+    ListGroupsRequest, OffsetFetchRequest,
 };
-use kafka_protocol::protocol::{Decodable, StrBytes};
+use kafka_protocol::protocol::Decodable;
+use tracing::debug;
 
-use sdtd_driver::messaging::{
-    ConsumerGroup, GroupMember, OffsetMetadata, PartitionOffsets, TopicPartition,
-};
+use sdtd_driver::messaging::{ConsumerGroup, GroupMember, TopicPartition};
 
-use super::broker_pool::BrokerPool;
-use crate::client::to_str_bytes;
-use crate::error::{BrokerRefusal, Result, check_refusals};
-use crate::groups::{
-    COMMIT_BY_NAME, FETCH_ONE_GROUP, FIND_ONE_GROUP, build_commit_request, check_group_error,
-    group_id,
-};
+use super::client::MessagingClient;
+use crate::error::{Result, check_error_code};
+use crate::groups::{GroupOffsets, add_offset, check_group_error, group_id};
 
 /// The protocol type of consumers, and also the type of groups that use KIP-848.
 pub(super) const CONSUMER: &str = "consumer";
@@ -30,48 +25,13 @@ const STREAMS: &str = "streams";
 const FETCH_MANY_GROUPS: i16 = 8;
 const GROUPS_PER_REQUEST: usize = 1000;
 
-/// The group, coordinator, member ID and generation with which a client sends group requests.
-#[derive(Debug, Clone)]
-pub(super) struct MemberIdentity {
-    pub group: GroupId,
-    pub coordinator: i32,
-    pub member_id: StrBytes,
-    pub generation: i32,
-}
-
-impl MemberIdentity {
-    /// Returns the identity of a client that is not a member. It may commit only while the group is empty.
-    pub fn outside_group(group: &str, coordinator: i32) -> Self {
-        Self {
-            group: group_id(group),
-            coordinator,
-            member_id: StrBytes::default(),
-            generation: -1,
-        }
-    }
-}
-
-impl BrokerPool {
-    /// Asks which broker coordinates a group. On a new cluster, this creates the topic for all offsets.
-    pub async fn find_coordinator(&self, group: &str) -> Result<i32> {
-        let request = FindCoordinatorRequest::default().with_key(to_str_bytes(group));
-        let response = self
-            .ask_any(|broker| self.send_to_broker(broker, &request, FIND_ONE_GROUP))
-            .await?;
-        check_group_error(group, response.error_code)?;
-        Ok(response.node_id.0)
-    }
-
+impl MessagingClient {
     /// Fetches all consumer groups that a broker coordinates, with their members and committed offsets.
     pub async fn describe_groups(&self, broker: i32) -> Result<Vec<ConsumerGroup>> {
         let listed = self
             .send_to_broker(broker, &ListGroupsRequest::default(), i16::MAX)
             .await?;
-        check_refusals([BrokerRefusal::from_code(
-            "its consumer groups",
-            listed.error_code,
-            None,
-        )])?;
+        check_error_code("its consumer groups", listed.error_code, None)?;
         let (mut groups, mut classic, mut incremental) = (Vec::new(), Vec::new(), Vec::new());
         for group in listed.groups {
             if !["", CONSUMER, STREAMS].contains(&group.protocol_type.as_str()) {
@@ -98,6 +58,7 @@ impl BrokerPool {
             match self.add_offsets_of_many(broker, some).await {
                 // An older broker. Any other cause shows again.
                 Err(error) if !error.is_retriable() => {
+                    debug!(broker, %error, "fetching the offsets of each group by itself");
                     for group in some {
                         self.add_offsets(broker, group).await?;
                     }
@@ -199,64 +160,6 @@ impl BrokerPool {
         }
         Ok(groups)
     }
-
-    /// Fetches all offsets that a group has committed from its coordinator.
-    pub async fn fetch_committed_offsets(
-        &self,
-        coordinator: i32,
-        group: &str,
-    ) -> Result<PartitionOffsets> {
-        let mut group = group_without_members(group, "");
-        self.add_offsets(coordinator, &mut group).await?;
-        Ok(group.committed)
-    }
-
-    async fn add_offsets(&self, coordinator: i32, group: &mut ConsumerGroup) -> Result<()> {
-        let request = OffsetFetchRequest::default()
-            .with_group_id(group_id(&group.name))
-            .with_topics(None);
-        let response = self
-            .send_to_broker(coordinator, &request, FETCH_ONE_GROUP)
-            .await?;
-        check_group_error(&group.name, response.error_code)?;
-        for topic in &response.topics {
-            for one in &topic.partitions {
-                check_group_error(&group.name, one.error_code)?;
-                let id = TopicPartition::new(&topic.name, one.partition_index);
-                add_offset(group, id, one.committed_offset, one.metadata.as_deref());
-            }
-        }
-        Ok(())
-    }
-
-    /// Commits offsets of a group in one request.
-    pub(super) async fn commit_offsets(
-        &self,
-        identity: &MemberIdentity,
-        offsets: &PartitionOffsets,
-        metadata: &OffsetMetadata,
-    ) -> Result<()> {
-        let request = build_commit_request(&identity.group, offsets, metadata)
-            .with_member_id(identity.member_id.clone())
-            .with_generation_id_or_member_epoch(identity.generation);
-        let response = self
-            .send_to_broker(identity.coordinator, &request, COMMIT_BY_NAME)
-            .await?;
-        let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        partitions
-            .try_for_each(|partition| check_group_error(&identity.group, partition.error_code))
-    }
-}
-
-/// A negative offset means that the group has none.
-fn add_offset(group: &mut ConsumerGroup, id: TopicPartition, offset: i64, metadata: Option<&str>) {
-    if offset < 0 {
-        return;
-    }
-    if let Some(text) = metadata.filter(|text| !text.is_empty()) {
-        group.metadata.insert(id.clone(), text.to_owned());
-    }
-    group.committed.insert(id, offset);
 }
 
 /// Creates a group with a name and a state, but without members or offsets.

@@ -15,15 +15,16 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Encodable;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_driver::messaging::{OffsetMetadata, PartitionOffsets};
 use sdtd_model::StopSignal;
 
-use super::broker_pool::{BrokerPool, RETRY_PAUSE};
-use super::group_admin::{CONSUMER, MemberIdentity, decode_assignment, decode_member_data};
-use crate::client::{to_str_bytes, topic_name};
+use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
+use super::group_admin::{CONSUMER, decode_assignment, decode_member_data};
 use crate::error::{BrokerError, Result};
-use crate::groups::check_group_error;
+use crate::groups::{GroupOffsets, MemberIdentity, check_group_error};
+use crate::request::{to_str_bytes, topic_name};
 
 /// How long the coordinator keeps a member that sends no heartbeat.
 const SESSION_TIMEOUT_MS: i32 = 10_000;
@@ -55,7 +56,7 @@ pub(super) type AssignedOffsets = BTreeMap<i32, Option<i64>>;
 
 /// A consumer's membership in a group. While it lasts, a task sends heartbeats and commits delivered offsets.
 pub(super) struct GroupMembership {
-    pool: BrokerPool,
+    client: MessagingClient,
     identity: MemberIdentity,
     delivered: watch::Sender<PartitionOffsets>,
     heartbeats: JoinSet<Result<()>>,
@@ -65,9 +66,9 @@ pub(super) struct GroupMembership {
 
 impl GroupMembership {
     /// Prepares the membership in a group, without joining it yet.
-    pub fn new(pool: &BrokerPool, group: &str) -> Self {
+    pub fn new(client: &MessagingClient, group: &str) -> Self {
         Self {
-            pool: pool.clone(),
+            client: client.clone(),
             identity: MemberIdentity::outside_group(group, -1),
             delivered: watch::Sender::default(),
             heartbeats: JoinSet::new(),
@@ -83,7 +84,7 @@ impl GroupMembership {
                 Ok(assigned) => {
                     self.rebalance = StopSignal::default();
                     self.heartbeats.spawn(send_heartbeats(
-                        self.pool.clone(),
+                        self.client.clone(),
                         self.identity.clone(),
                         self.delivered.subscribe(),
                         self.rebalance.clone(),
@@ -92,9 +93,13 @@ impl GroupMembership {
                 }
                 // A coordinator that can't store the group asks its members to join again for ever.
                 Err(error) if error.is_refused_only_with(&REJOIN_CODES) && rejoins < 3 => {
-                    (last_contact, rejoins) = (Instant::now(), rejoins + 1);
+                    debug!(%error, "the coordinator asks to join the group again");
+                    last_contact = Instant::now();
+                    rejoins += 1;
                 }
-                Err(error) if is_temporary(&error) && last_contact.elapsed() < timeout => {}
+                Err(error) if is_temporary(&error) && last_contact.elapsed() < timeout => {
+                    debug!(%error, "trying again to join the group");
+                }
                 Err(error) => return Err(error),
             }
             tokio::time::sleep(RETRY_PAUSE).await;
@@ -104,13 +109,13 @@ impl GroupMembership {
     /// Joins and syncs the group once, assigning partitions if leader; returns its own with their committed offsets.
     async fn try_join(&mut self, topic: &str) -> Result<AssignedOffsets> {
         let group = self.identity.group.clone();
-        let coordinator = self.pool.find_coordinator(&group).await?;
+        let coordinator = self.client.find_coordinator(&group).await?;
         // A quick request first: a frozen coordinator must not get the long time limit of a rebalance.
-        self.pool
+        self.client
             .fetch_committed_offsets(coordinator, &group)
             .await?;
         self.identity.coordinator = coordinator;
-        let rebalance_pool = self.pool.with_own_connections(
+        let rebalance_client = self.client.with_own_connections(
             Duration::from_millis(REBALANCE_TIMEOUT_MS.into()) + HEARTBEAT_INTERVAL,
         );
         let subscription =
@@ -125,7 +130,7 @@ impl GroupMembership {
             .with_rebalance_timeout_ms(REBALANCE_TIMEOUT_MS.into())
             .with_protocol_type(to_str_bytes(CONSUMER))
             .with_protocols(vec![assignor]);
-        let joined = rebalance_pool
+        let joined = rebalance_client
             .send_to_broker(coordinator, &request, JOIN_VERSION)
             .await?;
         match ResponseError::try_from_code(joined.error_code) {
@@ -143,12 +148,12 @@ impl GroupMembership {
             .with_member_id(self.identity.member_id.clone())
             .with_generation_id(joined.generation_id)
             .with_assignments(self.assign_partitions(joined.members).await?);
-        let synced = rebalance_pool
+        let synced = rebalance_client
             .send_to_broker(coordinator, &request, SYNC_VERSION)
             .await?;
         check_group_error(&group, synced.error_code)?;
         let committed = self
-            .pool
+            .client
             .fetch_committed_offsets(coordinator, &group)
             .await?;
         let assigned = decode_assignment(&synced.assignment)
@@ -174,7 +179,7 @@ impl GroupMembership {
             .map(|member| decode_member_data(&member.metadata).unwrap_or_default())
             .collect();
         let mut assignments = vec![ConsumerProtocolAssignment::default(); members.len()];
-        for topic in self.pool.fetch_metadata(None).await?.topics {
+        for topic in self.client.fetch_metadata(None).await?.topics {
             let name = topic_name(&topic.name);
             let subscribers: Vec<usize> = (0..members.len())
                 .filter(|member| subscriptions[*member].topics.contains(&name.0))
@@ -207,7 +212,14 @@ impl GroupMembership {
 
     /// Whether the member must join again, because a rebalance has begun or its heartbeats have failed.
     pub fn has_lost_assignment(&mut self) -> bool {
-        self.rebalance.is_requested() || self.heartbeats.try_join_next().is_some()
+        if self.rebalance.is_requested() {
+            return true;
+        }
+        let ended = self.heartbeats.try_join_next();
+        if let Some(Ok(Err(error))) = &ended {
+            debug!(%error, "the heartbeats have failed");
+        }
+        ended.is_some()
     }
 
     /// Stops the heartbeats and commits the delivered offsets, retrying temporary errors for `timeout`.
@@ -217,9 +229,9 @@ impl GroupMembership {
         if offsets.is_empty() {
             return Ok(());
         }
-        BrokerPool::retry_temporary_errors(timeout, || async {
-            let coordinator = self.pool.find_coordinator(&self.identity.group).await?;
-            self.pool
+        retry_temporary_errors("commit the last offsets", timeout, || async {
+            let coordinator = self.client.find_coordinator(&self.identity.group).await?;
+            self.client
                 .commit_offsets(
                     &MemberIdentity {
                         coordinator,
@@ -238,16 +250,20 @@ impl GroupMembership {
         let request = LeaveGroupRequest::default()
             .with_group_id(self.identity.group)
             .with_member_id(self.identity.member_id);
-        let _ = self
-            .pool
-            .send_to_broker(self.identity.coordinator, &request, LEAVE_VERSION)
-            .await;
+        let coordinator = self.identity.coordinator;
+        if let Err(error) = self
+            .client
+            .send_to_broker(coordinator, &request, LEAVE_VERSION)
+            .await
+        {
+            debug!(%error, "could not leave the group");
+        }
     }
 }
 
 /// Sends a heartbeat and commits changed offsets each second until one fails; sets `rebalance` when one begins.
 async fn send_heartbeats(
-    pool: BrokerPool,
+    client: MessagingClient,
     identity: MemberIdentity,
     delivered: watch::Receiver<PartitionOffsets>,
     rebalance: StopSignal,
@@ -259,7 +275,7 @@ async fn send_heartbeats(
     let mut committed = PartitionOffsets::new();
     loop {
         tokio::time::sleep(HEARTBEAT_INTERVAL).await;
-        let response = pool
+        let response = client
             .send_to_broker(identity.coordinator, &request, i16::MAX)
             .await?;
         if response.error_code == ResponseError::RebalanceInProgress.code() {
@@ -270,7 +286,8 @@ async fn send_heartbeats(
         check_group_error(&identity.group, response.error_code)?;
         let offsets = delivered.borrow().clone();
         if offsets != committed {
-            pool.commit_offsets(&identity, &offsets, &OffsetMetadata::new())
+            client
+                .commit_offsets(&identity, &offsets, &OffsetMetadata::new())
                 .await?;
             committed = offsets;
         }

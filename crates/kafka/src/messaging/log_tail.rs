@@ -9,17 +9,15 @@ use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 
 use kafka_protocol::messages::FetchRequest;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::fetch_response::PartitionData;
+use tracing::debug;
 
 use sdtd_driver::messaging::{MessageSink, PartitionOffsets, TopicPartition};
 
-use super::broker_pool::BrokerPool;
-use super::consumer::{FETCH_BYTES, READ_COMMITTED, READ_UNCOMMITTED};
+use super::client::MessagingClient;
 use super::record_batches::{BatchReader, DecodedBatch, TransactionMarker};
-use crate::client::topic_name;
-use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
-use crate::exchange::BY_NAME;
+use super::requests::{BY_NAME, FETCH_BYTES, READ_COMMITTED, READ_UNCOMMITTED, fetch_topic};
+use crate::error::{BrokerError, Result, check_error_code};
 
 /// The most offsets that are read to find the last messages.
 const LONGEST_TAIL: i64 = 200_000;
@@ -30,7 +28,7 @@ const MARKER_BYTES: i32 = 128;
 /// A partition and the broker that leads it.
 #[derive(Clone, Copy)]
 pub(super) struct LeaderLog<'a> {
-    pub pool: &'a BrokerPool,
+    pub client: &'a MessagingClient,
     pub broker: i32,
     pub partition: &'a TopicPartition,
 }
@@ -113,13 +111,9 @@ impl LeaderLog<'_> {
         let mut next = offsets.start;
         while next < offsets.end {
             let wanted = PartitionOffsets::from([(id.clone(), next)]);
-            let fetching = (self.pool).fetch(self.broker, &wanted, FETCH_BYTES, isolation_level);
+            let fetching = (self.client).fetch(self.broker, &wanted, FETCH_BYTES, isolation_level);
             let data = fetching.await?.remove(id).unwrap_or_default();
-            check_refusals([BrokerRefusal::from_code(
-                id.to_string(),
-                data.error_code,
-                None,
-            )])?;
+            check_error_code(id.to_string(), data.error_code, None)?;
             if isolation_level == READ_COMMITTED && next >= data.last_stable_offset {
                 return Ok(());
             }
@@ -146,7 +140,7 @@ impl LeaderLog<'_> {
     }
 }
 
-impl BrokerPool {
+impl MessagingClient {
     /// Returns the offset after the newest message of each of a broker's partitions that ends with
     /// the marker of a transaction. A partition is only read when its end has moved.
     ///
@@ -164,8 +158,12 @@ impl BrokerPool {
             .map(|(id, range)| (id.clone(), range.end - 1))
             .collect();
 
-        let fetched = self.fetch(broker, &last_offsets, MARKER_BYTES, READ_UNCOMMITTED);
-        for (id, data) in fetched.await.unwrap_or_default() {
+        let fetched = self
+            .fetch(broker, &last_offsets, MARKER_BYTES, READ_UNCOMMITTED)
+            .await
+            .inspect_err(|error| debug!(broker, %error, "could not read the partitions' ends"))
+            .unwrap_or_default();
+        for (id, data) in fetched {
             let Some(range) = stored.get(&id) else {
                 continue;
             };
@@ -174,13 +172,17 @@ impl BrokerPool {
             let mut end = range.end;
             if matches!(last_batch, Ok(Some(batch)) if batch.marker.is_some()) {
                 let log = LeaderLog {
-                    pool: self,
+                    client: self,
                     broker,
                     partition: &id,
                 };
                 match log.find_last_messages(range, 1).await {
                     Ok(last) if !has_open_transaction => end = last + 1,
-                    _ => continue,
+                    Ok(_) => continue,
+                    Err(error) => {
+                        debug!(partition = %id, %error, "could not find the last message");
+                        continue;
+                    }
                 }
             }
             known.insert(id, (range.end, end));
@@ -202,38 +204,31 @@ impl BrokerPool {
         bytes: i32,
         isolation_level: i8,
     ) -> Result<BTreeMap<TopicPartition, PartitionData>> {
-        let mut partitions: BTreeMap<&str, Vec<FetchPartition>> = BTreeMap::new();
+        let mut by_topic: BTreeMap<&str, Vec<(i32, i64)>> = BTreeMap::new();
         for (id, offset) in offsets {
-            partitions.entry(&id.topic).or_default().push(
-                FetchPartition::default()
-                    .with_partition(id.partition)
-                    .with_fetch_offset(*offset)
-                    .with_partition_max_bytes(bytes),
-            );
+            by_topic
+                .entry(&id.topic)
+                .or_default()
+                .push((id.partition, *offset));
         }
-        let mut fetched = BTreeMap::new();
-        if partitions.is_empty() {
-            return Ok(fetched);
+        if by_topic.is_empty() {
+            return Ok(BTreeMap::new());
         }
 
-        let topics = partitions.into_iter().map(|(name, partitions)| {
-            FetchTopic::default()
-                .with_topic(topic_name(name))
-                .with_partitions(partitions)
-        });
+        let topics = by_topic
+            .into_iter()
+            .map(|(topic, offsets)| fetch_topic(topic, &offsets, bytes))
+            .collect();
         let request = FetchRequest::default()
             .with_isolation_level(isolation_level)
-            .with_topics(topics.collect());
-        for topic in self
-            .send_to_broker(broker, &request, BY_NAME)
-            .await?
-            .responses
-        {
+            .with_topics(topics);
+        let response = self.send_to_broker(broker, &request, BY_NAME).await?;
+
+        let mut fetched = BTreeMap::new();
+        for topic in response.responses {
             for data in topic.partitions {
-                fetched.insert(
-                    TopicPartition::new(&topic.topic, data.partition_index),
-                    data,
-                );
+                let id = TopicPartition::new(&topic.topic, data.partition_index);
+                fetched.insert(id, data);
             }
         }
         Ok(fetched)

@@ -3,7 +3,7 @@
 //! librdkafka opens its own sockets, so it can't use SSH tunnels; this client works wherever sdtd reaches the hosts.
 //! See `docs/design/live-cluster.md`.
 
-pub(crate) mod broker_pool;
+pub(crate) mod client;
 pub(crate) mod consumer;
 mod group_admin;
 mod group_membership;
@@ -13,6 +13,8 @@ mod partition_leaders;
 pub(crate) mod producer;
 mod record_batches;
 mod record_codec;
+mod requests;
+pub(crate) mod single_message;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -35,11 +37,11 @@ use sdtd_plan_model::InstanceView;
 use crate::admin::{NewTopic, ignore_unknown_topic};
 use crate::client::metadata_request;
 use crate::driver::KafkaDriver;
+use crate::groups::{GroupOffsets, MemberIdentity};
 use crate::members::CLIENT;
 use crate::metadata::{ClusterMetadata, TopicMetadata};
 use crate::topics::topic_list::build_topic_info;
-use broker_pool::BrokerPool;
-use group_admin::MemberIdentity;
+use client::{MessagingClient, retry_temporary_errors};
 use log_tail::LeaderLog;
 
 /// How long a request may take while a benchmark's topic is created. A broker with little CPU needs over 10 s.
@@ -63,7 +65,7 @@ impl Messaging for KafkaDriver {
         dialer: Arc<dyn Dialer>,
         brokers: &[BrokerAddress],
     ) -> Arc<dyn MessageClient> {
-        Arc::new(BrokerPool::new(dialer, brokers))
+        Arc::new(MessagingClient::new(dialer, brokers))
     }
 }
 
@@ -78,7 +80,7 @@ fn broker_address(instance: &InstanceView) -> Option<BrokerAddress> {
 }
 
 #[async_trait]
-impl MessageClient for BrokerPool {
+impl MessageClient for MessagingClient {
     /// Lists all topics with their partitions but without settings, as the first broker that answers knows them.
     async fn list_topics(&self) -> Result<Vec<TopicInfo>, Problem> {
         let metadata = self.fetch_metadata(None).await?;
@@ -97,8 +99,10 @@ impl MessageClient for BrokerPool {
             .map(|(topic, partition)| TopicPartition::new(topic, partition.index))
             .collect();
         let topics: Vec<TopicInfo> = metadata.topics.iter().map(topic_without_settings).collect();
-        let groups =
-            Self::retry_temporary_errors(COORDINATOR_LOAD, || self.describe_groups(broker)).await?;
+        let groups = retry_temporary_errors("describe the groups", COORDINATOR_LOAD, || {
+            self.describe_groups(broker)
+        })
+        .await?;
         let offsets = self.fetch_offset_ranges(broker, &led).await?;
 
         let internal: Vec<&TopicInfo> = topics.iter().filter(|topic| topic.internal).collect();
@@ -173,7 +177,7 @@ impl MessageClient for BrokerPool {
             .partitions()
             .find(|(_, one)| one.index == partition.partition);
         let log = LeaderLog {
-            pool: &self.with_own_connections(timeout),
+            client: &self.with_own_connections(timeout),
             broker: found.and_then(|(_, one)| one.leader).ok_or_else(|| {
                 Problem::new(
                     ErrorCode::PartitionUnavailable,

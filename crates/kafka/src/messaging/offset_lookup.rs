@@ -5,14 +5,15 @@ use std::ops::Range;
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
+use tracing::debug;
 
 use sdtd_driver::messaging::{LogPosition, PartitionOffsets, TopicPartition};
 
-use super::broker_pool::BrokerPool;
-use super::consumer::READ_UNCOMMITTED;
+use super::client::MessagingClient;
 use super::log_tail::LeaderLog;
-use crate::client::topic_name;
+use super::requests::READ_UNCOMMITTED;
 use crate::error::Result;
+use crate::request::topic_name;
 
 /// The timestamp that asks for the offset after the newest message.
 const LATEST: i64 = -1;
@@ -23,7 +24,7 @@ const LIST_OFFSETS_VERSION: i16 = 7;
 /// The most messages that are counted back from the end, which takes reading them.
 const MOST_COUNTED: i64 = 10_000;
 
-impl BrokerPool {
+impl MessagingClient {
     /// Asks a broker for the offset of a position in each of these partitions it leads, clamped to the stored range.
     pub async fn resolve_position(
         &self,
@@ -37,12 +38,12 @@ impl BrokerPool {
             _ => PartitionOffsets::new(),
         };
         // The ends come first: a message that arrives between the two requests must not be skipped.
-        let mut pool = self.clone();
+        let mut client = self.clone();
         if matches!(position, LogPosition::Offset(_)) {
             // An offset behind an open transaction exists, though it can't be read yet.
-            pool.isolation_level = READ_UNCOMMITTED;
+            client.isolation_level = READ_UNCOMMITTED;
         }
-        let ranges = pool.fetch_offset_ranges(broker, partitions).await?;
+        let ranges = client.fetch_offset_ranges(broker, partitions).await?;
         let by_time = match position {
             LogPosition::Time(time) => self.list_offsets(broker, partitions, time.max(0)).await?,
             _ => PartitionOffsets::new(),
@@ -52,13 +53,15 @@ impl BrokerPool {
                 (LogPosition::Offset(offset), _) => offset,
                 (LogPosition::BeforeEnd(count @ ..=MOST_COUNTED), _) => {
                     let log = LeaderLog {
-                        pool: self,
+                        client: self,
                         broker,
                         partition: &partition,
                     };
                     // If the messages can't be read, the consumer says why.
-                    let found = log.find_last_messages(&range, count).await;
-                    found.unwrap_or(range.end - count)
+                    log.find_last_messages(&range, count)
+                        .await
+                        .inspect_err(|error| debug!(%error, "could not count back messages"))
+                        .unwrap_or(range.end - count)
                 }
                 (LogPosition::BeforeEnd(count), _) => range.end.saturating_sub(count),
                 // No message is that new.

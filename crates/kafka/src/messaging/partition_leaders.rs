@@ -6,9 +6,10 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
+use tracing::debug;
 
-use super::broker_pool::{BrokerPool, RETRY_PAUSE};
-use crate::error::{BrokerRefusal, Result, check_refusals};
+use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
+use crate::error::{Result, check_error_code};
 
 /// How often the leaders are fetched while nothing fails.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -22,19 +23,21 @@ pub(super) struct PartitionLeaders {
 
 impl PartitionLeaders {
     /// Fetches the leaders of a topic and starts the task that refreshes them; fails if it is refused or stays unknown.
-    pub async fn watch(pool: &BrokerPool, topic: &str) -> Result<Self> {
-        let first =
-            BrokerPool::retry_temporary_errors(REFRESH_INTERVAL, || fetch_leaders(pool, topic))
-                .await?;
+    pub async fn watch(client: &MessagingClient, topic: &str) -> Result<Self> {
+        let first = retry_temporary_errors("fetch the leaders", REFRESH_INTERVAL, || {
+            fetch_leaders(client, topic)
+        })
+        .await?;
         let (sender, leaders) = watch::channel(first);
         let refresh = Arc::new(Notify::new());
-        let (pool, topic, requested) = (pool.clone(), topic.to_owned(), Arc::clone(&refresh));
+        let (client, topic, requested) = (client.clone(), topic.to_owned(), Arc::clone(&refresh));
         let mut task = JoinSet::new();
         task.spawn(async move {
             loop {
                 let _ = tokio::time::timeout(REFRESH_INTERVAL, requested.notified()).await;
-                if let Ok(leaders) = fetch_leaders(&pool, &topic).await {
-                    sender.send_replace(leaders);
+                match fetch_leaders(&client, &topic).await {
+                    Ok(leaders) => _ = sender.send_replace(leaders),
+                    Err(error) => debug!(%topic, %error, "could not refresh the leaders"),
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
@@ -66,8 +69,8 @@ impl PartitionLeaders {
 }
 
 /// Fetches each partition's leader (`None` if it has none) in index order; fails if the topic is unknown or refused.
-async fn fetch_leaders(pool: &BrokerPool, topic: &str) -> Result<Vec<Option<i32>>> {
-    let metadata = pool.fetch_metadata(Some(&[topic])).await?;
+async fn fetch_leaders(client: &MessagingClient, topic: &str) -> Result<Vec<Option<i32>>> {
+    let metadata = client.fetch_metadata(Some(&[topic])).await?;
     let leaders: Vec<_> = metadata
         .partitions()
         .map(|(_, partition)| partition.leader)
@@ -77,7 +80,7 @@ async fn fetch_leaders(pool: &BrokerPool, topic: &str) -> Result<Vec<Option<i32>
             Some(listed) if listed.error != 0 => listed.error,
             _ => ResponseError::UnknownTopicOrPartition.code(),
         };
-        check_refusals([BrokerRefusal::from_code(topic, code, None)])?;
+        check_error_code(topic, code, None)?;
     }
     Ok(leaders)
 }

@@ -8,22 +8,22 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceResponse};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_driver::messaging::{ProducerOptions, QueuedMessage};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
-use super::broker_pool::{BrokerPool, RETRY_PAUSE};
+use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
 use super::partition_leaders::PartitionLeaders;
 use super::record_batches::{BatchIdentity, encode_batch, estimate_encoded_size};
-use crate::client::topic_name;
-use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
-use crate::exchange::{ACKS_ALL, BY_NAME};
+use super::requests::{BY_NAME, produce_request};
+use crate::error::{BrokerError, BrokerRefusal, Result, check_error_code};
 
 /// The bytes in all queues above which no input is taken.
 const QUEUE_LIMIT: usize = 4 << 20;
@@ -75,7 +75,7 @@ impl PartitionQueue {
 /// An idempotent producer that batches messages and writes them to one topic's partitions, exactly once and in order.
 pub(crate) struct TopicProducer<'a> {
     options: &'a ProducerOptions,
-    pool: BrokerPool,
+    client: MessagingClient,
     request_timeout: Duration,
     leaders: PartitionLeaders,
     identity: BatchIdentity,
@@ -94,10 +94,10 @@ pub(crate) struct TopicProducer<'a> {
 
 impl<'a> TopicProducer<'a> {
     /// Fetches the topic's leaders and a producer ID, and returns a producer with empty queues.
-    pub async fn connect(pool: &BrokerPool, options: &'a ProducerOptions) -> Result<Self> {
-        let leaders = PartitionLeaders::watch(pool, &options.topic).await?;
-        let identity = BrokerPool::retry_temporary_errors(options.timeout, || {
-            pool.ask_any(|broker| request_producer_id(pool, broker))
+    pub async fn connect(client: &MessagingClient, options: &'a ProducerOptions) -> Result<Self> {
+        let leaders = PartitionLeaders::watch(client, &options.topic).await?;
+        let identity = retry_temporary_errors("get a producer ID", options.timeout, || {
+            client.ask_any(|broker| request_producer_id(client, broker))
         })
         .await?;
 
@@ -105,7 +105,7 @@ impl<'a> TopicProducer<'a> {
         let request_timeout = options.timeout / 3;
         Ok(Self {
             options,
-            pool: pool.with_own_connections(request_timeout),
+            client: client.with_own_connections(request_timeout),
             request_timeout,
             sticky_partition: fastrand::i32(0..leaders.partition_count()),
             sticky_bytes: STICKY_BYTES,
@@ -123,7 +123,7 @@ impl<'a> TopicProducer<'a> {
     /// Lowers the time limit of one request, after which a frozen leader is given up.
     pub fn limit_requests_to(mut self, timeout: Duration) -> Self {
         self.request_timeout = self.request_timeout.min(timeout);
-        self.pool = self.pool.with_own_connections(self.request_timeout);
+        self.client = self.client.with_own_connections(self.request_timeout);
         self
     }
 
@@ -149,7 +149,9 @@ impl<'a> TopicProducer<'a> {
             if result.is_err() {
                 // The caller reports how many messages were written, so the other responses still count.
                 while let Some(Ok((broker, response))) = self.requests.join_next().await {
-                    let _ = self.handle_response(broker, &response, on_acknowledged);
+                    if let Err(problem) = self.handle_response(broker, &response, on_acknowledged) {
+                        debug!(broker, error = %problem.cause, "another request failed as well");
+                    }
                 }
                 return result;
             }
@@ -195,7 +197,7 @@ impl<'a> TopicProducer<'a> {
             .values()
             .filter_map(|queue| queue.sent_to)
             .collect();
-        let mut batches: BTreeMap<i32, Vec<PartitionProduceData>> = BTreeMap::new();
+        let mut batches: BTreeMap<i32, Vec<(i32, Bytes)>> = BTreeMap::new();
         for (partition, queue) in &mut self.queues {
             let leader = self.leaders.leader_of(*partition);
             if queue.sent_to.is_some() || leader.is_some_and(|leader| busy.contains(&leader)) {
@@ -217,26 +219,22 @@ impl<'a> TopicProducer<'a> {
             let records = encode_batch(&queue.batch, identity, self.options.compression)
                 .map_err(|error| BrokerError::Exchange(error.to_string()))?;
             queue.sent_to = Some(leader);
-            batches.entry(leader).or_default().push(
-                PartitionProduceData::default()
-                    .with_index(*partition)
-                    .with_records(Some(records)),
-            );
+            batches
+                .entry(leader)
+                .or_default()
+                .push((*partition, records));
         }
+
+        // The broker gives up first, so that a slow follower is not mistaken for a dead leader.
+        let timeout_ms = self.request_timeout.mul_f32(0.8).as_millis();
+        let timeout_ms = timeout_ms.try_into().unwrap_or(i32::MAX);
         for (broker, batches) in batches {
-            let topic = TopicProduceData::default()
-                .with_name(topic_name(&self.options.topic))
-                .with_partition_data(batches);
-            // The broker gives up first, so that a slow follower is not mistaken for a dead leader.
-            let timeout_ms = self.request_timeout.mul_f32(0.8).as_millis();
-            let request = ProduceRequest::default()
-                .with_acks(ACKS_ALL)
-                .with_timeout_ms(timeout_ms.try_into().unwrap_or(i32::MAX))
-                .with_topic_data(vec![topic]);
-            let pool = self.pool.clone();
+            let request = produce_request(&self.options.topic, batches, timeout_ms);
+            let client = self.client.clone();
             self.requests.spawn(async move {
-                let response = pool.send_to_broker(broker, &request, BY_NAME).await;
+                let response = client.send_to_broker(broker, &request, BY_NAME).await;
                 if !response.as_ref().is_ok_and(is_fully_accepted) {
+                    debug!(broker, "pausing, since not all batches were accepted");
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 (broker, response)
@@ -358,14 +356,16 @@ fn is_fully_accepted(response: &ProduceResponse) -> bool {
 }
 
 /// Asks a broker for a new producer ID, and returns it with its epoch and sequence number 0.
-async fn request_producer_id(pool: &BrokerPool, broker: i32) -> Result<BatchIdentity> {
+async fn request_producer_id(client: &MessagingClient, broker: i32) -> Result<BatchIdentity> {
     let request = InitProducerIdRequest::default().with_transactional_id(None);
-    let response = pool.send_to_broker(broker, &request, INIT_VERSION).await?;
-    check_refusals([BrokerRefusal::from_code(
+    let response = client
+        .send_to_broker(broker, &request, INIT_VERSION)
+        .await?;
+    check_error_code(
         format!("a producer ID from broker {broker}"),
         response.error_code,
         None,
-    )])?;
+    )?;
     Ok(BatchIdentity {
         producer_id: response.producer_id.0,
         epoch: response.producer_epoch,

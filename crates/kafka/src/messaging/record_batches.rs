@@ -8,17 +8,17 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::compression::{Decompressor, Snappy};
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use kafka_protocol::records::{
-    Compression, NO_PARTITION_LEADER_EPOCH, Record, RecordBatchDecoder, RecordBatchEncoder,
-    RecordEncodeOptions, TimestampType,
+    Compression, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, Record,
+    RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
 use sdtd_driver::messaging::{BatchCompression, QueuedMessage, StoredMessage};
 
 use super::record_codec::{read_record, write_record};
-use crate::exchange::take_complete_batch;
 
 // Places of fields in a batch's header that the library does not expose.
+const LENGTH_FIELD: std::ops::Range<usize> = 8..12;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const MAX_TIMESTAMP_AT: usize = 35;
 const RECORDS_AT: usize = 61;
@@ -33,6 +33,15 @@ pub(super) struct BatchIdentity {
     pub producer_id: i64,
     pub epoch: i16,
     pub sequence: i32,
+}
+
+impl BatchIdentity {
+    /// The identity of a batch from a producer that is not idempotent.
+    pub const NONE: Self = Self {
+        producer_id: NO_PRODUCER_ID,
+        epoch: NO_PRODUCER_EPOCH,
+        sequence: -1,
+    };
 }
 
 /// Encodes messages as one record batch.
@@ -161,6 +170,7 @@ fn read_snappy_size(records: &[u8]) -> Result<u64> {
 /// The messages of a record batch that a consumer may see, and the offset at which it continues.
 pub(super) struct DecodedBatch {
     pub messages: Vec<StoredMessage>,
+    pub identity: BatchIdentity,
     pub first_offset: i64,
     /// It can be well after the last message, since compaction keeps a batch's range of offsets.
     pub next_offset: i64,
@@ -219,8 +229,7 @@ impl BatchReader {
 
     /// Decodes the next batch without aborted messages and transaction markers; `None` if no complete batch is left.
     pub fn read_batch(&mut self) -> Result<Option<DecodedBatch>> {
-        let Some(batch) = take_complete_batch(&mut self.records).map_err(anyhow::Error::msg)?
-        else {
+        let Some(batch) = take_complete_batch(&mut self.records)? else {
             return Ok(None);
         };
         let header = RecordBatchDecoder::decode_batch_info(&mut batch.clone())?
@@ -236,6 +245,11 @@ impl BatchReader {
 
         let mut decoded = DecodedBatch {
             messages: Vec::new(),
+            identity: BatchIdentity {
+                producer_id: header.producer_id,
+                epoch: header.producer_epoch,
+                sequence: header.base_sequence,
+            },
             first_offset: header.min_offset,
             next_offset,
             transactional_producer: header.transactional.then_some(header.producer_id),
@@ -268,17 +282,29 @@ impl BatchReader {
     }
 }
 
+/// Takes the first batch from `records`; `None` if it is cut off, as the last of a fetch may be.
+fn take_complete_batch(records: &mut Bytes) -> Result<Option<Bytes>> {
+    if records.len() <= LENGTH_FIELD.end {
+        return Ok(None);
+    }
+
+    let length = (&records[LENGTH_FIELD]).get_i32();
+    let rest = usize::try_from(length).with_context(|| format!("a batch of {length} bytes"))?;
+    let end = LENGTH_FIELD.end + rest;
+    Ok((end <= records.len()).then(|| records.split_to(end)))
+}
+
 #[cfg(test)]
 mod tests {
+    use super::super::single_message::encode_message;
     use super::*;
 
     #[test]
     fn aborted_messages_markers_and_a_cut_batch_are_hidden() {
-        let template =
-            RecordBatchDecoder::decode(&mut crate::exchange::record_batch(b"x").unwrap())
-                .unwrap()
-                .records
-                .remove(0);
+        let template = RecordBatchDecoder::decode(&mut encode_message(b"x").unwrap())
+            .unwrap()
+            .records
+            .remove(0);
         let mut log = BytesMut::new();
         // Producer 7 aborts its first transaction and commits its second.
         for (offset, (producer_id, control)) in (0..).zip([

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, ReplicaPlacementGoal};
 use sdtd_model::event::Problem;
@@ -214,12 +215,11 @@ async fn wait_for_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
             Ok(seen) => {
                 // After a temporary error the next round tries again; the rest of the throttle is removed at the end.
                 let behind = seen.replicas_behind();
-                let released =
-                    throttle::unthrottle_in_sync_replicas(client, &mut slow, &behind).await;
-                if let Err(error) = released
-                    && !error.is_retriable()
-                {
-                    return Err(error);
+                match throttle::unthrottle_in_sync_replicas(client, &mut slow, &behind).await {
+                    Err(error) if error.is_retriable() => {
+                        debug!(%error, "could not lift a throttle")
+                    }
+                    result => result?,
                 }
                 why = seen.describe_pending();
                 let mut goes_on = seen.progress_mark() != mark;
@@ -233,7 +233,10 @@ async fn wait_for_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
                     last = Instant::now();
                 }
             }
-            Err(e) if e.is_retriable() => why = e.to_string(),
+            Err(error) if error.is_retriable() => {
+                debug!(%error, "could not observe the moves");
+                why = error.to_string();
+            }
             Err(e) => return Err(e),
         }
         sleep(pause).await;

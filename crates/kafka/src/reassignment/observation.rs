@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
+use tracing::debug;
 
 use sdtd_driver::ChangeProgress;
 use sdtd_model::error_code::ErrorCode;
@@ -196,7 +197,9 @@ pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartiti
     let dirs = brokers.iter().map(|id| client.describe_log_dirs(*id));
     let mut sum = 0;
     for (broker, dirs) in brokers.iter().zip(join_all(dirs).await) {
-        let dirs = dirs.unwrap_or_default();
+        let dirs = dirs
+            .inspect_err(|error| debug!(broker, %error, "could not fetch the copied bytes"))
+            .unwrap_or_default();
         let replicas = dirs.iter().flat_map(|dir| &dir.replicas);
         let new_replicas =
             replicas.filter(|r| wanted[broker].contains(&(r.topic.as_str(), r.partition)));
@@ -213,7 +216,10 @@ pub async fn fetch_move_progress(
     let ReplicaChange::Move(batch) = change else {
         return None;
     };
-    let seen = observe_moves(client, &batch.moves).await.ok()?;
+    let seen = observe_moves(client, &batch.moves)
+        .await
+        .inspect_err(|error| debug!(%error, "could not fetch the progress of the moves"))
+        .ok()?;
     let done = batch.moves.len().saturating_sub(seen.pending.len());
     let pending: u64 = seen.pending.iter().map(|p| p.moved.copied_bytes()).sum();
     let total = batch.copied_bytes();
@@ -247,7 +253,10 @@ async fn missing_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -
     let dirs = asked.iter().map(|id| client.describe_log_dirs(*id));
     let answers: Vec<_> = join_all(dirs).await;
     for (broker, dirs) in asked.iter().zip(&answers) {
-        let dirs = dirs.as_ref().ok()?;
+        let dirs = dirs
+            .as_ref()
+            .inspect_err(|error| debug!(broker, %error, "could not fetch the missing bytes"))
+            .ok()?;
         for replica in dirs.iter().flat_map(|dir| &dir.replicas) {
             let place = (*broker, replica.topic.as_str(), replica.partition);
             *have.entry(place).or_default() += replica.size;

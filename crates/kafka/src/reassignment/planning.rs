@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, ProbeAnswer, ReplicaPlacementGoal};
 use sdtd_model::error_code::ErrorCode;
@@ -136,8 +137,13 @@ impl KnownCluster {
 pub(super) async fn fetch_known_cluster(client: &KafkaClient) -> Result<KnownCluster> {
     let (metadata, under_way) = fetch_consistent_metadata(client).await?;
     // A broker that does not answer is no reason to stop: other brokers have the same partitions.
-    let fetch_log_dirs =
-        |id: i32| async move { (id, client.describe_log_dirs(id).await.unwrap_or_default()) };
+    let fetch_log_dirs = |id: i32| async move {
+        let dirs = client
+            .describe_log_dirs(id)
+            .await
+            .inspect_err(|error| debug!(broker = id, %error, "could not fetch the disk usage"));
+        (id, dirs.unwrap_or_default())
+    };
     let dirs = join_all(metadata.brokers.iter().map(|b| fetch_log_dirs(b.id))).await;
     Ok(KnownCluster {
         metadata,
@@ -160,6 +166,7 @@ async fn fetch_consistent_metadata(
         if is_metadata_consistent(&metadata, &under_way, &before, &were_moving) {
             return Ok((metadata, under_way));
         }
+        debug!("the metadata and the controller's reassignments do not agree yet");
         (were_moving, before) = (under_way, metadata);
     }
     Err(BrokerError::Unsettled)

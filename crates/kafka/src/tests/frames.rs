@@ -36,7 +36,10 @@ async fn the_highest_common_version_is_used() {
         Some(asked.answer(&metadata()))
     });
     let mut connection = fake.connect().await.unwrap();
-    assert_eq!(connection.common_version::<MetadataRequest>(), Some(9));
+    assert_eq!(
+        connection.common_version::<MetadataRequest>(i16::MAX),
+        Some(9)
+    );
     let answer = connection
         .send(&MetadataRequest::default(), SOON)
         .await

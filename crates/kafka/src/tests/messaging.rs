@@ -11,8 +11,8 @@ use sdtd_driver::messaging::{BatchCompression, Messaging, ProducerOptions, Queue
 use sdtd_model::dialer::Dialer;
 use sdtd_model::error_code::ErrorCode;
 
-use crate::client::topic_name;
 use crate::driver::KafkaDriver;
+use crate::request::topic_name;
 
 use super::driver::{call, service, view};
 use super::fake::{Fake, offers};

@@ -9,7 +9,7 @@ use rdkafka::producer::DefaultProducerContext;
 use crate::direct_access::DirectDialer;
 use crate::exchange::MixedExchange;
 use crate::rdkafka_exchange::RdkafkaExchange;
-use crate::{KafkaClient, MessageExchange, OutgoingMessage, ThinClient, health};
+use crate::{KafkaClient, MessageExchange, OutgoingMessage, OwnExchange, health};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -51,9 +51,9 @@ async fn the_metadata_is_understood() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_come_back_through_the_thin_client() {
+async fn messages_come_back_through_the_own_client() {
     let (_cluster, client) = simulated();
-    message_to_each(&client, &ThinClient(&client)).await;
+    message_to_each(&client, &OwnExchange(&client)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -63,9 +63,9 @@ async fn messages_come_back_through_librdkafka() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_of_librdkafka_are_read_by_the_thin_client() {
+async fn messages_of_librdkafka_are_read_by_the_own_client() {
     let (_cluster, client) = simulated();
-    let (write, read) = (RdkafkaExchange::new(&client), ThinClient(&client));
+    let (write, read) = (RdkafkaExchange::new(&client), OwnExchange(&client));
     message_to_each(&client, &MixedExchange { write, read }).await;
 }
 

@@ -18,10 +18,9 @@ use kafka_protocol::messages::{
     MetadataResponse, OffsetCommitResponse, OffsetFetchResponse,
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
-use kafka_protocol::records::Record;
 
-use crate::exchange::{find_record, record_batch};
 use crate::message_probe::{LEFTOVER_AGE, PREFIX, old_probe_topics, run_message_probe};
+use crate::messaging::single_message::{FoundMessage, encode_message, find_message};
 use crate::{BrokerEndpoint, BrokerError, KafkaClient, MessageExchange, OutgoingMessage};
 
 use super::cluster;
@@ -64,7 +63,7 @@ fn only_old_topics_of_exactly_the_probes_names_are_swept() {
 fn stored(payloads: &[&str]) -> BytesMut {
     let mut log = BytesMut::new();
     for (offset, payload) in (0_i64..).zip(payloads) {
-        let mut one = BytesMut::from(&record_batch(payload.as_bytes()).unwrap()[..]);
+        let mut one = BytesMut::from(&encode_message(payload.as_bytes()).unwrap()[..]);
         // The checksum does not cover it.
         one[..8].copy_from_slice(&offset.to_be_bytes());
         log.extend_from_slice(&one);
@@ -75,13 +74,13 @@ fn stored(payloads: &[&str]) -> BytesMut {
 #[test]
 fn a_message_is_found_by_its_offset() {
     let log = stored(&["first", "second", ""]).freeze();
-    let value = |record: Record| record.value.expect("a value");
-    let at = |offset| find_record(log.clone(), offset).unwrap().map(value);
+    let value = |found: FoundMessage| found.value;
+    let at = |offset| find_message(log.clone(), offset).unwrap().map(value);
     assert_eq!(at(0).as_deref(), Some(&b"first"[..]));
     assert_eq!(at(1).as_deref(), Some(&b"second"[..]));
     assert_eq!(at(2).as_deref(), Some(&b""[..]));
     assert_eq!(at(3), None);
-    assert_eq!(find_record(Bytes::new(), 0).unwrap(), None);
+    assert_eq!(find_message(Bytes::new(), 0).unwrap(), None);
 }
 
 #[test]
@@ -90,7 +89,7 @@ fn what_is_cut_off_or_changed_is_never_taken_for_the_message() {
     for cut in 0..log.len() {
         assert!(
             !matches!(
-                find_record(log.clone().freeze().slice(..cut), 0),
+                find_message(log.clone().freeze().slice(..cut), 0),
                 Ok(Some(_))
             ),
             "{cut}"
@@ -100,7 +99,7 @@ fn what_is_cut_off_or_changed_is_never_taken_for_the_message() {
         for bit in 0..8 {
             let mut changed = log.clone();
             changed[place] ^= 1 << bit;
-            let found = find_record(changed.freeze(), 0);
+            let found = find_message(changed.freeze(), 0);
             // The leader's epoch is the broker's to write.
             let free = (12..16).contains(&place);
             assert_eq!(

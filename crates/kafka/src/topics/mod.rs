@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use tracing::debug;
 
 use sdtd_driver::{DriverRequest, TopicInfo, Topics};
 use sdtd_model::error_code::ErrorCode;
@@ -45,7 +46,8 @@ impl Topics for KafkaDriver {
         let specs = topic_specs(topics);
         let findings = match apply::find_differences(&client_of_service(request), &specs).await {
             // The brokers do not serve yet, as after an interrupted run: compare when the change is applied.
-            Err(e) if e.is_retriable() => {
+            Err(error) if error.is_retriable() => {
+                debug!(%error, "could not compare the topics yet");
                 let ensured = specs.into_iter().map(TopicChange::Ensure);
                 return Ok(topic_changes(request, ensured));
             }

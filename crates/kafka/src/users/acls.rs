@@ -10,8 +10,9 @@ use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAcl
 use sdtd_model::security::LoginPermissions;
 use sdtd_plan_model::service_change::MonitorAccess;
 
-use crate::client::{KafkaClient, to_str_bytes};
-use crate::error::{BrokerRefusal, Result, check_refusals};
+use crate::client::KafkaClient;
+use crate::error::{BrokerRefusal, Result, check_error_code, check_refusals};
+use crate::request::to_str_bytes;
 
 // The protocol's numbers of resource types, pattern types, operations and permission types.
 const ANY: i8 = 1;
@@ -127,11 +128,11 @@ pub(super) async fn fetch_entries(
         .with_operation(ANY)
         .with_permission_type(ALLOW);
     let answer = client.send_to_any(&request).await?;
-    check_refusals([BrokerRefusal::from_code(
+    check_error_code(
         "permissions",
         answer.error_code,
         answer.error_message.as_deref(),
-    )])?;
+    )?;
     let mut entries: BTreeMap<String, BTreeSet<AclEntry>> = BTreeMap::new();
     for resource in &answer.resources {
         for acl in &resource.acls {

@@ -25,10 +25,11 @@ use sdtd_model::security::LoginPermissions;
 use sdtd_plan_model::InstanceView;
 use sdtd_plan_model::service_change::MonitorAccess;
 
-use crate::client::{KafkaClient, to_str_bytes};
+use crate::client::KafkaClient;
 use crate::driver::KafkaDriver;
-use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use crate::error::{BrokerError, BrokerRefusal, Result, check_error_code, check_refusals};
 use crate::members::{REGISTERED, brokers_of, client_of_brokers, client_of_service};
+use crate::request::to_str_bytes;
 
 use scram::{ITERATIONS, LoginDialer, salt_password};
 
@@ -291,11 +292,7 @@ async fn fetch_logins(client: &KafkaClient) -> Result<BTreeSet<String>> {
     let answer = client
         .send_to_any(&DescribeUserScramCredentialsRequest::default().with_users(None))
         .await?;
-    check_refusals([BrokerRefusal::from_code(
-        "logins",
-        answer.error_code,
-        answer.error_message.as_deref(),
-    )])?;
+    check_error_code("logins", answer.error_code, answer.error_message.as_deref())?;
     let usable = answer.results.iter().filter(|user| {
         user.credential_infos
             .iter()

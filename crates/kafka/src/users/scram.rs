@@ -13,10 +13,10 @@ use ring::{digest, hmac, pbkdf2};
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::id::LoginName;
 
-use crate::client::to_str_bytes;
 use crate::connection::BrokerConnection;
-use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use crate::error::{BrokerError, Result, check_error_code};
 use crate::members::REQUEST;
+use crate::request::to_str_bytes;
 
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "SCRAM-SHA-512";
@@ -56,11 +56,7 @@ impl LoginDialer {
                 REQUEST,
             )
             .await?;
-        check_refusals([BrokerRefusal::from_code(
-            MECHANISM,
-            handshake.error_code,
-            None,
-        )])?;
+        check_error_code(MECHANISM, handshake.error_code, None)?;
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         let challenge = self
             .send_step(&mut connection, format!("n,,n={},r={nonce}", self.login))
@@ -89,11 +85,11 @@ impl LoginDialer {
                 REQUEST,
             )
             .await?;
-        check_refusals([BrokerRefusal::from_code(
+        check_error_code(
             format!("login {}", self.login),
             answer.error_code,
             answer.error_message.as_deref(),
-        )])?;
+        )?;
         Ok(String::from_utf8_lossy(&answer.auth_bytes).into_owned())
     }
 

@@ -1,27 +1,36 @@
-//! Connections to the brokers that the inventory names, used so that a frozen broker delays no other.
+//! The client of producers, consumers and the collector, for which a frozen broker delays no other.
+//!
+//! Unlike a [`KafkaClient`], it takes the brokers' addresses from the inventory, not from the
+//! metadata. And it does not wait for one broker to time out before it asks the next.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use kafka_protocol::messages::DescribeLogDirsRequest;
-use kafka_protocol::protocol::Request;
 
 use sdtd_driver::messaging::{BrokerAddress, TopicPartition};
 use sdtd_model::dialer::Dialer;
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::retry::Retry;
 
+use super::requests::READ_UNCOMMITTED;
 use crate::client::{KafkaClient, metadata_request};
 use crate::endpoint::BrokerEndpoint;
 use crate::error::{BrokerError, Result};
+use crate::groups::GroupOffsets;
 use crate::metadata::ClusterMetadata;
+use crate::pool::ConnectionPool;
+use crate::request::KafkaRequest;
 
 /// The time limit of a request that a broker answers from memory.
 const QUICK_REQUEST: Duration = Duration::from_secs(5);
-/// How long a broker may take before the next one gets the same question ("hedged requests", Dean and Barroso 2013).
+/// How long a broker may take before the next one gets the same question ("hedged requests", Dean
+/// and Barroso 2013).
 const HEDGE_DELAY: Duration = Duration::from_millis(200);
 /// The pause before a failed request is sent again.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -29,63 +38,66 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// For each partition, its end offset and the offset after its newest message at that time.
 pub(super) type MessageEnds = BTreeMap<TopicPartition, (i64, i64)>;
 
-/// A pool with one lazily opened connection to each broker, for asking one broker or the first that answers.
-/// Clones share the connections.
+/// A client that asks one broker, or the first that answers. Clones share the connections.
 #[derive(Clone)]
-pub(crate) struct BrokerPool {
-    dialer: Arc<dyn Dialer>,
+pub(crate) struct MessagingClient {
+    pool: Arc<ConnectionPool>,
     endpoints: Arc<BTreeMap<i32, BrokerEndpoint>>,
-    client: Arc<KafkaClient>,
-    /// Rotates the broker that is asked first, so that one with outdated metadata is not asked for ever.
+    /// Rotates the broker that is asked first, so that one with outdated metadata is not asked for
+    /// ever.
     turn: Arc<AtomicUsize>,
     /// What was last found in the partitions of each broker.
     message_ends: Arc<Mutex<BTreeMap<i32, MessageEnds>>>,
-    /// The isolation level of offset lookups: with 1, a partition ends before its first open transaction.
+    /// The isolation level of offset lookups. With `READ_COMMITTED`, a partition ends before its
+    /// first open transaction.
     pub isolation_level: i8,
 }
 
-impl BrokerPool {
-    /// Creates a pool for these brokers, with 5 s per request. It connects to each when it is first used.
+impl MessagingClient {
+    /// Creates a client for these brokers, with 5 s for a request. It connects to each broker when
+    /// it first needs it.
     pub fn new(dialer: Arc<dyn Dialer>, brokers: &[BrokerAddress]) -> Self {
+        let timeout = QUICK_REQUEST * dialer.patience();
         let endpoints = brokers
             .iter()
             .map(|broker| (broker.id, BrokerEndpoint::new(&broker.address, broker.port)));
         Self {
-            client: Arc::new(
-                KafkaClient::new(Arc::clone(&dialer), Vec::new())
-                    .with_timeout(QUICK_REQUEST * dialer.patience()),
-            ),
-            dialer,
+            pool: Arc::new(ConnectionPool::new(dialer, timeout)),
             endpoints: Arc::new(endpoints.collect()),
             turn: Arc::default(),
             message_ends: Arc::default(),
-            isolation_level: 0,
+            isolation_level: READ_UNCOMMITTED,
         }
     }
 
-    /// Returns a copy of the pool with separate connections and another time limit, for long requests such as fetches.
+    /// Returns a copy with separate connections and another time limit, for long requests such as
+    /// fetches.
     pub fn with_own_connections(&self, timeout: Duration) -> Self {
-        let client = KafkaClient::new(Arc::clone(&self.dialer), Vec::new()).with_timeout(timeout);
         Self {
-            client: Arc::new(client),
+            pool: Arc::new(ConnectionPool::new(self.pool.dialer(), timeout)),
             ..self.clone()
         }
     }
 
     pub(super) fn known_message_ends(&self, broker: i32) -> MessageEnds {
-        let all = self.message_ends.lock();
-        let all = all.unwrap_or_else(PoisonError::into_inner);
-        all.get(&broker).cloned().unwrap_or_default()
+        self.lock_message_ends()
+            .get(&broker)
+            .cloned()
+            .unwrap_or_default()
     }
 
     pub(super) fn remember_message_ends(&self, broker: i32, ends: MessageEnds) {
-        let all = self.message_ends.lock();
-        all.unwrap_or_else(PoisonError::into_inner)
-            .insert(broker, ends);
+        self.lock_message_ends().insert(broker, ends);
+    }
+
+    fn lock_message_ends(&self) -> MutexGuard<'_, BTreeMap<i32, MessageEnds>> {
+        self.message_ends
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends a request to one broker, in no version above `max_version`.
-    pub async fn send_to_broker<R: Request>(
+    pub async fn send_to_broker<R: KafkaRequest>(
         &self,
         broker: i32,
         request: &R,
@@ -95,12 +107,13 @@ impl BrokerPool {
             .endpoints
             .get(&broker)
             .ok_or(BrokerError::UnknownBroker(broker))?;
-        self.client
-            .send_to_endpoint(endpoint, request, max_version)
-            .await
+        self.pool.send(endpoint, request, max_version).await
     }
 
-    /// Calls `ask` for one more broker every 200 ms; returns the first success; fails if all fail or access is denied.
+    /// Calls `ask` for one more broker every 200 ms, and returns the first success.
+    ///
+    /// # Errors
+    /// [`BrokerError::NoBroker`] if all fail, or the first refusal for lack of permissions.
     pub async fn ask_any<T, F: Future<Output = Result<T>>>(
         &self,
         ask: impl Fn(i32) -> F,
@@ -108,6 +121,7 @@ impl BrokerPool {
         let first = self.turn.fetch_add(1, Ordering::Relaxed) % self.endpoints.len().max(1);
         let mut brokers: Vec<i32> = self.endpoints.keys().copied().collect();
         brokers.rotate_left(first);
+
         let mut attempts = FuturesUnordered::new();
         for (place, broker) in (0..).zip(brokers) {
             let answer = ask(broker);
@@ -116,6 +130,7 @@ impl BrokerPool {
                 answer.await
             });
         }
+
         let mut failures = Vec::new();
         while let Some(answer) = attempts.next().await {
             match answer {
@@ -128,29 +143,10 @@ impl BrokerPool {
         Err(BrokerError::NoBroker(failures))
     }
 
-    /// Repeats `attempt` while it fails for a temporary reason, but begins none after `timeout`.
-    pub async fn retry_temporary_errors<T, F: Future<Output = Result<T>>>(
-        timeout: Duration,
-        attempt: impl Fn() -> F,
-    ) -> Result<T> {
-        let started = tokio::time::Instant::now();
-        loop {
-            match attempt().await {
-                Err(error) if error.is_retriable() && started.elapsed() < timeout => {
-                    tokio::time::sleep(RETRY_PAUSE).await
-                }
-                result => return result,
-            }
-        }
-    }
-
     /// Fetches the metadata of these topics, or of all, from the first broker that answers.
     pub async fn fetch_metadata(&self, topics: Option<&[&str]>) -> Result<ClusterMetadata> {
         let request = metadata_request(topics);
-        Ok(self
-            .ask_any(|broker| self.send_to_broker(broker, &request, i16::MAX))
-            .await?
-            .into())
+        Ok(self.ask_any_broker(&request, i16::MAX).await?.into())
     }
 
     /// Finds a broker that answers, and returns a new client that has it as its bootstrap server.
@@ -158,21 +154,20 @@ impl BrokerPool {
         let request = &metadata_request(Some(&[]));
         let live = self
             .ask_any(|broker| async move {
-                self.send_to_broker(broker, request, i16::MAX)
-                    .await
-                    .map(|_| broker)
+                self.send_to_broker(broker, request, i16::MAX).await?;
+                Ok(broker)
             })
             .await?;
-        Ok(KafkaClient::new(
-            Arc::clone(&self.dialer),
-            vec![self.endpoints[&live].clone()],
-        ))
+
+        let bootstrap = vec![self.endpoints[&live].clone()];
+        Ok(KafkaClient::new(self.pool.dialer(), bootstrap))
     }
 
     /// Fetches the bytes that each topic takes on a broker's disks.
     pub async fn fetch_topic_sizes(&self, broker: i32) -> Result<BTreeMap<String, u64>> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
         let response = self.send_to_broker(broker, &request, i16::MAX).await?;
+
         let mut sizes = BTreeMap::new();
         for topic in response.results.iter().flat_map(|folder| &folder.topics) {
             let bytes: i64 = topic
@@ -184,4 +179,33 @@ impl BrokerPool {
         }
         Ok(sizes)
     }
+}
+
+#[async_trait]
+impl GroupOffsets for MessagingClient {
+    async fn ask_any_broker<R>(&self, request: &R, max_version: i16) -> Result<R::Response>
+    where
+        R: KafkaRequest<Response: Send> + Sync,
+    {
+        self.ask_any(|broker| self.send_to_broker(broker, request, max_version))
+            .await
+    }
+
+    async fn ask_broker<R>(&self, broker: i32, request: &R, max_version: i16) -> Result<R::Response>
+    where
+        R: KafkaRequest<Response: Send> + Sync,
+    {
+        self.send_to_broker(broker, request, max_version).await
+    }
+}
+
+/// Repeats `attempt` for `timeout` while it fails for a temporary reason. `what` names it in the
+/// debug log.
+pub(super) async fn retry_temporary_errors<T, F: Future<Output = Result<T>>>(
+    what: &'static str,
+    timeout: Duration,
+    attempt: impl Fn() -> F,
+) -> Result<T> {
+    let retry = Retry::new(what, RETRY_PAUSE).within(timeout);
+    retry.run(attempt, BrokerError::is_retriable).await
 }

@@ -1,0 +1,150 @@
+//! The requests that sdtd sends, and where their responses have error codes.
+
+use kafka_protocol::messages::{self, ApiKey, TopicName};
+use kafka_protocol::protocol::{Request, StrBytes};
+
+/// An error code other than 0 in a response, with the broker's message if it sent one.
+pub type ReportedError<'a> = (i16, Option<&'a str>);
+
+/// A request that sdtd sends. A new one needs a line in the table below.
+pub trait KafkaRequest: Request {
+    /// Lists the errors in all parts of a response, for the debug log.
+    fn list_errors(response: &Self::Response) -> Vec<ReportedError<'_>>;
+}
+
+/// Adds the errors at one place of a response to `$errors`. A place is a path through lists, which
+/// ends in `code`, or in `message` if the code comes with one.
+macro_rules! add_errors {
+    ($errors:ident, $part:ident, code) => {
+        if $part.error_code != 0 {
+            $errors.push(($part.error_code, None));
+        }
+    };
+    ($errors:ident, $part:ident, message) => {
+        if $part.error_code != 0 {
+            $errors.push(($part.error_code, $part.error_message.as_deref()));
+        }
+    };
+    ($errors:ident, $part:ident, $list:ident . $($rest:tt)+) => {
+        for item in &$part.$list {
+            add_errors!($errors, item, $($rest)+);
+        }
+    };
+}
+
+macro_rules! kafka_requests {
+    ($($request:ident: $([$($place:tt)+])+;)+) => {$(
+        impl KafkaRequest for messages::$request {
+            fn list_errors(response: &Self::Response) -> Vec<ReportedError<'_>> {
+                let mut errors = Vec::new();
+                $(add_errors!(errors, response, $($place)+);)+
+                errors
+            }
+        }
+    )+};
+}
+
+kafka_requests! {
+    AddRaftVoterRequest: [message];
+    AlterPartitionReassignmentsRequest: [message] [responses.partitions.message];
+    AlterUserScramCredentialsRequest: [results.message];
+    ApiVersionsRequest: [code];
+    ConsumerGroupDescribeRequest: [groups.message];
+    ControllerRegistrationRequest: [message];
+    CreateAclsRequest: [results.message];
+    CreatePartitionsRequest: [results.message];
+    CreateTopicsRequest: [topics.message];
+    DeleteAclsRequest: [filter_results.message] [filter_results.matching_acls.message];
+    DeleteGroupsRequest: [results.code];
+    DeleteTopicsRequest: [responses.message];
+    DescribeAclsRequest: [message];
+    DescribeClusterRequest: [message];
+    DescribeConfigsRequest: [results.message];
+    DescribeGroupsRequest: [groups.message];
+    DescribeLogDirsRequest: [code] [results.code];
+    DescribeQuorumRequest: [message] [topics.partitions.message];
+    DescribeUserScramCredentialsRequest: [message] [results.message];
+    ElectLeadersRequest: [code] [replica_election_results.partition_result.message];
+    FetchRequest: [code] [responses.partitions.code];
+    FindCoordinatorRequest: [message];
+    HeartbeatRequest: [code];
+    IncrementalAlterConfigsRequest: [responses.message];
+    InitProducerIdRequest: [code];
+    JoinGroupRequest: [code];
+    LeaveGroupRequest: [code];
+    ListGroupsRequest: [code];
+    ListOffsetsRequest: [topics.partitions.code];
+    ListPartitionReassignmentsRequest: [message];
+    MetadataRequest: [code] [topics.code] [topics.partitions.code];
+    OffsetCommitRequest: [topics.partitions.code];
+    OffsetFetchRequest: [code] [topics.partitions.code] [groups.code] [groups.topics.partitions.code];
+    ProduceRequest: [responses.partition_responses.message];
+    RemoveRaftVoterRequest: [message];
+    SaslAuthenticateRequest: [message];
+    SaslHandshakeRequest: [code];
+    SyncGroupRequest: [code];
+    UnregisterBrokerRequest: [message];
+    UpdateFeaturesRequest: [message] [results.message];
+    UpdateRaftVoterRequest: [code];
+}
+
+/// The requests that producers, consumers and the collector repeat for as long as they run.
+const FREQUENT: [ApiKey; 9] = [
+    ApiKey::Produce,
+    ApiKey::Fetch,
+    ApiKey::ListOffsets,
+    ApiKey::Heartbeat,
+    ApiKey::OffsetCommit,
+    ApiKey::OffsetFetch,
+    ApiKey::ListGroups,
+    ApiKey::DescribeGroups,
+    ApiKey::ConsumerGroupDescribe,
+];
+
+/// Whether a request is sent so often that it would crowd everything else out of the debug log.
+pub fn is_frequent<R: Request>() -> bool {
+    FREQUENT.iter().any(|key| *key as i16 == R::KEY)
+}
+
+/// Returns the name of a request type without "Request", such as `Metadata`.
+pub fn api_name<R: Request>() -> &'static str {
+    let full = std::any::type_name::<R>();
+    let last = full.rsplit("::").next().unwrap_or(full);
+    last.strip_suffix("Request").unwrap_or(last)
+}
+
+/// Converts a topic name to the type that the protocol uses.
+pub fn topic_name(name: &str) -> TopicName {
+    TopicName(to_str_bytes(name))
+}
+
+/// Converts a string to the type that the protocol uses.
+pub fn to_str_bytes(text: &str) -> StrBytes {
+    StrBytes::from_string(text.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::produce_response::{
+        PartitionProduceResponse, TopicProduceResponse,
+    };
+    use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
+
+    use super::*;
+
+    #[test]
+    fn errors_are_found_in_the_parts_of_a_response() {
+        let accepted = PartitionProduceResponse::default();
+        let refused = PartitionProduceResponse::default()
+            .with_error_code(19)
+            .with_error_message(Some(to_str_bytes("too few")));
+        let topic =
+            TopicProduceResponse::default().with_partition_responses(vec![accepted, refused]);
+        let response = ProduceResponse::default().with_responses(vec![topic]);
+
+        assert_eq!(
+            ProduceRequest::list_errors(&response),
+            [(19, Some("too few"))]
+        );
+    }
+}
