@@ -14,7 +14,8 @@ pub struct AnswerCache(Mutex<BTreeMap<(String, TypeId), CachedAnswer>>);
 type CachedAnswer = Arc<OnceCell<Box<dyn Any + Send + Sync>>>;
 
 impl AnswerCache {
-    /// Returns the answer cached under `name`. The first caller runs `ask` to fetch it; concurrent callers wait.
+    /// Returns the answer cached under `name`. The first caller runs `ask` to fetch it; concurrent
+    /// callers wait.
     pub async fn get_or_ask<T: Clone + Send + Sync + 'static>(
         &self,
         name: &str,

@@ -10,10 +10,11 @@ use crate::driver_request::DriverRequest;
 /// Applies planned changes to a running service, through the service's own protocol.
 #[async_trait]
 pub trait ChangeExecutor: Send + Sync {
-    /// Applies a change and waits until it is complete. It is safe to repeat, also after an interruption.
+    /// Applies a change and waits until it is complete. It is safe to repeat, also after an
+    /// interruption.
     ///
     /// # Errors
-    /// When the service refuses the change, or does not complete it in time.
+    /// The service's refusal, or `ServiceTooSlow` if it does not complete the change in time.
     async fn apply_change(
         &self,
         request: DriverRequest<'_>,
@@ -28,7 +29,7 @@ pub trait ChangeExecutor: Send + Sync {
     ) -> Option<ChangeProgress>;
 }
 
-/// The progress of a running change, in words and in bytes, and the warning to show if it stalls.
+/// The progress of a running change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChangeProgress {
     /// The progress in words, for the user.

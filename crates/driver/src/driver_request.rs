@@ -9,10 +9,11 @@ use sdtd_security::Credentials;
 
 use crate::answer_cache::AnswerCache;
 
-/// A request to a driver: the action, the service or instance that it is for, and how to reach the cluster.
+/// What a request to a driver is for, and how to reach the cluster.
 #[derive(Clone, Copy)]
 pub struct DriverRequest<'a> {
-    /// The action that the descriptor names, without the driver's name. For probes it selects the probe.
+    /// The action that the descriptor names, without the driver's name. For probes it selects the
+    /// probe.
     pub action: &'a str,
     /// The cluster's members and hosts.
     pub view: &'a ClusterView,

@@ -13,18 +13,16 @@ use crate::driver_request::DriverRequest;
 /// Compares the settings that a running service uses with the inventory.
 #[async_trait]
 pub trait DynamicConfiguration: Send + Sync {
-    /// Lists the changes needed in settings that the cluster stores for all instances. Changes nothing itself.
-    /// Stored settings take precedence over the instances' files.
-    ///
-    /// # Errors
-    /// When the service does not answer.
+    /// Lists the changes needed in the settings that the cluster stores for all instances. These
+    /// take precedence over the instances' files.
     async fn compare_cluster_settings(
         &self,
         request: DriverRequest<'_>,
         wanted: &BTreeMap<String, String>,
     ) -> Result<Vec<ResourceChange>, Problem>;
 
-    /// Compares the settings that the request's instance uses with the desired ones; `None` if it does not answer.
+    /// Compares the settings that the request's instance uses with the desired ones; `None` if it
+    /// does not answer.
     async fn compare_dynamic_config(
         &self,
         request: DriverRequest<'_>,

@@ -1,4 +1,5 @@
-//! Feature levels: the protocol and format versions that a cluster uses, even if its programs support newer ones.
+//! Feature levels: the protocol and format versions that a cluster uses, even if its programs
+//! support newer ones.
 
 use async_trait::async_trait;
 
@@ -10,12 +11,11 @@ use crate::driver_request::DriverRequest;
 /// Plans how the feature levels of a cluster are raised when an upgrade is finalized.
 #[async_trait]
 pub trait FeatureUpgrade: Send + Sync {
-    /// Lists the changes that raise the cluster's feature levels to `levels`; fails if a member does not support them.
-    /// `levels` is written like `raises` in the service descriptor.
+    /// Lists the changes that raise the cluster's feature levels to `levels`, which is written like
+    /// `raises` in the service descriptor.
     ///
     /// # Errors
-    /// When the service does not answer, or a member does not support the levels: the problem names it and says what to
-    /// do.
+    /// `FinalizeRefused` names the members that do not support the levels, and says what to do.
     async fn plan_feature_raise(
         &self,
         request: DriverRequest<'_>,

@@ -29,7 +29,8 @@ impl ProbeAnswer {
         matches!(self, Self::Yes(_))
     }
 
-    /// Returns the value that came with a yes; `None` if there is none or the condition does not hold.
+    /// Returns the value that came with a yes; `None` if there is none or the condition does not
+    /// hold.
     #[must_use]
     pub fn value(&self) -> Option<&str> {
         match self {

@@ -1,15 +1,17 @@
 //! What the engine asks of services in their own protocol, and what it has them change.
 //!
-//! A driver is the client for one such protocol. A service descriptor names it (`driver: NAME/ACTION`), and
-//! [`DriverRegistry`] finds it by that name. What it can do is cut into small traits, each in a file of its own with
-//! the data that goes through it; [`ServiceDriver`] lists them. A caller asks for the one that it needs:
+//! A driver is the client for one such protocol. A service descriptor names it
+//! (`driver: NAME/ACTION`), and [`DriverRegistry`] finds it by that name. What it can do is cut
+//! into small traits, each in a file of its own with the data that goes through it;
+//! [`ServiceDriver`] lists them. A caller asks for the one that it needs:
 //!
 //! ```text
 //! registry.get("NAME")?.topics()?.list_topics(request)
 //! ```
-//! Every driver answers probes ([`HealthProbe`]) and makes changes ([`ChangeExecutor`]). The other traits read, and
-//! return changes where something has to be done: these become part of a plan. Only [`Topics`] and [`Users`] also
-//! delete, and [`messaging`] uses the service as its clients do.
+//!
+//! Every driver answers probes ([`HealthProbe`]) and makes changes ([`ChangeExecutor`]). The other
+//! traits read, and return changes where something has to be done: these become part of a plan.
+//! Only [`Topics`] and [`Users`] also delete, and [`messaging`] uses the service as its clients do.
 
 mod answer_cache;
 mod change_executor;

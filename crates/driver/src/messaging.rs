@@ -1,6 +1,8 @@
-//! Uses a running message service as its clients do: writes and reads messages, and looks at consumer groups.
+//! Uses a running message service as its clients do: writes and reads messages, and looks at
+//! consumer groups.
 //!
-//! No call waits for a dead or frozen broker longer than its time limit, and none creates a topic by accident.
+//! No call waits for a dead or frozen broker longer than its time limit, and none creates a topic
+//! by accident.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,7 +28,8 @@ pub trait Messaging: Send + Sync {
     /// Lists the brokers of the request's service, including leaving ones, without contacting them.
     fn list_brokers(&self, request: DriverRequest<'_>) -> Vec<BrokerAddress>;
 
-    /// Creates a client that reaches these brokers through `dialer`. It connects when it is first used.
+    /// Creates a client that reaches these brokers through `dialer`. It connects when it is first
+    /// used.
     fn create_client(
         &self,
         dialer: Arc<dyn Dialer>,
@@ -34,16 +37,20 @@ pub trait Messaging: Send + Sync {
     ) -> Arc<dyn MessageClient>;
 }
 
-/// A client for the messages, offsets and consumer groups of a cluster. Calls fail if a needed broker does not answer.
+/// A client for the messages, offsets and consumer groups of a cluster. Calls fail if a needed
+/// broker does not answer.
 #[async_trait]
 pub trait MessageClient: Send + Sync {
-    /// Lists all topics with their partitions but without settings, as the first broker that answers knows them.
+    /// Lists all topics with their partitions but without settings, as the first broker that
+    /// answers knows them.
     async fn list_topics(&self) -> Result<Vec<TopicInfo>, Problem>;
 
-    /// Asks one broker for all topics, the partitions that it leads, and the groups that it coordinates.
+    /// Asks one broker for all topics, the partitions that it leads, and the groups that it
+    /// coordinates.
     async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem>;
 
-    /// Asks one broker for the offset of a position in each partition. Leaves out partitions that it does not lead.
+    /// Asks one broker for the offset of a position in each partition. Leaves out partitions that
+    /// it does not lead.
     async fn find_offsets(
         &self,
         broker: i32,
@@ -51,7 +58,8 @@ pub trait MessageClient: Send + Sync {
         position: LogPosition,
     ) -> Result<PartitionOffsets, Problem>;
 
-    /// Sets committed offsets of a consumer group. The service refuses that while the group has members.
+    /// Sets committed offsets of a consumer group. The service refuses that while the group has
+    /// members.
     async fn reset_group(
         &self,
         group: &str,
@@ -59,10 +67,12 @@ pub trait MessageClient: Send + Sync {
         metadata: &OffsetMetadata,
     ) -> Result<(), Problem>;
 
-    /// Deletes a consumer group with its offsets. The service refuses that while the group has members.
+    /// Deletes a consumer group with its offsets. The service refuses that while the group has
+    /// members.
     async fn delete_group(&self, group: &str) -> Result<(), Problem>;
 
-    /// Writes all messages of `input` once and in order, and calls `on_acknowledged` with those that are replicated.
+    /// Writes all messages of `input` once and in order, and calls `on_acknowledged` with those
+    /// that are replicated.
     async fn produce(
         &self,
         options: &ProducerOptions,
@@ -70,7 +80,8 @@ pub trait MessageClient: Send + Sync {
         on_acknowledged: &mut AcknowledgementHandler<'_>,
     ) -> Result<(), Problem>;
 
-    /// Passes messages to `sink` until the end of the topic (unless following), a stop request, or the sink has enough.
+    /// Passes messages to `sink` until the end of the topic (unless following), a stop request, or
+    /// the sink has enough.
     async fn consume(
         &self,
         options: &ConsumerOptions,
@@ -97,12 +108,14 @@ pub trait MessageClient: Send + Sync {
 /// A function that a producer calls with messages once all in-sync replicas have them.
 pub type AcknowledgementHandler<'a> = dyn FnMut(&[QueuedMessage]) + Send + 'a;
 
-/// Receives a consumer's messages and notes for the user, and can end the consumer when it takes or flushes messages.
+/// Receives a consumer's messages and notes for the user, and can end the consumer when it takes or
+/// flushes messages.
 pub trait MessageSink: Send {
     /// Takes a message, and returns `Break` if it is the last one wanted.
     fn accept_message(&mut self, message: &StoredMessage) -> ControlFlow<()>;
 
-    /// Delivers the accepted messages; on `Break` the consumer ends without committing them. Also called while idle.
+    /// Delivers the accepted messages; on `Break` the consumer ends without committing them. Also
+    /// called while idle.
     fn flush(&mut self) -> ControlFlow<()>;
 
     /// Takes a note for the user, such as a new assignment or an unavailable partition.
@@ -181,7 +194,7 @@ pub enum LogPosition {
     Time(i64),
 }
 
-/// The topics, partition offsets, sizes and consumer groups that one broker reports at one moment.
+/// What one broker reports at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct BrokerSample {
     /// All topics of the cluster, without their settings.
@@ -257,12 +270,13 @@ pub struct StoredMessage {
     pub content: MessageContent,
 }
 
-/// A message that waits to be written, with its partition if one is chosen, and the time at which it is due.
+/// A message that waits to be written.
 #[derive(Debug, Clone)]
 pub struct QueuedMessage {
     /// Its partition; with `None` the hash of its key decides, or else the producer.
     pub partition: Option<i32>,
-    /// When it should be sent. The producer only hands this back, so that latency can be counted from it.
+    /// When it should be sent. The producer only hands this back, so that latency can be counted
+    /// from it.
     pub due: Instant,
     /// Its content.
     pub content: MessageContent,
@@ -289,7 +303,7 @@ pub struct ProducerOptions {
     pub timeout: Duration,
 }
 
-/// The partitions that a consumer reads: all, given ones, given ones from given offsets, or its share in a group.
+/// The partitions that a consumer reads.
 #[derive(Debug, Clone)]
 pub enum PartitionSelection {
     /// All partitions, also those that are added meanwhile. No offsets are committed.
@@ -319,7 +333,7 @@ pub struct ConsumerOptions {
     pub stop: StopSignal,
 }
 
-/// The definition of a benchmark's topic to create: name, brokers of each partition, retention and largest message.
+/// A topic to create for a benchmark.
 #[derive(Debug, Clone)]
 pub struct TemporaryTopic {
     /// Its name.

@@ -14,44 +14,46 @@ use crate::driver_request::DriverRequest;
 /// Plans how replicas are moved, restored or removed as members join, leave or start empty.
 #[async_trait]
 pub trait ReplicaPlacement: Send + Sync {
-    /// Lists the changes that bring replicas to where the goal wants them; empty if they are there already.
-    /// The changes are in order, and each is small enough to wait for.
+    /// Lists the changes that bring replicas to where the goal wants them; empty if they are there
+    /// already. The changes are in order, and each is small enough to wait for.
     ///
     /// # Errors
-    /// When the service does not answer, or something prevents the moves: the problem names all obstacles and says what
-    /// to do.
+    /// If something prevents the moves, the problem names all obstacles and says what to do.
     async fn plan_replica_moves(
         &self,
         request: DriverRequest<'_>,
         goal: &ReplicaPlacementGoal,
     ) -> Result<Vec<ResourceChange>, Problem>;
 
-    /// Lists the changes that restore the replicas of members with empty data; must be called before they start.
+    /// Lists the changes that restore the replicas of members with empty data; must be called
+    /// before they start.
     ///
     /// # Errors
-    /// When the service does not answer, or a member's disk is too small for its replicas.
+    /// `NoRoomForReplicas` if a member's disk is too small for its replicas.
     async fn plan_refill(
         &self,
         request: DriverRequest<'_>,
         goal: RefillGoal<'_>,
     ) -> Result<RefillChanges, Problem>;
 
-    /// Returns the change that removes the throttles left by these interrupted changes; `None` if they set none.
+    /// Returns the change that removes the throttles left by these interrupted changes; `None` if
+    /// they set none.
     fn plan_throttle_removal(
         &self,
         request: DriverRequest<'_>,
         interrupted: &[ResourceChange],
     ) -> Option<ResourceChange>;
 
-    /// Returns the change that cancels these changes' unfinished moves and throttles; `None` if they move nothing.
-    /// Completed moves are kept.
+    /// Returns the change that cancels these changes' unfinished moves and throttles; `None` if
+    /// they move nothing. Completed moves are kept.
     fn plan_cancellation(
         &self,
         request: DriverRequest<'_>,
         interrupted: &[ResourceChange],
     ) -> Option<ResourceChange>;
 
-    /// Returns the change that removes a stopped member from the service's registry; `None` if it has no entry.
+    /// Returns the change that removes a stopped member from the service's registry; `None` if it
+    /// has no entry.
     fn plan_unregistration(
         &self,
         request: DriverRequest<'_>,
@@ -59,7 +61,7 @@ pub trait ReplicaPlacement: Send + Sync {
     ) -> Option<ResourceChange>;
 }
 
-/// Where replicas should be: which members join or leave, how many replicas topics have, and the throttle.
+/// Where replicas should be, and how fast they may get there.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ReplicaPlacementGoal {
     /// Members that must have no replicas in the end.
@@ -80,11 +82,12 @@ pub struct ReplicaPlacementGoal {
     pub free: BTreeMap<InstanceId, u64>,
     /// How many bytes per second a member may send, and receive, for the moves. `None`: no limit.
     pub throttle: Option<u64>,
-    /// Changes that an interrupted run started. All other ongoing moves were started by somebody else.
+    /// Changes that an interrupted run started. All other ongoing moves were started by somebody
+    /// else.
     pub begun: Vec<ResourceChange>,
 }
 
-/// The members whose replicas must be restored because they start empty, with their free space and the throttle.
+/// The members whose replicas must be restored because they start empty.
 #[derive(Debug, Clone, Copy)]
 pub struct RefillGoal<'a> {
     /// The members that start empty.

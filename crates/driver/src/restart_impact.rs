@@ -10,11 +10,12 @@ use crate::driver_request::DriverRequest;
 /// Finds out what becomes unavailable while members are restarted.
 #[async_trait]
 pub trait RestartImpact: Send + Sync {
-    /// Finds out what becomes unavailable while these members restart one by one, and what forbids the restarts.
+    /// Finds out what becomes unavailable while these members restart one by one, and what forbids
+    /// the restarts.
     ///
     /// # Errors
-    /// When the service does not answer in time, or its answer is invalid. If nothing accepts connections there is no
-    /// error: no client is served anyway.
+    /// `OutageUnknown` if the service does not answer in time. If nothing accepts connections there
+    /// is no error, since no client is served anyway.
     async fn assess_outage(
         &self,
         request: DriverRequest<'_>,
@@ -33,12 +34,13 @@ pub struct PlannedStops<'a> {
     pub begun: &'a [&'a ResourceChange],
 }
 
-/// The effect of restarts: problems that forbid them, data that becomes unavailable meanwhile, and warnings.
+/// The effect of restarts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OutageImpact {
     /// Problems that forbid the restarts now, with what to do.
     pub forbidden: Vec<Problem>,
-    /// Data that can't be used while one of the members is stopped, one line each. The user has to accept this.
+    /// Data that can't be used while one of the members is stopped, one line each. The user has to
+    /// accept this.
     pub unavailable: Vec<String>,
     /// Warnings, which do not prevent the restarts.
     pub warnings: Vec<Problem>,

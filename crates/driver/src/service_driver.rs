@@ -20,112 +20,98 @@ use crate::users::Users;
 use crate::value_discovery::ValueDiscovery;
 use crate::voters::Voters;
 
-/// A client for a service's own protocol. It answers probes, makes changes, and may have optional capabilities.
+/// A client for a service's own protocol. It answers probes, makes changes, and may have further
+/// capabilities.
 ///
-/// `None` means that the service has nothing of the kind, or that this program was built without it.
+/// Each method returns one capability. `None` means that the service has nothing of the kind, or
+/// that this program was built without it.
 pub trait ServiceDriver: HealthProbe + ChangeExecutor {
-    /// Returns the capability to list, compare and delete topics; `None` if the driver lacks it.
+    /// Lists, compares and deletes topics.
     fn topics(&self) -> Option<&dyn Topics> {
         None
     }
 
-    /// Returns the capability to write and read messages and to manage groups; `None` if the driver lacks it.
+    /// Writes and reads messages, and manages consumer groups.
     fn messaging(&self) -> Option<&dyn Messaging> {
         None
     }
 
-    /// Returns the capability to manage logins and their permissions; `None` if the driver lacks it.
+    /// Manages logins and their permissions.
     fn users(&self) -> Option<&dyn Users> {
         None
     }
 
-    /// Returns the capability to plan replica moves; `None` if the driver lacks it.
+    /// Plans moves of replicas.
     fn replica_placement(&self) -> Option<&dyn ReplicaPlacement> {
         None
     }
 
-    /// Returns the capability to elect leaders that may lack messages; `None` if the driver lacks it.
+    /// Elects leaders that may lack messages.
     fn unclean_elections(&self) -> Option<&dyn UncleanElections> {
         None
     }
 
-    /// Returns the capability to find out which members have a vote; `None` if the driver lacks it.
+    /// Finds out which members have a vote.
     fn voters(&self) -> Option<&dyn Voters> {
         None
     }
 
-    /// Returns the capability to compare settings of a running service; `None` if the driver lacks it.
+    /// Compares the settings of a running service.
     fn dynamic_configuration(&self) -> Option<&dyn DynamicConfiguration> {
         None
     }
 
-    /// Returns the capability to raise a cluster's feature levels; `None` if the driver lacks it.
+    /// Raises a cluster's feature levels.
     fn feature_upgrade(&self) -> Option<&dyn FeatureUpgrade> {
         None
     }
 
-    /// Returns the capability to read a fixed setting from a running service; `None` if the driver lacks it.
+    /// Reads a fixed setting from a running service.
     fn value_discovery(&self) -> Option<&dyn ValueDiscovery> {
         None
     }
 
-    /// Returns the capability to find out what restarts make unavailable; `None` if the driver lacks it.
+    /// Finds out what restarts make unavailable.
     fn restart_impact(&self) -> Option<&dyn RestartImpact> {
         None
     }
 
-    /// Returns the capability to test a service under load; `None` if the driver lacks it.
+    /// Tests the service under load.
     fn load_test(&self) -> Option<&dyn LoadTest> {
         None
     }
 }
 
 impl dyn ServiceDriver {
-    /// Returns the capability to manage logins and their permissions, or an error if the driver lacks it.
-    ///
-    /// # Errors
-    /// When the driver lacks it.
+    /// Returns [`ServiceDriver::users`], or the problem `ActionUnsupported`.
     pub fn require_users(&self) -> Result<&dyn Users, Problem> {
         self.users().ok_or_else(|| unsupported_problem("users"))
     }
 
-    /// Returns the capability to list, compare and delete topics, or an error if the driver lacks it.
-    ///
-    /// # Errors
-    /// When the driver lacks it.
+    /// Returns [`ServiceDriver::topics`], or the problem `ActionUnsupported`.
     pub fn require_topics(&self) -> Result<&dyn Topics, Problem> {
         self.topics().ok_or_else(|| unsupported_problem("topics"))
     }
 
-    /// Returns the capability to write and read messages, or an error if the driver lacks it.
-    ///
-    /// # Errors
-    /// When the driver lacks it.
+    /// Returns [`ServiceDriver::messaging`], or the problem `ActionUnsupported`.
     pub fn require_messaging(&self) -> Result<&dyn Messaging, Problem> {
         self.messaging()
             .ok_or_else(|| unsupported_problem("messages"))
     }
 
-    /// Returns the capability to elect leaders that may lack messages, or an error if the driver lacks it.
-    ///
-    /// # Errors
-    /// When the driver lacks it.
+    /// Returns [`ServiceDriver::unclean_elections`], or the problem `ActionUnsupported`.
     pub fn require_unclean_elections(&self) -> Result<&dyn UncleanElections, Problem> {
         self.unclean_elections()
             .ok_or_else(|| unsupported_problem("unclean elections"))
     }
 
-    /// Returns the capability to test a service under load, or an error if the driver lacks it.
-    ///
-    /// # Errors
-    /// When the driver lacks it.
+    /// Returns [`ServiceDriver::load_test`], or the problem `ActionUnsupported`.
     pub fn require_load_test(&self) -> Result<&dyn LoadTest, Problem> {
         self.load_test()
             .ok_or_else(|| unsupported_problem("drills"))
     }
 }
 
-/// Returns the problem of a driver that lacks a capability.
 fn unsupported_problem(capability: &str) -> Problem {
     let cause = format!("the driver of this service does not support {capability}");
     Problem::new(ErrorCode::ActionUnsupported, cause)

@@ -16,16 +16,14 @@ use crate::driver_request::DriverRequest;
 #[async_trait]
 pub trait Topics: Send + Sync {
     /// Lists all existing topics with their settings and partitions.
-    ///
-    /// # Errors
-    /// When the service does not answer.
     async fn list_topics(&self, request: DriverRequest<'_>) -> Result<Vec<TopicInfo>, Problem>;
 
-    /// Lists the changes that create the desired topics or correct existing ones. Other topics are not touched.
-    /// A setting that a desired topic does not name is reset if it is among `managed`, and else kept.
+    /// Lists the changes that create the desired topics or correct existing ones. Other topics are
+    /// not touched. A setting that a desired topic does not name is reset if it is among `managed`,
+    /// and else kept.
     ///
     /// # Errors
-    /// When the service refuses the question, or a topic can't be changed as desired.
+    /// `TopicChangeRefused` if a topic can't be changed as desired.
     async fn compare_topics(
         &self,
         request: DriverRequest<'_>,
@@ -33,7 +31,8 @@ pub trait Topics: Send + Sync {
         managed: &TopicKeys,
     ) -> Result<Vec<ResourceChange>, Problem>;
 
-    /// Lists the changes that create all these topics, without asking the service, which does not run yet.
+    /// Lists the changes that create all these topics, without asking the service, which does not
+    /// run yet.
     fn plan_new_topics(
         &self,
         request: DriverRequest<'_>,
@@ -46,19 +45,14 @@ pub trait Topics: Send + Sync {
 
     /// Fetches the age at which messages are deleted in a topic with these settings of its own;
     /// `None` if they never are.
-    ///
-    /// # Errors
-    /// When the service does not tell its defaults.
     async fn fetch_retention(
         &self,
         request: DriverRequest<'_>,
         settings: &BTreeMap<String, String>,
     ) -> Result<Option<Duration>, Problem>;
 
-    /// Deletes topics with all their messages, and waits until they are gone.
-    ///
-    /// # Errors
-    /// When a topic does not exist, or the service refuses.
+    /// Deletes topics with all their messages, and waits until they are gone. Fails if one does not
+    /// exist.
     async fn delete_topics(
         &self,
         request: DriverRequest<'_>,

@@ -13,11 +13,11 @@ use crate::driver_request::DriverRequest;
 /// Finds partitions without a leader, and plans elections of replicas that may lack messages.
 #[async_trait]
 pub trait UncleanElections: Send + Sync {
-    /// Lists a topic's partitions (or only `partition`) that need an unclean election; fails if none does.
+    /// Lists a topic's partitions (or only `partition`) that need an unclean election.
     ///
     /// # Errors
-    /// When the service does not answer, there is no such partition, all have a leader or will get one, or one has no
-    /// live replica.
+    /// `UnknownTopic` if there is no such partition, `ElectionNotNeeded` if all have a leader or
+    /// one will get one, and `NoReplicaAlive` if one has no live replica.
     async fn leaderless_partitions(
         &self,
         request: DriverRequest<'_>,
@@ -25,7 +25,8 @@ pub trait UncleanElections: Send + Sync {
         partition: Option<i32>,
     ) -> Result<Vec<LeaderlessPartition>, Problem>;
 
-    /// Returns the change that makes a live replica lead each of these partitions, even if it lacks messages.
+    /// Returns the change that makes a live replica lead each of these partitions, even if it lacks
+    /// messages.
     fn unclean_election_change(
         &self,
         request: DriverRequest<'_>,

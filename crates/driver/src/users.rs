@@ -34,14 +34,16 @@ pub trait Users: Send + Sync {
         login: &LoginName,
     ) -> Result<Arc<dyn MessageClient>, Problem>;
 
-    /// Returns the `address:port` at which programs log in to an instance; `None` if it has no such port.
+    /// Returns the `address:port` at which programs log in to an instance; `None` if it has no such
+    /// port.
     fn login_endpoint(&self, instance: &InstanceView) -> Option<String>;
 
-    /// Returns ready-made configuration texts, including the password, for each kind of client, by its name.
+    /// Returns ready-made configuration texts, including the password, for each kind of client, by
+    /// its name.
     fn client_settings(&self, access: &ClientAccess) -> BTreeMap<&'static str, String>;
 }
 
-/// The logins that must change, those that exist but are not wanted, and the monitors with outdated permissions.
+/// How a service's logins differ from the wanted ones.
 #[derive(Debug, Clone, Default)]
 pub struct LoginComparison {
     /// The wanted logins that must change, each with a description such as `set its password`.
@@ -52,7 +54,7 @@ pub struct LoginComparison {
     pub outdated_monitors: BTreeSet<ServiceName>,
 }
 
-/// Everything that a program needs to log in: the servers, the login, its password, and the trusted authorities' file.
+/// Everything that a program needs to log in.
 #[derive(Serialize)]
 pub struct ClientAccess {
     /// The servers, as `HOST:PORT,HOST:PORT`.

@@ -1,4 +1,5 @@
-//! Values that a running service has and no record names, such as the id of a cluster that somebody else created.
+//! Values that a running service has and no record names, such as the id of a cluster that somebody
+//! else created.
 
 use async_trait::async_trait;
 
@@ -10,8 +11,5 @@ use crate::driver_request::DriverRequest;
 #[async_trait]
 pub trait ValueDiscovery: Send + Sync {
     /// Returns the value that the request's action names, as the running service reports it.
-    ///
-    /// # Errors
-    /// When the service does not answer, or has no such value.
     async fn discover_value(&self, request: DriverRequest<'_>) -> Result<String, Problem>;
 }

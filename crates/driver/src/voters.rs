@@ -8,13 +8,12 @@ use sdtd_plan_model::InstanceView;
 
 use crate::driver_request::DriverRequest;
 
-/// Finds out which members have a vote in the service's quorum. Changes of the plan add and remove votes.
+/// Finds out which members have a vote in the service's quorum. Changes of the plan add and remove
+/// votes.
 #[async_trait]
 pub trait Voters: Send + Sync {
-    /// Returns which of these running members lack a vote or have an old address, or that voters can't change.
-    ///
-    /// # Errors
-    /// When the service does not answer.
+    /// Returns which of these running members lack a vote or have an old address, or that voters
+    /// can't change.
     async fn voter_status(
         &self,
         request: DriverRequest<'_>,
@@ -22,10 +21,12 @@ pub trait Voters: Send + Sync {
     ) -> Result<VoterStatus, Problem>;
 }
 
-/// Whether a quorum's voters can change, and if so, which members lack a vote or have an old address in the list.
+/// Whether a quorum's voters can change, and if so, which members lack a vote or have an old
+/// address in the list.
 #[derive(Debug, Clone, PartialEq)]
 pub enum VoterStatus {
-    /// The voters are fixed in the members' files. Contains the problem to report if they would have to change.
+    /// The voters are fixed in the members' files. Contains the problem to report if they would
+    /// have to change.
     Fixed(Problem),
     /// The service manages the list of voters, so that members can be added and removed.
     Dynamic {

@@ -21,7 +21,7 @@ use super::request::{to_str_bytes, topic_name};
 /// The last version of `DeleteTopics` that names topics, rather than using their IDs.
 const DELETE_BY_NAME: i16 = 5;
 
-/// A topic to create, with either a number of replicas or an explicit assignment of replicas to brokers.
+/// A topic to create, with either a number of replicas or the brokers of each partition.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NewTopic {
     /// Its name.
@@ -30,7 +30,8 @@ pub struct NewTopic {
     pub partitions: i32,
     /// The number of replicas; ignored if `assignment` is set.
     pub replication: i16,
-    /// The brokers with a replica of each partition, the preferred leader first. If empty, the cluster chooses them.
+    /// The brokers with a replica of each partition, the preferred leader first. If empty, the
+    /// cluster chooses them.
     pub assignment: Vec<Vec<i32>>,
     /// Its settings.
     pub config: BTreeMap<String, String>,
@@ -40,11 +41,12 @@ impl KafkaClient {
     /// Creates topics.
     ///
     /// # Errors
-    /// When the cluster refuses topics: all of these are listed, and the others are created.
+    /// [`BrokerError::Refused`] lists all topics that the cluster refuses. The others are created.
     pub async fn create_topics(&self, topics: &[NewTopic]) -> Result<()> {
         if topics.is_empty() {
             return Ok(());
         }
+
         let request = CreateTopicsRequest::default()
             .with_topics(topics.iter().map(to_creatable_topic).collect())
             .with_timeout_ms(self.change_timeout_ms());
@@ -60,14 +62,16 @@ impl KafkaClient {
         .await
     }
 
-    /// Requests the deletion of topics by name, without waiting until the brokers have removed them.
+    /// Requests the deletion of topics by name, without waiting until the brokers have removed
+    /// them.
     ///
     /// # Errors
-    /// When the cluster refuses topics: all of these are listed, and the others are deleted.
+    /// [`BrokerError::Refused`] lists all topics that the cluster refuses. The others are deleted.
     pub async fn delete_topics(&self, names: &[&str]) -> Result<()> {
         if names.is_empty() {
             return Ok(());
         }
+
         let request = DeleteTopicsRequest::default()
             .with_topic_names(names.iter().map(|n| topic_name(n)).collect())
             .with_timeout_ms(self.change_timeout_ms());
@@ -84,10 +88,11 @@ impl KafkaClient {
         .await
     }
 
-    /// Raises the number of a topic's partitions to `count`. The cluster chooses the brokers of the new ones.
+    /// Raises the number of a topic's partitions to `count`. The cluster chooses the brokers of the
+    /// new ones.
     ///
     /// # Errors
-    /// When the cluster refuses, for example because the topic has `count` partitions or more already.
+    /// [`BrokerError::Refused`], for example if the topic has `count` partitions or more already.
     pub async fn create_partitions(&self, topic: &str, count: i32) -> Result<()> {
         let wanted = CreatePartitionsTopic::default()
             .with_name(topic_name(topic))
@@ -108,11 +113,11 @@ impl KafkaClient {
         .await
     }
 
-    /// Unregisters a permanently stopped broker; does nothing if it is unknown or the cluster has no registry.
-    /// A stale registration would block later upgrades (KIP-631). Clusters with ZooKeeper have no such registry.
+    /// Unregisters a broker that has stopped for good, since its registration would block later
+    /// upgrades (KIP-631).
     ///
-    /// # Errors
-    /// When the cluster refuses.
+    /// Does nothing if the broker is unknown, or if the cluster uses ZooKeeper and so has no such
+    /// registry.
     pub async fn unregister_broker(&self, id: i32) -> Result<()> {
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
         let sent = self.send_to_controller(&request, i16::MAX, |answer| {
@@ -120,21 +125,23 @@ impl KafkaClient {
             let what = format!("the registration of broker {id}");
             check_error_code(what, answer.error_code, message)
         });
-        let nothing = [
+
+        let nothing_to_do = [
             ResponseError::BrokerIdNotRegistered,
             ResponseError::UnsupportedVersion,
         ];
         match sent.await {
             Err(BrokerError::Unsupported { .. }) => Ok(()),
-            Err(e) if e.is_refused_only_with(&nothing) => Ok(()),
+            Err(error) if error.is_refused_only_with(&nothing_to_do) => Ok(()),
             other => other,
         }
     }
 
-    /// Waits until every live broker lists the topic with exactly `partitions` partitions, each with a leader.
+    /// Waits until every live broker lists the topic with exactly `partitions` partitions, each
+    /// with a leader.
     ///
     /// # Errors
-    /// When this takes longer than three times the time limit of a request.
+    /// [`BrokerError::NotYet`] after three times the time limit of a request.
     pub async fn wait_for_topic(&self, topic: &str, partitions: usize) -> Result<()> {
         let describe_timeout = || format!("not every broker knows the leaders of topic {topic}");
         self.poll_until_found(self.timeout() * 3, describe_timeout, || async {
@@ -147,7 +154,6 @@ impl KafkaClient {
         .await
     }
 
-    /// Fetches the metadata of some topics from each broker in `known`; fails if one does not answer.
     async fn metadata_of_each_broker(
         &self,
         known: &ClusterMetadata,
@@ -157,7 +163,8 @@ impl KafkaClient {
         try_join_all(brokers.map(|broker| self.fetch_metadata_from(broker.id, Some(topics)))).await
     }
 
-    /// Waits until one broker lists the topic with exactly `partitions` partitions, each with a leader, or times out.
+    /// Waits until one broker lists the topic with exactly `partitions` partitions, each with a
+    /// leader, or times out.
     pub(crate) async fn wait_for_leaders(&self, topic: &str, partitions: usize) -> Result<()> {
         let describe_timeout = || format!("topic {topic} still has partitions without a leader");
         self.poll_until_found(self.timeout() * 3, describe_timeout, || async {
@@ -170,7 +177,7 @@ impl KafkaClient {
     /// Waits until no live broker lists any of these topics.
     ///
     /// # Errors
-    /// When this takes longer than three times the time limit of a request.
+    /// [`BrokerError::NotYet`] after three times the time limit of a request.
     pub async fn wait_for_topic_deletion(&self, topics: &[&str]) -> Result<()> {
         let describe_timeout = || format!("topic {} is still listed", topics.join(", "));
         let unknown = ResponseError::UnknownTopicOrPartition.code();
@@ -183,13 +190,15 @@ impl KafkaClient {
         .await
     }
 
-    /// Returns how long the cluster may take for a change: 80 % of this client's time limit for a request.
+    /// Returns how long the cluster may take for a change: 80 % of this client's time limit for a
+    /// request.
     pub(crate) fn change_timeout_ms(&self) -> i32 {
         i32::try_from(self.timeout().as_millis() * 4 / 5).unwrap_or(i32::MAX)
     }
 }
 
-/// Removes `UNKNOWN_TOPIC_OR_PARTITION` refusals from a result, which becomes `Ok` if there are no others.
+/// Removes `UNKNOWN_TOPIC_OR_PARTITION` refusals from a result, which becomes `Ok` if there are no
+/// others.
 pub(crate) fn ignore_unknown_topic(result: Result<()>) -> Result<()> {
     match result {
         Err(e) if e.is_refused_only_with(&[ResponseError::UnknownTopicOrPartition]) => Ok(()),
@@ -201,15 +210,12 @@ pub(crate) fn ignore_unknown_topic(result: Result<()>) -> Result<()> {
     }
 }
 
-/// Whether the metadata lists a topic with exactly `partitions` partitions, each with a leader.
 fn has_leaders(seen: &ClusterMetadata, topic: &str, partitions: usize) -> bool {
-    let has_all_leaders = |t: &TopicMetadata| {
-        t.partitions.len() == partitions && t.partitions.iter().all(|p| p.leader.is_some())
-    };
-    seen.topic(topic).is_some_and(has_all_leaders)
+    seen.topic(topic).is_some_and(|found| {
+        found.partitions.len() == partitions && found.partitions.iter().all(|p| p.leader.is_some())
+    })
 }
 
-/// Converts a new topic to the type that the protocol uses.
 fn to_creatable_topic(topic: &NewTopic) -> CreatableTopic {
     let manual = !topic.assignment.is_empty();
     let assignments = (0..).zip(&topic.assignment).map(|(index, brokers)| {
@@ -217,20 +223,20 @@ fn to_creatable_topic(topic: &NewTopic) -> CreatableTopic {
             .with_partition_index(index)
             .with_broker_ids(brokers.iter().map(|id| BrokerId(*id)).collect())
     });
-    let to_topic_config = |(key, value): (&String, &String)| {
+    let configs = topic.config.iter().map(|(key, value)| {
         CreatableTopicConfig::default()
             .with_name(to_str_bytes(key))
             .with_value(Some(to_str_bytes(value)))
-    };
+    });
+
     CreatableTopic::default()
         .with_name(topic_name(&topic.name))
         .with_num_partitions(if manual { -1 } else { topic.partitions })
         .with_replication_factor(if manual { -1 } else { topic.replication })
         .with_assignments(assignments.collect())
-        .with_configs(topic.config.iter().map(to_topic_config).collect())
+        .with_configs(configs.collect())
 }
 
-/// Returns `topic NAME`, as error messages name a topic.
 fn describe_topic(name: &str) -> String {
     format!("topic {name}")
 }

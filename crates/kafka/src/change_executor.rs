@@ -10,8 +10,8 @@ use sdtd_plan_model::{ResourceChange, ServiceChange};
 use super::driver::KafkaDriver;
 use super::members::{REGISTERED, brokers_of, client_of_service, node_ids};
 use super::{
-    BrokerError, ClusterMetadata, Result, dynamic_config, features, reassignment, topics,
-    unclean_election, users, voters,
+    BrokerError, Result, dynamic_config, features, reassignment, topics, unclean_election, users,
+    voters,
 };
 
 /// The advice after the failure of a change that can be continued.
@@ -19,24 +19,25 @@ const AGAIN: &str = "run the same command again: it continues where it stopped";
 
 #[async_trait]
 impl ChangeExecutor for KafkaDriver {
-    /// Applies a planned change to the cluster and waits until it is complete.
     async fn apply_change(
         &self,
         request: DriverRequest<'_>,
         change: &ResourceChange,
     ) -> std::result::Result<(), Problem> {
         let to_problem = |error: BrokerError| change_problem(change, &error);
+
+        // A new replication factor moves replicas, and these moves are only planned now.
         if let ServiceChange::Topic(TopicChange::SetReplication { topic, to, .. }) = &change.change
         {
             wait_for_all_brokers(request).await.map_err(to_problem)?;
             return reassignment::change_replication(request, topic, *to).await;
         }
+
         make_change(request, &change.change)
             .await
             .map_err(to_problem)
     }
 
-    /// Fetches the progress of replica moves; `None` for all other changes, or if the cluster does not answer.
     async fn change_progress(
         &self,
         request: DriverRequest<'_>,
@@ -51,8 +52,7 @@ impl ChangeExecutor for KafkaDriver {
     }
 }
 
-/// Applies a change to the cluster; for topics, logins, monitors and cluster settings, first waits for all brokers.
-/// A change of the replication factor is refused: `apply_change` handles that.
+/// A change of the replication factor is refused here: `apply_change` makes it.
 async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Result<()> {
     let client = client_of_service(request);
     match change {
@@ -87,7 +87,6 @@ async fn make_change(request: DriverRequest<'_>, change: &ServiceChange) -> Resu
     }
 }
 
-/// Returns the problem to report for a change that failed, with advice for its kind.
 fn change_problem(change: &ResourceChange, error: &BrokerError) -> Problem {
     let problem = Problem::new(error.code(), format!("{}: {error}", change.text));
     match help_after_failure(&change.change) {
@@ -96,7 +95,6 @@ fn change_problem(change: &ResourceChange, error: &BrokerError) -> Problem {
     }
 }
 
-/// Returns what to do after a change of this kind has failed; `None` if there is no general advice.
 fn help_after_failure(change: &ServiceChange) -> Option<&'static str> {
     match change {
         ServiceChange::Replicas(_) | ServiceChange::Voter(_) | ServiceChange::BrokerSettings(_) => {
@@ -111,16 +109,18 @@ fn help_after_failure(change: &ServiceChange) -> Option<&'static str> {
     }
 }
 
-/// Waits until all brokers on reachable hosts are registered: with too few, topics can't be created.
+/// Waits until all brokers on reachable hosts are registered. With too few, topics can't be
+/// created.
 async fn wait_for_all_brokers(request: DriverRequest<'_>) -> Result<()> {
     let client = client_of_service(request);
-    let describe_timeout = || "not all brokers are registered".to_owned();
     let ids = node_ids(brokers_of(request).filter(|m| request.view.is_host_reachable(m)));
-    let has_all_brokers =
-        |found: &ClusterMetadata| ids.iter().all(|id| found.broker(*id).is_some());
-    let check_registered =
-        || async { Ok(has_all_brokers(&client.fetch_metadata().await?).then_some(())) };
+
+    let describe_timeout = || "not all brokers are registered".to_owned();
     client
-        .poll_until_found(REGISTERED, describe_timeout, check_registered)
+        .poll_until_found(REGISTERED, describe_timeout, || async {
+            let metadata = client.fetch_metadata().await?;
+            let has_all = ids.iter().all(|id| metadata.broker(*id).is_some());
+            Ok(has_all.then_some(()))
+        })
         .await
 }

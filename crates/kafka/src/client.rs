@@ -54,20 +54,22 @@ impl KafkaClient {
         }
     }
 
-    /// Sets the time limit of a single request, which by default is 10 s times the dialer's patience.
+    /// Sets the time limit of a single request, which by default is 10 s times the dialer's
+    /// patience.
     #[must_use]
     pub fn with_timeout(mut self, limit: Duration) -> Self {
         self.pool.set_timeout(limit);
         self
     }
 
-    /// Sets the certificate for [`Self::librdkafka_settings`]. The client's own connections get TLS from its dialer.
+    /// Sets the certificate for [`Self::librdkafka_settings`]. The client's own connections get TLS
+    /// from its dialer.
     #[must_use]
     pub fn with_identity(self, identity: Option<ClientIdentity>) -> Self {
         Self { identity, ..self }
     }
 
-    /// Returns librdkafka's settings for this cluster: bootstrap servers and, with TLS, certificates and private key.
+    /// Returns librdkafka's settings for this cluster. With TLS they contain the private key.
     pub fn librdkafka_settings(&self) -> Vec<(String, String)> {
         let bootstrap = self.bootstrap_servers();
         let mut settings = vec![("bootstrap.servers", bootstrap.as_str())];
@@ -99,23 +101,17 @@ impl KafkaClient {
             .join(",")
     }
 
-    /// Fetches the metadata of the whole cluster: brokers, controller, all topics. Caches the brokers' addresses.
-    ///
-    /// # Errors
-    /// When no broker answers.
+    /// Fetches the metadata of the whole cluster from any broker.
     pub async fn fetch_metadata(&self) -> Result<ClusterMetadata> {
         self.request_metadata(None).await
     }
 
-    /// Fetches the metadata of brokers, controller and only these topics. A missing topic has its error set.
-    ///
-    /// # Errors
-    /// When no broker answers.
+    /// Fetches the metadata of the brokers and of these topics only. A missing topic is listed with
+    /// an error code.
     pub async fn fetch_metadata_of(&self, topics: &[&str]) -> Result<ClusterMetadata> {
         self.request_metadata(Some(topics)).await
     }
 
-    /// Requests metadata from any broker, and caches the brokers' addresses and the controller.
     async fn request_metadata(&self, topics: Option<&[&str]>) -> Result<ClusterMetadata> {
         let request = metadata_request(topics);
         let metadata = ClusterMetadata::from(self.send_to_any(&request).await?);
@@ -124,32 +120,26 @@ impl KafkaClient {
     }
 
     /// Fetches the metadata that one particular broker has, of these topics or of all.
-    ///
-    /// # Errors
-    /// When that broker is unknown or does not answer.
     pub async fn fetch_metadata_from(
         &self,
         broker: i32,
         topics: Option<&[&str]>,
     ) -> Result<ClusterMetadata> {
-        Ok(self
-            .send_to_broker(broker, &metadata_request(topics))
-            .await?
-            .into())
+        let request = metadata_request(topics);
+        Ok(self.send_to_broker(broker, &request).await?.into())
     }
 
-    /// Sends a request that any broker can answer, trying one broker after the other until one does.
+    /// Sends a request that any broker can answer, trying one broker after the other until one
+    /// does.
     ///
     /// # Errors
-    /// When no broker answers, or the first that answers does not support the request.
+    /// [`BrokerError::NoBroker`] if none answers; [`BrokerError::Unsupported`] from the first that
+    /// does.
     pub(crate) async fn send_to_any<R: KafkaRequest>(&self, request: &R) -> Result<R::Response> {
         self.send_to_any_capped(request, i16::MAX).await
     }
 
     /// Like [`KafkaClient::send_to_any`], but uses no version of the request above `cap`.
-    ///
-    /// # Errors
-    /// As [`KafkaClient::send_to_any`].
     pub(crate) async fn send_to_any_capped<R: KafkaRequest>(
         &self,
         request: &R,
@@ -165,10 +155,10 @@ impl KafkaClient {
         Err(BrokerError::NoBroker(failures))
     }
 
-    /// Sends a request to a broker by ID; looks up its address if needed, and forgets it on a transport error.
+    /// Sends a request to a broker by its ID.
     ///
     /// # Errors
-    /// When the cluster does not know that broker, or it does not answer.
+    /// [`BrokerError::UnknownBroker`] if it is not registered, or a transport error.
     pub(crate) async fn send_to_broker<R: KafkaRequest>(
         &self,
         broker: i32,
@@ -178,9 +168,6 @@ impl KafkaClient {
     }
 
     /// Like [`KafkaClient::send_to_broker`], but uses no version of the request above `cap`.
-    ///
-    /// # Errors
-    /// As [`KafkaClient::send_to_broker`].
     pub(crate) async fn send_to_broker_capped<R: KafkaRequest>(
         &self,
         broker: i32,
@@ -195,6 +182,7 @@ impl KafkaClient {
                     .ok_or(BrokerError::UnknownBroker(broker))?
             }
         };
+
         let sent = self.send_to_endpoint(&endpoint, request, cap).await;
         if matches!(&sent, Err(e) if e.is_transport_error()) {
             // It may come back at another address.
@@ -266,7 +254,6 @@ impl KafkaClient {
         [idle, others].concat()
     }
 
-    /// Replaces the cached broker addresses and controller by those in the metadata.
     fn cache_brokers_and_controller(&self, metadata: &ClusterMetadata) {
         let mut state = self.lock_state();
         state.controller = metadata.controller;
@@ -277,7 +264,6 @@ impl KafkaClient {
             .collect();
     }
 
-    /// Returns the cached address of a broker; `None` if there is none.
     fn endpoint_of(&self, broker: i32) -> Option<BrokerEndpoint> {
         self.lock_state().brokers.get(&broker).cloned()
     }
@@ -292,7 +278,6 @@ impl KafkaClient {
         self.lock_state().controller = None;
     }
 
-    /// Locks the client's state, also after a panic in another thread.
     fn lock_state(&self) -> MutexGuard<'_, ClientState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -301,9 +286,10 @@ impl KafkaClient {
 /// Creates a request for the metadata of these topics, or of all. It never creates missing topics.
 pub(crate) fn metadata_request(topics: Option<&[&str]>) -> MetadataRequest {
     let topics = topics.map(|names| {
-        let to_request_topic =
-            |n: &&str| MetadataRequestTopic::default().with_name(Some(topic_name(n)));
-        names.iter().map(to_request_topic).collect()
+        names
+            .iter()
+            .map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))))
+            .collect()
     });
     MetadataRequest::default()
         .with_topics(topics)

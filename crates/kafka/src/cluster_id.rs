@@ -11,8 +11,7 @@ use super::members::client_of_service;
 
 #[async_trait]
 impl ValueDiscovery for KafkaDriver {
-    /// Fetches the cluster ID from the brokers, and fails if they report none.
-    /// It is the only value that this driver can discover.
+    /// The cluster ID is the only value that this driver can discover.
     async fn discover_value(&self, request: DriverRequest<'_>) -> Result<String, Problem> {
         let metadata = client_of_service(request).fetch_metadata_of(&[]).await?;
         metadata.cluster_id.ok_or_else(|| {

@@ -24,7 +24,8 @@ const SET: i8 = 0;
 const DELETE: i8 = 1;
 /// The setting that says how many replicas must be in sync for writes with acks=all.
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
-/// Topics with so few replicas need `min.insync.replicas=1`, since one of their brokers may be down.
+/// Topics with so few replicas need `min.insync.replicas=1`, since one of their brokers may be
+/// down.
 pub(super) const FEW: usize = 2;
 
 /// A resource that has settings: a topic, a broker, or all brokers together.
@@ -40,7 +41,6 @@ pub enum ConfigResource {
 }
 
 impl ConfigResource {
-    /// Returns the type number and the name that the protocol uses for this resource.
     fn to_wire(&self) -> (i8, String) {
         match self {
             Self::Topic(name) => (TOPIC, name.clone()),
@@ -49,7 +49,6 @@ impl ConfigResource {
         }
     }
 
-    /// Returns the resource for a type number and a name from the protocol; `None` if they are not known here.
     fn from_wire(kind: i8, name: &str) -> Option<Self> {
         match (kind, name) {
             (TOPIC, name) => Some(Self::Topic(name.to_owned())),
@@ -61,7 +60,6 @@ impl ConfigResource {
 }
 
 impl fmt::Display for ConfigResource {
-    /// Writes the resource as messages name it, such as `topic NAME`, `broker 1` or `all brokers`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Topic(name) => write!(f, "topic {name}"),
@@ -109,7 +107,6 @@ impl ConfigSource {
 }
 
 impl fmt::Display for ConfigSource {
-    /// Writes the source in words, such as `set on the topic`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Topic => f.write_str("set on the topic"),
@@ -122,7 +119,7 @@ impl fmt::Display for ConfigSource {
     }
 }
 
-/// A setting as a broker reports it: its key, value and source, and whether it is read-only or sensitive.
+/// A setting as a broker reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigEntry {
     /// Its key.
@@ -135,13 +132,6 @@ pub struct ConfigEntry {
     pub read_only: bool,
     /// Whether the broker does not reveal the value.
     pub sensitive: bool,
-}
-
-impl ConfigEntry {
-    /// Whether the value is Kafka's default, which nobody has overridden.
-    pub fn is_default(&self) -> bool {
-        self.source == ConfigSource::Default
-    }
 }
 
 /// The settings of several topics and brokers.
@@ -169,7 +159,7 @@ impl KafkaClient {
     /// Fetches the settings of topics and brokers: all of them, or only `keys` if there are any.
     ///
     /// # Errors
-    /// When a broker does not answer, or refuses one of the resources.
+    /// [`crate::BrokerError::Refused`] if one of the resources is refused, as an unknown topic is.
     pub async fn describe_configs(
         &self,
         resources: &[ConfigResource],
@@ -179,14 +169,12 @@ impl KafkaClient {
         let (broker_resources, other_resources): (Vec<_>, Vec<_>) = resources
             .iter()
             .partition(|r| matches!(r, ConfigResource::Broker(_)));
+
         if !other_resources.is_empty() {
-            collect_configs(
-                self.send_to_any(&describe_configs_request(&other_resources, keys))
-                    .await?,
-                keys,
-                &mut found,
-            )?;
+            let request = describe_configs_request(&other_resources, keys);
+            collect_configs(self.send_to_any(&request).await?, keys, &mut found)?;
         }
+
         for resource in broker_resources {
             // Only a broker itself knows its file.
             if let ConfigResource::Broker(id) = resource {
@@ -202,7 +190,8 @@ impl KafkaClient {
     /// Sets or removes settings of one resource, or has the cluster only check these changes.
     ///
     /// # Errors
-    /// When the cluster refuses: an unknown key, a value out of range, a setting that needs a restart.
+    /// [`crate::BrokerError::Refused`] for an unknown key, a value out of range, or a setting that
+    /// needs a restart.
     pub async fn alter_configs(
         &self,
         resource: &ConfigResource,
@@ -217,6 +206,7 @@ impl KafkaClient {
         let request = IncrementalAlterConfigsRequest::default()
             .with_resources(vec![changed])
             .with_validate_only(mode == AlterMode::ValidateOnly);
+
         let answer = match resource {
             ConfigResource::Broker(id) => self.send_to_broker(*id, &request).await?,
             _ => self.send_to_any(&request).await?,
@@ -230,10 +220,11 @@ impl KafkaClient {
         }))
     }
 
-    /// Fetches the effective `min.insync.replicas` of each topic in `metadata`, set on the topic or inherited.
+    /// Fetches the effective `min.insync.replicas` of each topic in `metadata`, set on the topic or
+    /// inherited.
     ///
     /// # Errors
-    /// When no broker answers, or a topic was deleted in between.
+    /// [`crate::BrokerError::Refused`] if a topic was deleted since the metadata were fetched.
     pub async fn effective_min_isr(
         &self,
         metadata: &ClusterMetadata,
@@ -244,42 +235,37 @@ impl KafkaClient {
             .map(|t| ConfigResource::Topic(t.name.clone()))
             .collect();
         let configs = self.describe_configs(&topics, &[MIN_ISR]).await?;
-        Ok(configs
-            .into_iter()
-            .filter_map(|(resource, entries)| {
-                let ConfigResource::Topic(name) = resource else {
-                    return None;
-                };
-                let value = entries
-                    .iter()
-                    .find(|e| e.name == MIN_ISR)?
-                    .value
-                    .as_deref()?;
-                Some((name, value.parse().ok()?))
-            })
-            .collect())
+
+        let mut by_topic = BTreeMap::new();
+        for (resource, entries) in configs {
+            if let ConfigResource::Topic(name) = resource
+                && let Some(entry) = entries.iter().find(|entry| entry.name == MIN_ISR)
+                && let Some(Ok(value)) = entry.value.as_deref().map(str::parse)
+            {
+                by_topic.insert(name, value);
+            }
+        }
+        Ok(by_topic)
     }
 }
 
-/// Creates a `DescribeConfigs` request for these resources: for one key if exactly one is given, else for all keys.
 fn describe_configs_request(
     resources: &[&ConfigResource],
     keys: &[&str],
 ) -> DescribeConfigsRequest {
-    // Kafka 2.7.0 returns nothing for several keys, and too much for one: `collect_configs` filters.
+    // Kafka 2.7.0 returns nothing for several keys, and too much for one: `collect_configs`
+    // filters.
     let keys = (keys.len() == 1).then(|| keys.iter().map(|k| to_str_bytes(k)).collect::<Vec<_>>());
-    let to_request_resource = |r: &&ConfigResource| {
-        let (kind, name) = r.to_wire();
+    let resources = resources.iter().map(|resource| {
+        let (kind, name) = resource.to_wire();
         DescribeConfigsResource::default()
             .with_resource_type(kind)
             .with_resource_name(to_str_bytes(&name))
             .with_configuration_keys(keys.clone())
-    };
-    DescribeConfigsRequest::default()
-        .with_resources(resources.iter().map(to_request_resource).collect())
+    });
+    DescribeConfigsRequest::default().with_resources(resources.collect())
 }
 
-/// Adds the settings in a response to `into`, or only `keys` if there are any. Fails if a resource was refused.
 fn collect_configs(
     answer: DescribeConfigsResponse,
     keys: &[&str],
@@ -290,6 +276,7 @@ fn collect_configs(
             .map_or_else(|| r.resource_name.to_string(), |known| known.to_string());
         BrokerRefusal::from_code(what, r.error_code, r.error_message.as_deref())
     }))?;
+
     for result in &answer.results {
         if let Some(resource) =
             ConfigResource::from_wire(result.resource_type, &result.resource_name)
@@ -304,7 +291,6 @@ fn collect_configs(
     Ok(())
 }
 
-/// Converts one setting of a response, without its value if it is sensitive.
 fn read_config_entry(raw: &DescribeConfigsResourceResult) -> ConfigEntry {
     ConfigEntry {
         name: raw.name.to_string(),
@@ -319,7 +305,6 @@ fn read_config_entry(raw: &DescribeConfigsResourceResult) -> ConfigEntry {
     }
 }
 
-/// Converts a change of a setting to the type that the protocol uses.
 fn to_alterable_config(change: &ConfigAlteration) -> AlterableConfig {
     let (name, operation, value) = match change {
         ConfigAlteration::Set(name, value) => (name, SET, Some(to_str_bytes(value))),

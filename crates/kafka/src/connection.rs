@@ -29,15 +29,16 @@ use super::request::{KafkaRequest, api_name, is_frequent};
 const FRAME_LIMIT: usize = 32 << 20;
 /// The name of this client in the brokers' request logs.
 const CLIENT_ID: &str = "sdtd";
-/// The version of the first request. Brokers before Kafka 2.4 and simulators answer it with error 35.
+/// The version of the first request. Brokers before Kafka 2.4 and simulators answer it with error
+/// 35.
 const API_VERSIONS: i16 = 3;
 /// The error code `UNSUPPORTED_VERSION`.
 const UNSUPPORTED: i16 = 35;
 
 /// An open connection to a broker, with the API versions that the broker supports.
 ///
-/// Requests are sent one after the other. After a request that was abandoned (a timeout, a dropped future), the
-/// connection can no longer be used: see [`BrokerConnection::is_broken`].
+/// Requests are sent one after the other. After a request that was abandoned (a timeout, a dropped
+/// future), the connection can no longer be used: see [`BrokerConnection::is_broken`].
 pub struct BrokerConnection {
     addr: String,
     stream: BoxedStream,
@@ -73,10 +74,8 @@ impl BrokerConnection {
         opened
     }
 
-    /// Creates a connection over an existing stream, and asks the broker which API versions it supports.
-    ///
-    /// # Errors
-    /// When what answers is not a broker.
+    /// Creates a connection over an existing stream, and asks the broker which API versions it
+    /// supports.
     pub async fn over_stream(addr: String, stream: BoxedStream, limit: Duration) -> Result<Self> {
         // A start that cannot be guessed: bytes of another protocol never pass for an answer.
         let next_id = RandomState::new().hash_one(&addr) as i32 & 0x3fff_ffff;
@@ -87,27 +86,24 @@ impl BrokerConnection {
             offered: BTreeMap::new(),
             broken: false,
         };
+
         let mut answer = this.request_versions(API_VERSIONS, limit).await?;
         if answer.error_code == UNSUPPORTED {
             answer = this.request_versions(0, limit).await?;
         }
+
         if answer.error_code != 0 {
             let detail = format!("error {} to the first question", answer.error_code);
             return Err(this.malformed_response(api_name::<ApiVersionsRequest>(), detail));
         }
-        this.offered = answer
-            .api_keys
-            .iter()
-            .map(|a| {
-                (
-                    a.api_key,
-                    VersionRange {
-                        min: a.min_version,
-                        max: a.max_version,
-                    },
-                )
-            })
-            .collect();
+
+        for api in &answer.api_keys {
+            let versions = VersionRange {
+                min: api.min_version,
+                max: api.max_version,
+            };
+            this.offered.insert(api.api_key, versions);
+        }
         Ok(this)
     }
 
@@ -116,7 +112,8 @@ impl BrokerConnection {
         &self.addr
     }
 
-    /// Consumes the connection and returns its stream, on which another connection can go on after a login.
+    /// Consumes the connection and returns its stream, on which another connection can go on after
+    /// a login.
     pub(crate) fn into_stream(self) -> BoxedStream {
         self.stream
     }
@@ -178,19 +175,18 @@ impl BrokerConnection {
         result
     }
 
-    /// Asks the broker which API versions it supports, using this version of the request.
     async fn request_versions(
         &mut self,
         version: i16,
         limit: Duration,
     ) -> Result<ApiVersionsResponse> {
-        let name = StrBytes::from_static_str(CLIENT_ID);
         let mut request = ApiVersionsRequest::default();
         if version >= 3 {
-            request.client_software_name = name;
+            request.client_software_name = StrBytes::from_static_str(CLIENT_ID);
             request.client_software_version = StrBytes::from_static_str(env!("CARGO_PKG_VERSION"));
         }
         let mut body = self.exchange_frames(&request, version, limit).await?;
+
         // "I don't know that version" is always written in version 0.
         let refused = body.get(..2) == Some(&UNSUPPORTED.to_be_bytes()[..]);
         if refused {
@@ -200,7 +196,7 @@ impl BrokerConnection {
             .map_err(|e| self.malformed_response(api_name::<ApiVersionsRequest>(), e.to_string()))
     }
 
-    /// Sends a request and returns the undecoded response body, checking its correlation ID; a failure sets `broken`.
+    /// Sends a request, and returns the undecoded body of its response.
     async fn exchange_frames<R: Request>(
         &mut self,
         request: &R,
@@ -216,6 +212,7 @@ impl BrokerConnection {
             version,
             detail: e.to_string(),
         })?;
+
         // Set until the whole answer is here: a future dropped in between leaves it so.
         self.broken = true;
         let answer = timeout(limit, send_and_receive(&mut self.stream, &frame)).await;
@@ -239,6 +236,7 @@ impl BrokerConnection {
                 });
             }
         };
+
         let header = ResponseHeader::decode(&mut body, R::Response::header_version(version))
             .map_err(|e| self.malformed_response(api, e.to_string()))?;
         if header.correlation_id != id {
@@ -249,7 +247,6 @@ impl BrokerConnection {
         Ok(body)
     }
 
-    /// Returns the error for a response that can't be decoded.
     fn malformed_response(&self, api: &'static str, detail: String) -> BrokerError {
         BrokerError::Malformed {
             addr: self.addr.clone(),
@@ -311,6 +308,7 @@ fn encode_request<R: Request>(
         .with_request_api_version(version)
         .with_correlation_id(id)
         .with_client_id(Some(StrBytes::from_static_str(CLIENT_ID)));
+
     let mut frame = BytesMut::new();
     frame.put_i32(0);
     header.encode(&mut frame, R::header_version(version))?;
@@ -327,14 +325,15 @@ async fn send_and_receive(stream: &mut BoxedStream, frame: &[u8]) -> io::Result<
     read_frame(stream).await
 }
 
-/// Reads one response from the stream; fails if its announced length is less than 4 bytes or over 32 MiB.
-/// The length is not trusted otherwise: memory grows only with what arrives.
+/// Reads one frame of 4 bytes to 32 MiB. The announced length is not trusted: memory grows only
+/// with what arrives.
 pub(crate) async fn read_frame(stream: &mut BoxedStream) -> io::Result<Bytes> {
     let length = stream.read_i32().await?;
     let length = usize::try_from(length)
         .ok()
         .filter(|n| (4..=FRAME_LIMIT).contains(n))
         .ok_or_else(|| invalid_data(format!("a frame of {length} bytes")))?;
+
     let mut body = Vec::new();
     stream.take(length as u64).read_to_end(&mut body).await?;
     if body.len() < length {
@@ -343,7 +342,6 @@ pub(crate) async fn read_frame(stream: &mut BoxedStream) -> io::Result<Bytes> {
     Ok(Bytes::from(body))
 }
 
-/// Returns an I/O error of the kind `InvalidData` with this text.
 fn invalid_data(detail: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, detail)
 }

@@ -13,8 +13,9 @@ use super::{BrokerEndpoint, BrokerError, Result};
 
 /// The name of the controllers' port.
 pub const CONTROLLER: &str = "controller";
-/// By how many milliseconds a voter may be behind the leader and still count as in sync.
-/// Twice `controller.quorum.fetch.timeout.ms`, after which a voter looks for another leader: the hosts may be slow.
+/// By how many milliseconds a voter may be behind the leader and still count as in sync. Twice
+/// `controller.quorum.fetch.timeout.ms`, after which a voter looks for another leader: the hosts
+/// may be slow.
 pub const LAGS: i64 = 4000;
 
 /// Returns the members of the request's service that are KRaft controllers.
@@ -30,10 +31,16 @@ pub fn is_controller(member: &InstanceView) -> bool {
     member.port_for_probes(CONTROLLER).is_some()
 }
 
-/// Asks the controllers for the quorum's state and returns the leader's answer; uses the request's cache, if any.
+/// Returns the address at which sdtd asks a controller. Its port is 0 if the instance is none.
+pub fn controller_endpoint(member: &InstanceView) -> BrokerEndpoint {
+    let port = member.port_for_probes(CONTROLLER).unwrap_or_default();
+    BrokerEndpoint::new(&member.address, port)
+}
+
+/// Asks the controllers for the state of the quorum, unless the request's cache has it.
 ///
 /// # Errors
-/// When no controller answers that it leads.
+/// [`BrokerError::NoLeader`] if all controllers refuse, or the error of one that does not answer.
 pub async fn describe_quorum(driver_request: DriverRequest<'_>) -> Result<ControllerQuorum> {
     let Some(shared) = driver_request.shared else {
         return request_quorum(driver_request).await;
@@ -45,31 +52,34 @@ pub async fn describe_quorum(driver_request: DriverRequest<'_>) -> Result<Contro
     answer.await.map_err(BrokerError::Shared)
 }
 
-/// Asks all reachable controllers for the state of the quorum, and returns the answer of the newest leader.
 async fn request_quorum(driver_request: DriverRequest<'_>) -> Result<ControllerQuorum> {
     let client = client_of_brokers(driver_request, std::iter::empty());
-    let endpoint_of = |member: &InstanceView| {
-        let port = member.port_for_probes(CONTROLLER).unwrap_or_default();
-        let (client, node) = (&client, BrokerEndpoint::new(&member.address, port));
-        async move { client.describe_quorum_at(&node).await }
-    };
+
     // A leaving controller may lead as long as it has its vote.
     let leaving = driver_request.view.leaving.iter();
     let leaving = leaving.filter(|m| &m.id.service == driver_request.service && is_controller(m));
-    let all = controllers_of(driver_request).chain(leaving);
-    let within_reach = all.filter(|member| driver_request.view.is_host_reachable(member));
-    let (mut led, mut failures) = (Vec::new(), Vec::new());
-    for answer in join_all(within_reach.map(endpoint_of)).await {
+    let endpoints: Vec<BrokerEndpoint> = controllers_of(driver_request)
+        .chain(leaving)
+        .filter(|member| driver_request.view.is_host_reachable(member))
+        .map(controller_endpoint)
+        .collect();
+    let answers = join_all(endpoints.iter().map(|node| client.describe_quorum_at(node))).await;
+
+    let mut led = Vec::new();
+    let mut failures = Vec::new();
+    for answer in answers {
         match answer {
             Ok(quorum) if quorum.leader.is_some() => led.push(quorum),
             Ok(_) => {}
             Err(error) => failures.push(error),
         }
     }
+
     // A leader that was cut off from the others still reports itself as the leader for a moment.
     if let Some(newest) = led.into_iter().max_by_key(|quorum| quorum.epoch) {
         return Ok(newest);
     }
+
     // Followers always refuse the request, so only other errors explain why no leader answered.
     match failures
         .into_iter()
@@ -103,12 +113,14 @@ pub async fn controller_in_sync(driver_request: DriverRequest<'_>) -> Result<Pro
     })
 }
 
-/// Probes whether a controller may start empty: all others must be in sync; `Broken` if they are fewer than two.
-/// Otherwise the empty one could help to elect a leader that lacks committed records.
+/// Probes whether a controller may start empty: all others must be in sync; `Broken` if they are
+/// fewer than two. Otherwise the empty one could help to elect a leader that lacks committed
+/// records.
 pub async fn can_reinitialize_controller(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
         return Ok(missing_number());
     };
+
     let other_ids: Vec<i32> = node_ids(controllers_of(driver_request))
         .into_iter()
         .filter(|n| *n != id)
@@ -117,6 +129,7 @@ pub async fn can_reinitialize_controller(driver_request: DriverRequest<'_>) -> R
         let why = "the other controllers are no majority: starting this one empty would lose the cluster's metadata";
         return Ok(ProbeAnswer::Broken(why.to_owned()));
     }
+
     let lagging = describe_lagging(&describe_quorum(driver_request).await?, other_ids);
     Ok(if lagging.is_empty() {
         ProbeAnswer::Yes(None)
@@ -126,13 +139,11 @@ pub async fn can_reinitialize_controller(driver_request: DriverRequest<'_>) -> R
 }
 
 /// Probes whether a controller may stop: the others are a majority, and all of them are in sync.
-///
-/// # Errors
-/// When no controller answers that it leads.
 pub async fn can_stop_controller(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
         return Ok(missing_number());
     };
+
     let all = node_ids(controllers_of(driver_request));
     let other_ids: Vec<i32> = all.iter().copied().filter(|n| *n != id).collect();
     if other_ids.len() <= all.len() / 2 {
@@ -140,6 +151,7 @@ pub async fn can_stop_controller(driver_request: DriverRequest<'_>) -> Result<Pr
             "the other controllers are no majority".to_owned(),
         ));
     }
+
     let lagging = describe_lagging(&describe_quorum(driver_request).await?, other_ids);
     Ok(if lagging.is_empty() {
         ProbeAnswer::Yes(None)
@@ -148,17 +160,23 @@ pub async fn can_stop_controller(driver_request: DriverRequest<'_>) -> Result<Pr
     })
 }
 
-/// Describes each of these controllers that has no vote, was never in sync, or is more than 4 s behind the leader.
+/// Describes each of these controllers that has no vote, was never in sync, or is more than 4 s
+/// behind the leader.
 pub fn describe_lagging(quorum: &ControllerQuorum, ids: Vec<i32>) -> Vec<String> {
-    let describe_lag = |id: i32| match quorum.voter_lag_ms(id) {
-        Some(ms) if ms <= LAGS => None,
-        Some(ms) => Some(format!("controller {id} lags by {} s", ms / 1000)),
-        None => Some(format!(
-            "controller {id} does not follow controller {}",
-            quorum.leader.unwrap_or(-1)
-        )),
-    };
-    ids.into_iter().filter_map(describe_lag).collect()
+    let mut lagging = Vec::new();
+    for id in ids {
+        match quorum.voter_lag_ms(id) {
+            Some(ms) if ms <= LAGS => {}
+            Some(ms) => lagging.push(format!("controller {id} lags by {} s", ms / 1000)),
+            None => {
+                let leader = quorum.leader.unwrap_or(-1);
+                lagging.push(format!(
+                    "controller {id} does not follow controller {leader}"
+                ));
+            }
+        }
+    }
+    lagging
 }
 
 #[cfg(test)]

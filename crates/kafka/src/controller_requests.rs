@@ -10,7 +10,8 @@ use super::client::KafkaClient;
 use super::error::{BrokerError, Result};
 use super::request::KafkaRequest;
 
-/// How long to wait for a new controller. A dead one is replaced when its session expires, after 18 s by default.
+/// How long to wait for a new controller. A dead one is replaced when its session expires, after
+/// 18 s by default.
 const FAILOVER: Duration = Duration::from_secs(30);
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
@@ -49,7 +50,6 @@ impl KafkaClient {
         }
     }
 
-    /// Returns the cached controller, or looks it up in the cluster's metadata; `None` if there is none.
     async fn find_controller(&self) -> Result<Option<i32>> {
         match self.cached_controller() {
             Some(id) => Ok(Some(id)),
@@ -58,9 +58,11 @@ impl KafkaClient {
     }
 }
 
-/// Whether the controller may have changed, so a retry is due: `NOT_CONTROLLER`, no connection, or an unknown broker.
-/// A timeout of the request itself does not, since the change may be under way. One of the version request before it
-/// does, since a host that is off accepts connections through a tunnel and stays silent.
+/// Whether the controller may have changed, so that the request is sent again.
+///
+/// A timeout of the request itself is no such sign, since the change may be under way. A timeout of
+/// the version request before it is one: through a tunnel, a host that is off accepts connections
+/// and stays silent.
 fn may_have_moved(error: &BrokerError) -> bool {
     match error {
         BrokerError::Dial { .. } | BrokerError::Io { .. } | BrokerError::UnknownBroker(_) => true,

@@ -1,4 +1,5 @@
-//! Which brokers can be reached straight from this machine, as a user's client would, without a forward.
+//! Which brokers can be reached straight from this machine, as a user's client would, without a
+//! forward.
 
 use std::io;
 use std::net::{TcpStream, ToSocketAddrs};
@@ -10,7 +11,7 @@ use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_plan_model::InstanceView;
 
 use super::exchange::MessageExchange;
-use super::members::CLIENT;
+use super::members::client_endpoint;
 use super::{BrokerEndpoint, KafkaClient, Result};
 
 /// How long to wait for a connection.
@@ -21,7 +22,6 @@ pub(crate) struct DirectDialer;
 
 #[async_trait::async_trait]
 impl Dialer for DirectDialer {
-    /// Opens a TCP connection from this machine, without a tunnel.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
         let stream = tokio::net::TcpStream::connect((host, port)).await?;
         stream.set_nodelay(true)?;
@@ -33,19 +33,13 @@ impl Dialer for DirectDialer {
 pub async fn unreachable_endpoints<'a>(
     brokers: impl Iterator<Item = &'a InstanceView>,
 ) -> Vec<BrokerEndpoint> {
-    let client_endpoint =
-        |m: &InstanceView| Some(BrokerEndpoint::new(&m.address, m.port_for_probes(CLIENT)?));
     let all: Vec<BrokerEndpoint> = brokers.filter_map(client_endpoint).collect();
-    let tried = all.clone();
-    let closed_endpoints = move || {
+    let mut tried = all.clone();
+    let unreachable = tokio::task::spawn_blocking(move || {
+        tried.retain(|endpoint| !accepts_connection(endpoint));
         tried
-            .into_iter()
-            .filter(|at| !accepts_connection(at))
-            .collect::<Vec<_>>()
-    };
-    tokio::task::spawn_blocking(closed_endpoints)
-        .await
-        .unwrap_or(all)
+    });
+    unreachable.await.unwrap_or(all)
 }
 
 fn accepts_connection(endpoint: &BrokerEndpoint) -> bool {
@@ -59,9 +53,10 @@ fn accepts_connection(endpoint: &BrokerEndpoint) -> bool {
     })
 }
 
-/// Returns an exchange that writes, and usually reads, through librdkafka; `None` if a broker isn't directly reachable.
-/// On a cluster without any consumer yet, librdkafka only writes: as a reader it would ask for a group coordinator that
-/// does not exist yet ([`super::rdkafka_exchange`]).
+/// Returns an exchange through librdkafka; `None` if a broker can't be reached directly.
+///
+/// On a cluster that has had no consumer yet, librdkafka only writes. As a reader it would ask for
+/// a group coordinator that does not exist yet.
 #[cfg(feature = "rdkafka")]
 pub async fn direct_exchange<'a>(
     client: &'a KafkaClient,
@@ -70,6 +65,7 @@ pub async fn direct_exchange<'a>(
     if !unreachable_endpoints(brokers).await.is_empty() {
         return Ok(None);
     }
+
     let write = super::rdkafka_exchange::RdkafkaExchange::new(client);
     let had_consumers = client
         .fetch_metadata()

@@ -23,24 +23,21 @@ impl BrokerEndpoint {
 }
 
 impl fmt::Display for BrokerEndpoint {
-    /// Writes the endpoint as `HOST:PORT`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.host, self.port)
     }
 }
 
 impl FromStr for BrokerEndpoint {
-    /// Why a text is not an endpoint.
     type Err = String;
 
-    /// Parses an endpoint from `HOST:PORT`.
     fn from_str(text: &str) -> std::result::Result<Self, String> {
-        let parts = text
-            .rsplit_once(':')
-            .and_then(|(h, p)| Some((h, p.parse().ok()?)));
-        match parts {
-            Some((host, port)) if !host.is_empty() => Ok(Self::new(host, port)),
-            _ => Err(format!("`{text}` is not host:port")),
+        if let Some((host, port)) = text.rsplit_once(':')
+            && let Ok(port) = port.parse()
+            && !host.is_empty()
+        {
+            return Ok(Self::new(host, port));
         }
+        Err(format!("`{text}` is not host:port"))
     }
 }

@@ -11,7 +11,7 @@ use sdtd_model::error_code::ErrorCode;
 /// The result of an operation on a cluster, which fails with a [`BrokerError`].
 pub type Result<T, E = BrokerError> = std::result::Result<T, E>;
 
-/// Why a cluster operation failed, such as no connection, a timeout, a protocol error, a refusal, or no controller.
+/// Why a request to a broker, or a change of the cluster, failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum BrokerError {
@@ -79,7 +79,8 @@ pub enum BrokerError {
     /// No broker could be reached; contains the error of each.
     #[error("no broker answers: {}", join_items(.0))]
     NoBroker(Vec<BrokerError>),
-    /// Brokers report changing replicas, but the controller no reassignments, however often they are asked.
+    /// Brokers report changing replicas, but the controller no reassignments, however often they
+    /// are asked.
     #[error(
         "the brokers report replicas that are being moved, but the controller does not move them"
     )]
@@ -143,7 +144,8 @@ impl BrokerError {
         }
     }
 
-    /// Whether a broker was unreachable, too slow, or sent an unreadable response, so that another one may be asked.
+    /// Whether a broker was unreachable, too slow, or sent an unreadable response, so that another
+    /// one may be asked.
     pub fn is_transport_error(&self) -> bool {
         matches!(
             self,
@@ -155,7 +157,8 @@ impl BrokerError {
         )
     }
 
-    /// Whether a retry may succeed: after a transport error, a missing broker or controller, or temporary refusals.
+    /// Whether a retry may succeed: after a transport error, a missing broker or controller, or
+    /// temporary refusals.
     pub fn is_retriable(&self) -> bool {
         match self {
             Self::UnknownBroker(_) | Self::NoController(_) | Self::NoLeader => true,
@@ -170,7 +173,7 @@ impl BrokerError {
     }
 }
 
-/// A broker's error for one part of a request, such as a topic: what was refused, the error code and the message.
+/// A broker's error for one part of a request, such as a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BrokerRefusal {
     /// What was refused, such as a topic or a partition.
@@ -198,7 +201,6 @@ impl BrokerRefusal {
 }
 
 impl fmt::Display for BrokerRefusal {
-    /// Writes what was refused, Kafka's name of the error, and an explanation if there is one.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.what, upstream_name(self.code))?;
         match (&self.message, explain_code(self.code)) {

@@ -1,11 +1,12 @@
 //! Raises the feature levels of a KRaft cluster (KIP-584, KIP-778).
-//! They fix the protocol and format versions that the cluster uses, even if its programs support newer ones.
+//!
+//! They fix the protocol and format versions that the cluster uses, even if its programs support
+//! newer ones. No level is ever lowered.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use async_trait::async_trait;
 use futures_util::future::join_all;
-use kafka_protocol::messages::api_versions_response::SupportedFeatureKey;
 use kafka_protocol::messages::controller_registration_request::Feature;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::{
@@ -20,10 +21,12 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 
-use super::controller_probes::{self, CONTROLLER};
+use super::controller_probes::{self, controller_endpoint};
 use super::driver::KafkaDriver;
 use super::error::{BrokerRefusal, check_error_code, check_refusals};
-use super::members::{CLIENT, brokers_of, client_of_service, expected_broker_ids, node_ids};
+use super::members::{
+    brokers_of, client_endpoint, client_of_service, expected_broker_ids, node_id, node_ids,
+};
 use super::quorum::ControllerQuorum;
 use super::request::to_str_bytes;
 use super::resource_change::resource_change;
@@ -42,7 +45,6 @@ const BROKERS: i8 = 1;
 
 #[async_trait]
 impl FeatureUpgrade for KafkaDriver {
-    /// Lists the changes that raise features to `levels`, if any; fails if a node is unknown, silent or too old.
     async fn plan_feature_raise(
         &self,
         request: DriverRequest<'_>,
@@ -59,24 +61,24 @@ struct FeatureLevels(BTreeMap<String, i16>);
 impl FeatureLevels {
     /// Parses levels written as `NAME=LEVEL`, separated by commas; `None` if the text is invalid.
     fn parse(text: &str) -> Option<Self> {
-        let parse_level = |pair: &str| {
+        let mut levels = BTreeMap::new();
+        for pair in text.split(',') {
             let (name, level) = pair.trim().split_once('=')?;
-            Some((name.to_owned(), level.parse().ok()?))
-        };
-        text.split(',')
-            .map(parse_level)
-            .collect::<Option<_>>()
-            .map(Self)
+            levels.insert(name.to_owned(), level.parse().ok()?);
+        }
+        Some(Self(levels))
     }
 
-    /// Returns those levels that are higher than in `now`. A feature that is missing there has level 0.
+    /// Returns the level of a feature, which is 0 if it is missing.
+    fn level_of(&self, name: &str) -> i16 {
+        self.0.get(name).copied().unwrap_or_default()
+    }
+
+    /// Returns those levels that are higher than in `now`.
     fn higher_than(&self, now: &Self) -> Self {
-        let present_level = |name: &String| now.0.get(name).copied().unwrap_or_default();
-        let above = self
-            .0
-            .iter()
-            .filter(|(name, to)| **to > present_level(name));
-        Self(above.map(|(name, to)| (name.clone(), *to)).collect())
+        let mut above = self.0.clone();
+        above.retain(|name, to| *to > now.level_of(name));
+        Self(above)
     }
 }
 
@@ -88,7 +90,6 @@ struct ClusterFeatures {
 }
 
 impl From<ApiVersionsResponse> for ClusterFeatures {
-    /// Reads the finalized and supported levels from a node's response.
     fn from(answer: ApiVersionsResponse) -> Self {
         let finalized = answer.finalized_features.iter();
         let supported = answer.supported_features.iter();
@@ -107,18 +108,14 @@ impl From<ApiVersionsResponse> for ClusterFeatures {
     }
 }
 
-/// Creates the request that asks a node for its supported API versions and features.
 fn versions_request() -> ApiVersionsRequest {
     ApiVersionsRequest::default()
         .with_client_software_name(StrBytes::from_static_str("sdtd"))
         .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")))
 }
 
-/// Lists any changes that raise features to `to`; fails if a node is unknown, silent or too old, or a dry run fails.
-/// `kraft.version` is raised last, in a change of its own.
-///
-/// # Errors
-/// When no broker answers, or nodes do not support the levels: all of these are named.
+/// Lists the changes that raise features to `to`. Fails, and names all such nodes, if one is
+/// unknown, silent or too old.
 async fn plan_raise(
     driver_request: DriverRequest<'_>,
     to: &str,
@@ -129,12 +126,14 @@ async fn plan_raise(
             format!("`{to}` has no feature levels"),
         )
     })?;
+
     let client = client_of_service(driver_request);
     let now = ClusterFeatures::from(client.send_to_any(&versions_request()).await?).finalized;
     let above = wanted.higher_than(&now);
     if above.0.is_empty() {
         return Ok(Vec::new());
     }
+
     let mut behind = nodes_that_lack_levels(&client, driver_request, &above).await;
     behind.extend(unknown_brokers(&client, driver_request).await);
     if behind.is_empty() {
@@ -148,66 +147,70 @@ async fn plan_raise(
         );
         return Err(Problem::new(ErrorCode::FinalizeRefused, cause).with_help(BLOCKED));
     }
-    let (voters, other_nodes): (BTreeMap<_, _>, BTreeMap<_, _>) =
+
+    let (voters, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
         above.0.into_iter().partition(|(name, _)| name == VOTERS);
-    let parts = [other_nodes, voters]
+    Ok([others, voters]
         .into_iter()
-        .filter(|part| !part.is_empty());
-    Ok(parts
+        .filter(|part| !part.is_empty())
         .map(|part| raise_change(driver_request, &now, FeatureLevels(part)))
         .collect())
 }
 
-/// Creates the plan's change that raises feature levels, with the text `raise NAME OLD -> NEW`; applies nothing.
 fn raise_change(
     driver_request: DriverRequest<'_>,
     now: &FeatureLevels,
     to: FeatureLevels,
 ) -> ResourceChange {
-    let format_raise = |(name, to): (&String, &i16)| {
-        let from = now.0.get(name).copied().unwrap_or_default();
-        format!("{name} {from} -> {to}")
-    };
-    let levels: Vec<String> = to.0.iter().map(format_raise).collect();
+    let levels: Vec<String> =
+        to.0.iter()
+            .map(|(name, to)| format!("{name} {} -> {to}", now.level_of(name)))
+            .collect();
     let text = format!("raise {}", levels.join(", "));
     resource_change(driver_request, text, ServiceChange::FeatureLevels(to.0))
 }
 
-/// Asks every broker and controller for its features, and describes those that lack levels or do not answer.
 async fn nodes_that_lack_levels(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
     wanted: &FeatureLevels,
 ) -> Vec<String> {
-    let version_query = |what: &'static str, port: &'static str| {
-        move |member: &InstanceView| {
-            let at = BrokerEndpoint::new(
-                &member.address,
-                member.port_for_probes(port).unwrap_or_default(),
-            );
-            let who = format!("{what} {}", member.number.unwrap_or_default());
-            async move {
-                match client
-                    .send_to_endpoint(&at, &versions_request(), i16::MAX)
-                    .await
-                {
-                    Err(error) => Some(format!("{who} does not answer: {error}")),
-                    Ok(answer) => {
-                        describe_unsupported(&ClusterFeatures::from(answer).supported, wanted, &who)
-                    }
-                }
-            }
+    let mut brokers = Vec::new();
+    for member in brokers_of(driver_request) {
+        if let Some(endpoint) = client_endpoint(member) {
+            brokers.push(check_node(client, "broker", member, endpoint, wanted));
         }
-    };
-    let brokers = brokers_of(driver_request).map(version_query("broker", CLIENT));
+    }
     let mut answers = join_all(brokers).await;
-    let controllers = controller_probes::controllers_of(driver_request)
-        .map(version_query("controller", CONTROLLER));
+
+    let mut controllers = Vec::new();
+    for member in controller_probes::controllers_of(driver_request) {
+        let endpoint = controller_endpoint(member);
+        controllers.push(check_node(client, "controller", member, endpoint, wanted));
+    }
     answers.extend(join_all(controllers).await);
+
     answers.into_iter().flatten().collect()
 }
 
-/// Describes the first of these levels that a node does not support; `None` if it supports all.
+/// Describes a node that does not answer or lacks one of the levels; `None` if it supports all.
+async fn check_node(
+    client: &KafkaClient,
+    role: &str,
+    member: &InstanceView,
+    endpoint: BrokerEndpoint,
+    wanted: &FeatureLevels,
+) -> Option<String> {
+    let who = format!("{role} {}", member.number.unwrap_or_default());
+    match client
+        .send_to_endpoint(&endpoint, &versions_request(), i16::MAX)
+        .await
+    {
+        Ok(answer) => describe_unsupported(&ClusterFeatures::from(answer).supported, wanted, &who),
+        Err(error) => Some(format!("{who} does not answer: {error}")),
+    }
+}
+
 fn describe_unsupported(
     supported: &FeatureLevels,
     wanted: &FeatureLevels,
@@ -215,12 +218,13 @@ fn describe_unsupported(
 ) -> Option<String> {
     let above = wanted.higher_than(supported);
     let (name, to) = above.0.first_key_value()?;
-    let most = supported.0.get(name).copied().unwrap_or_default();
+    let most = supported.level_of(name);
     Some(format!("{who} supports {name} only up to {most}, not {to}"))
 }
 
-/// Describes registered brokers, alive or dead, that are not in the inventory; none if the cluster can't say.
-/// Versions that do not list dead brokers leave that to the controllers, which refuse the new levels.
+/// Describes registered brokers, alive or dead, that are not in the inventory; none if the cluster
+/// can't say. Versions that do not list dead brokers leave that to the controllers, which refuse
+/// the new levels.
 async fn unknown_brokers(client: &KafkaClient, driver_request: DriverRequest<'_>) -> Vec<String> {
     let request = DescribeClusterRequest::default()
         .with_endpoint_type(BROKERS)
@@ -232,28 +236,27 @@ async fn unknown_brokers(client: &KafkaClient, driver_request: DriverRequest<'_>
             return Vec::new();
         }
     };
+
     let expected_ids = expected_broker_ids(driver_request);
-    let unknown = answer
+    answer
         .brokers
         .iter()
-        .filter(|b| !expected_ids.contains(&b.broker_id.0));
-    let describe_broker =
-        |b: &kafka_protocol::messages::describe_cluster_response::DescribeClusterBroker| {
-            let how = if b.is_fenced { ", dead" } else { "" };
+        .filter(|broker| !expected_ids.contains(&broker.broker_id.0))
+        .map(|broker| {
+            let how = if broker.is_fenced { ", dead" } else { "" };
             format!(
                 "broker {} ({}:{}{how}) is registered but not in the inventory",
-                b.broker_id.0, b.host, b.port
+                broker.broker_id.0, broker.host, broker.port
             )
-        };
-    unknown.map(describe_broker).collect()
+        })
+        .collect()
 }
 
-/// Raises features to these levels and waits until all brokers know them. If needed, re-registers departed controllers.
-/// A controller that is gone for good would prevent the change, until it is registered with the new features. No level
-/// is lowered.
+/// Raises features to these levels, and waits until all brokers know them.
 ///
 /// # Errors
-/// When the controllers refuse the levels, or the brokers do not know them in time.
+/// The controllers' refusal, or [`BrokerError::NotYet`] if the brokers do not learn the levels in
+/// time.
 pub async fn apply_levels(
     driver_request: DriverRequest<'_>,
     levels: &BTreeMap<String, i16>,
@@ -265,6 +268,9 @@ pub async fn apply_levels(
     if above.0.is_empty() {
         return Ok(());
     }
+
+    // A controller that is gone for good prevents the change until it is registered with the new
+    // features. A refusal names only one controller.
     let request = update_request(&client, &above);
     let mut reregistered = BTreeSet::new();
     while let Err(error) = send_update(&client, &request).await {
@@ -279,39 +285,40 @@ pub async fn apply_levels(
             _ => return Err(error),
         }
     }
+
     // The brokers hear of it from the controllers' log.
     let describe_timeout = || "some brokers do not know the new feature levels yet".to_owned();
     let ids = expected_broker_ids(driver_request);
-    let check_levels_known = || async {
-        for id in &ids {
-            let of = ClusterFeatures::from(client.send_to_broker(*id, &versions_request()).await?)
-                .finalized;
-            if !levels.higher_than(&of).0.is_empty() {
-                return Ok(None);
-            }
-        }
-        Ok(Some(()))
-    };
     client
-        .poll_until_found(client.timeout() * 3, describe_timeout, check_levels_known)
+        .poll_until_found(client.timeout() * 3, describe_timeout, || async {
+            for id in &ids {
+                let answer = client.send_to_broker(*id, &versions_request()).await?;
+                let known = ClusterFeatures::from(answer).finalized;
+                if !levels.higher_than(&known).0.is_empty() {
+                    return Ok(None);
+                }
+            }
+            Ok(Some(()))
+        })
         .await
 }
 
-/// Creates the request that raises features to these levels.
 fn update_request(client: &KafkaClient, levels: &FeatureLevels) -> UpdateFeaturesRequest {
-    let to_update_key = |(name, to): (&String, &i16)| {
+    let updates = levels.0.iter().map(|(name, to)| {
         FeatureUpdateKey::default()
             .with_feature(to_str_bytes(name))
             .with_max_version_level(*to)
             .with_upgrade_type(UPGRADE)
-    };
+    });
     UpdateFeaturesRequest::default()
         .with_timeout_ms(client.change_timeout_ms())
-        .with_feature_updates(levels.0.iter().map(to_update_key).collect())
+        .with_feature_updates(updates.collect())
 }
 
-/// Returns why the controllers refuse the levels in a dry run; `None` if they accept, or blame a departed controller.
-/// Also `None` if the quorum's state can't be fetched. `kraft.version` is not checked.
+/// Returns why the controllers refuse the levels in a dry run, which leaves out `kraft.version`.
+///
+/// A refusal that blames a departed controller does not count, since [`apply_levels`] gets past it.
+/// Nor does one that can't be judged without the state of the quorum.
 async fn controller_refusal(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -322,8 +329,10 @@ async fn controller_refusal(
     if remaining.0.is_empty() {
         return None;
     }
+
     let asked = update_request(client, &remaining).with_validate_only(true);
     let refused = send_update(client, &asked).await.err()?.to_string();
+
     let quorum = controller_probes::describe_quorum(driver_request)
         .await
         .inspect_err(|error| debug!(%error, "could not judge a refusal of feature levels"))
@@ -333,7 +342,6 @@ async fn controller_refusal(
     (!gone).then_some(refused)
 }
 
-/// Sends the controller the request that raises features; fails if it refuses any of them.
 async fn send_update(client: &KafkaClient, request: &UpdateFeaturesRequest) -> Result<()> {
     let check_answer = |answer: UpdateFeaturesResponse| {
         let message = answer.error_message.as_deref();
@@ -348,7 +356,8 @@ async fn send_update(client: &KafkaClient, request: &UpdateFeaturesRequest) -> R
         .await
 }
 
-/// Returns the ID of the controller that a refusal names as not supporting a feature; `None` if it names none.
+/// Returns the ID of the controller that a refusal names as not supporting a feature; `None` if it
+/// names none.
 fn refused_for_controller(refusal: &str) -> Option<i32> {
     let (_, rest) = refusal.split_once("Controller ")?;
     let (id, rest) = rest.split_once(' ')?;
@@ -357,7 +366,8 @@ fn refused_for_controller(refusal: &str) -> Option<i32> {
         .flatten()
 }
 
-/// Whether a controller is gone for good: no instance of the service, without a vote, and silent for a minute.
+/// Whether a controller is gone for good: no instance of the service, without a vote, and silent
+/// for a minute.
 fn is_departed_controller(
     driver_request: DriverRequest<'_>,
     quorum: &ControllerQuorum,
@@ -369,41 +379,43 @@ fn is_departed_controller(
         .iter()
         .chain(&driver_request.view.leaving)
         .filter(|member| &member.id.service == driver_request.service);
-    // The leader's timestamp serves as the current time. A stopped node stays listed as an observer for some minutes.
+
+    // The leader's timestamp serves as the current time. A stopped node stays listed as an observer
+    // for some minutes.
     let now = quorum.leader.and_then(|leader| quorum.voter(leader));
     let now = now.map_or(i64::MAX, |leader| leader.last_caught_up);
     let mut readers = quorum.observers.iter();
     let reads = readers.any(|reader| reader.id == id && now - reader.last_fetch < STOPPED);
+
     !node_ids(all).contains(&id) && quorum.voter(id).is_none() && !reads
 }
 
-/// Registers a controller that is gone for good as supporting the current features, so that it blocks no upgrade.
-/// The other controllers keep its last registration, and can't remove it (KIP-1312 adds that).
+/// Registers a controller that is gone for good as supporting the current features, so that it
+/// blocks no upgrade. The other controllers keep its last registration, and can't remove it
+/// (KIP-1312 adds that).
 async fn reregister_departed_controller(
     driver_request: DriverRequest<'_>,
     quorum: &ControllerQuorum,
     id: i32,
 ) -> Result<()> {
     let active = controller_probes::controllers_of(driver_request)
-        .find(|m| node_ids(std::iter::once(*m)).first().copied() == quorum.leader);
-    let active = active.ok_or(BrokerError::NoLeader)?;
-    let at = BrokerEndpoint::new(
-        &active.address,
-        active.port_for_probes(CONTROLLER).unwrap_or_default(),
-    );
+        .find(|member| node_id(member) == quorum.leader)
+        .ok_or(BrokerError::NoLeader)?;
+    let at = controller_endpoint(active);
     let metadata = client_of_service(driver_request)
         .send_to_endpoint(&at, &versions_request(), i16::MAX)
         .await?;
-    let to_feature = |known: &SupportedFeatureKey| {
+
+    let features = metadata.supported_features.iter().map(|known| {
         Feature::default()
             .with_name(known.name.clone())
             .with_min_supported_version(known.min_version)
             .with_max_supported_version(known.max_version)
-    };
+    });
     let request = ControllerRegistrationRequest::default()
         .with_controller_id(id)
         .with_incarnation_id(uuid::Uuid::new_v4())
-        .with_features(metadata.supported_features.iter().map(to_feature).collect());
+        .with_features(features.collect());
     let answer = voters::send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the registration of controller {id}, which is gone");
     check_error_code(what, answer.error_code, answer.error_message.as_deref())

@@ -1,4 +1,7 @@
 //! What must hold before a broker is stopped, and after it was started.
+//!
+//! The metadata alone prove too little: a broker that has just died is still listed as in sync. So
+//! a gate also asks the brokers on which it counts.
 
 use std::sync::Arc;
 
@@ -17,8 +20,9 @@ use super::members::{
 };
 use super::{BrokerEndpoint, ClusterMetadata, KafkaClient, Result};
 
-/// Probes whether all expected brokers answer, and every partition has a leader and all replicas in sync.
-/// The brokers themselves are asked as well, since a last in-sync replica that died stays listed.
+/// Probes whether all expected brokers answer, and every partition has a leader and all replicas in
+/// sync.
+/// The brokers themselves are asked too, since a last in-sync replica that died stays listed.
 pub async fn probe_all_in_sync(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -27,26 +31,27 @@ pub async fn probe_all_in_sync(
     if let Some(missing) = describe_missing_brokers(&metadata, driver_request) {
         return Ok(ProbeAnswer::NotYet(missing));
     }
+
     let blocked = health::stop_blockers(&metadata, member_id(driver_request).unwrap_or(-1));
     if let Some(why) = describe_out_of_sync(&blocked) {
         return Ok(ProbeAnswer::NotYet(why));
     }
+
     if let Some(why) = first_silent_broker(client, expected_broker_ids(driver_request)).await {
         return Ok(ProbeAnswer::NotYet(why));
     }
+
     Ok(ProbeAnswer::Yes(Some(format!(
         "{} partitions in sync",
         metadata.partitions().count()
     ))))
 }
 
-/// Describes the first three of these partitions as not in sync; `None` if there are none.
 fn describe_out_of_sync(blocked: &[health::StopBlocker]) -> Option<String> {
     let named = join_first(blocked.iter().map(ToString::to_string), NAMED, "; ");
     (!blocked.is_empty()).then(|| format!("not in sync: {named}"))
 }
 
-/// Asks all of these brokers, and describes the first that does not answer; `None` if all do.
 async fn first_silent_broker(
     client: &KafkaClient,
     ids: impl IntoIterator<Item = i32>,
@@ -58,7 +63,8 @@ async fn first_silent_broker(
     join_all(asked).await.into_iter().flatten().next()
 }
 
-/// Probes whether the broker answers, is registered, and advertises its present address or another that leads to it.
+/// Probes whether the broker answers, is registered, and advertises its present address or another
+/// that leads to it.
 pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let (Some(id), Some(member)) = (member_id(driver_request), driver_request.member) else {
         return Ok(missing_number());
@@ -69,6 +75,7 @@ pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<P
     let Some(broker) = metadata.broker(id) else {
         return Ok(ProbeAnswer::NotYet("it is not registered".to_owned()));
     };
+
     let advertised = BrokerEndpoint::new(&broker.host, broker.port);
     let is_expected =
         member.address == broker.host && member.port_for_probes(CLIENT) == Some(broker.port);
@@ -80,7 +87,7 @@ pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<P
     )))
 }
 
-/// Whether the broker with this ID answers at an address; tested by asking there for its settings, which only it has.
+/// Asks at an address for the settings of the broker with this ID, which only that broker has.
 async fn is_broker_at(
     driver_request: DriverRequest<'_>,
     id: i32,
@@ -95,8 +102,9 @@ async fn is_broker_at(
         .is_ok()
 }
 
-/// Probes whether partitions keep `min.insync.replicas` on live brokers if this broker and those stopping with it stop.
-/// Partitions without a replica to spare do not block a broker that stops alone.
+/// Probes whether partitions keep `min.insync.replicas` on live brokers if this broker and those
+/// stopping with it stop. Partitions without a replica to spare do not block a broker that stops
+/// alone.
 pub async fn probe_min_isr(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -106,27 +114,35 @@ pub async fn probe_min_isr(
     };
     let companion_ids = node_ids(driver_request.companions.iter().copied());
     let metadata = client.fetch_metadata().await?;
-    let keeps_running = |broker: &i32| *broker != id && !companion_ids.contains(broker);
-    let remaining_ids = metadata.brokers.iter().map(|b| b.id).filter(keeps_running);
+
     // The replicas of a broker that just died are still listed as in sync.
-    let asked = remaining_ids.map(async |broker| {
-        let answer = client.fetch_metadata_from(broker, Some(&[])).await;
-        answer.is_ok().then_some(broker)
-    });
+    let asked = metadata
+        .brokers
+        .iter()
+        .map(|broker| broker.id)
+        .filter(|broker| *broker != id && !companion_ids.contains(broker))
+        .map(async |broker| {
+            let answer = client.fetch_metadata_from(broker, Some(&[])).await;
+            answer
+                .inspect_err(|error| debug!(broker, %error, "a broker does not count as live"))
+                .is_ok()
+                .then_some(broker)
+        });
     let live = join_all(asked).await.into_iter().flatten().collect();
-    let least = client.effective_min_isr(&metadata).await?;
+
+    let min_isr = client.effective_min_isr(&metadata).await?;
     let short =
-        health::partitions_below_min_isr_without(&metadata, &least, id, &companion_ids, &live);
-    Ok(
-        describe_out_of_sync(&short).map_or(ProbeAnswer::Yes(None), |why| {
-            ProbeAnswer::NotYet(format!(
-                "too few replicas would be in sync without it: {why}"
-            ))
-        }),
-    )
+        health::partitions_below_min_isr_without(&metadata, &min_isr, id, &companion_ids, &live);
+    Ok(match describe_out_of_sync(&short) {
+        Some(why) => ProbeAnswer::NotYet(format!(
+            "too few replicas would be in sync without it: {why}"
+        )),
+        None => ProbeAnswer::Yes(None),
+    })
 }
 
-/// Probes whether an unhealthy broker may stop: partitions it follows in sync are healthy, and their brokers answer.
+/// Probes whether an unhealthy broker may stop: partitions it follows in sync are healthy, and
+/// their brokers answer.
 pub async fn probe_stop_of_unhealthy_broker(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -135,6 +151,7 @@ pub async fn probe_stop_of_unhealthy_broker(
         return Ok(missing_number());
     };
     let metadata = client.fetch_metadata().await?;
+
     let (blocked, counted_on) = health::stop_blockers_of_unhealthy_broker(&metadata, id);
     let why = match describe_out_of_sync(&blocked) {
         Some(why) => Some(why),
@@ -143,7 +160,6 @@ pub async fn probe_stop_of_unhealthy_broker(
     Ok(why.map_or(ProbeAnswer::Yes(None), ProbeAnswer::NotYet))
 }
 
-/// Lists expected brokers that are not registered; `None` if all are.
 fn describe_missing_brokers(
     metadata: &ClusterMetadata,
     driver_request: DriverRequest<'_>,
@@ -156,11 +172,13 @@ fn describe_missing_brokers(
     (!gone.is_empty()).then(|| format!("not registered: broker {}", gone.join(", ")))
 }
 
-/// Probes whether a member is in sync: as a broker, with all its replicas; as a controller, with the active controller.
+/// Probes whether a member is in sync: as a broker, with all its replicas; as a controller, with
+/// the active controller.
 pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(driver_request) else {
         return Ok(missing_number());
     };
+
     if driver_request
         .member
         .is_some_and(controller_probes::is_controller)
@@ -170,6 +188,7 @@ pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAns
             return Ok(voter);
         }
     }
+
     // Asked of the broker itself: that it answers is part of the question.
     let metadata = client_of_member(driver_request).fetch_metadata().await?;
     Ok(match health::broker_readiness(&metadata, id) {
@@ -185,8 +204,9 @@ pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAns
     })
 }
 
-/// Probes whether a broker or controller may start empty: others have its data, and it is not listed as in sync.
-/// Otherwise it could lead although it is empty, and the others would truncate their data.
+/// Probes whether a broker or controller may start empty: others have its data, and it is not
+/// listed as in sync. Otherwise it could lead although it is empty, and the others would truncate
+/// their data.
 pub async fn probe_can_reinitialize(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -194,6 +214,7 @@ pub async fn probe_can_reinitialize(
     let Some(id) = member_id(driver_request) else {
         return Ok(missing_number());
     };
+
     if driver_request
         .member
         .is_some_and(controller_probes::is_controller)
@@ -203,6 +224,7 @@ pub async fn probe_can_reinitialize(
             return Ok(voter);
         }
     }
+
     let metadata = client.fetch_metadata().await?;
     let alone = health::partitions_only_in_sync_on(&metadata, id);
     if !alone.is_empty() {
@@ -211,7 +233,9 @@ pub async fn probe_can_reinitialize(
             list_partitions(&alone)
         )));
     }
-    // A broker that just died is still listed as in sync, and could be elected when it comes back empty.
+
+    // A broker that just died is still listed as in sync, and could be elected when it comes back
+    // empty.
     let mut listed = metadata.partitions().filter(|(_, p)| p.isr.contains(&id));
     Ok(match listed.next() {
         None => ProbeAnswer::Yes(None),
@@ -222,8 +246,9 @@ pub async fn probe_can_reinitialize(
     })
 }
 
-/// Joins the names of the first 50 partitions, and says how many more there are.
 fn list_partitions(partitions: &[health::PartitionState]) -> String {
-    let partition_name = |p: &health::PartitionState| format!("{}-{}", p.topic, p.partition.index);
-    join_first(partitions.iter().map(partition_name), LISTED, ", ")
+    let names = partitions
+        .iter()
+        .map(|state| format!("{}-{}", state.topic, state.partition.index));
+    join_first(names, LISTED, ", ")
 }

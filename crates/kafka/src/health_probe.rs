@@ -1,4 +1,6 @@
-//! The probes that descriptors name, such as `driver: kafka/in-sync`: each action with the function that answers it.
+//! The probes that descriptors name, such as `driver: kafka/in-sync`, and who answers each.
+//!
+//! An error is always `NotYet`, never `Broken`: a broker that does not answer may be starting.
 
 use async_trait::async_trait;
 
@@ -15,7 +17,6 @@ use super::{
 
 #[async_trait]
 impl HealthProbe for KafkaDriver {
-    /// Runs the probe that the request's action names. On an error, such as a missing answer, returns `NotYet`.
     async fn probe(&self, request: DriverRequest<'_>) -> ProbeAnswer {
         let client = client_of_service(request);
         let answer = match request.action {
@@ -45,7 +46,6 @@ impl HealthProbe for KafkaDriver {
     }
 }
 
-/// Probes whether the request's member is the active controller.
 async fn probe_is_controller(
     client: &KafkaClient,
     request: DriverRequest<'_>,
@@ -58,7 +58,6 @@ async fn probe_is_controller(
     })
 }
 
-/// Probes whether the cluster has an active controller; `Yes` names it as `broker ID` or `controller ID`.
 async fn probe_has_controller(
     client: &KafkaClient,
     request: DriverRequest<'_>,
@@ -72,7 +71,7 @@ async fn probe_has_controller(
     })
 }
 
-/// Fetches the active controller's ID (the KRaft leader, or the broker elected in ZooKeeper); `None` if there is none.
+/// The KRaft leader, or else the broker that was elected in ZooKeeper.
 async fn active_controller(
     client: &KafkaClient,
     request: DriverRequest<'_>,
@@ -84,7 +83,6 @@ async fn active_controller(
     }
 }
 
-/// Probes whether the request's member is registered as a broker, and returns its address.
 async fn probe_is_registered(
     client: &KafkaClient,
     request: DriverRequest<'_>,
@@ -102,8 +100,7 @@ async fn probe_is_registered(
     })
 }
 
-/// Probes the member's role: `broker ID` or `voter ID`, and for the active controller
-/// `controller, broker ID` or `controller ID`. A broker that is not registered is `NotYet`.
+/// Answers with the member's role and ID, such as `controller, broker 1` or `voter 4`.
 async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let Some(id) = member_id(request) else {
         return Ok(missing_number());
@@ -112,10 +109,9 @@ async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<
     if serves && client.fetch_metadata().await?.broker(id).is_none() {
         return Ok(ProbeAnswer::NotYet("it is not registered".to_owned()));
     }
-    let role = match (
-        active_controller(client, request).await? == Some(id),
-        serves,
-    ) {
+
+    let is_active = active_controller(client, request).await? == Some(id);
+    let role = match (is_active, serves) {
         (true, true) => "controller, broker",
         (true, false) => "controller",
         (false, true) => "broker",
@@ -124,7 +120,6 @@ async fn probe_role(client: &KafkaClient, request: DriverRequest<'_>) -> Result<
     Ok(ProbeAnswer::Yes(Some(format!("{role} {id}"))))
 }
 
-/// Probes whether a broker's replicas, or a controller's metadata log, are in sync; `Yes` has the text "in sync".
 async fn probe_health(request: DriverRequest<'_>) -> Result<ProbeAnswer> {
     let answer = gates::probe_in_sync(request).await?;
     Ok(if answer.is_yes() {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::client::KafkaClient;
 use super::error::{BrokerRefusal, Result, check_error_code};
 
-/// A broker's log directory: its path, its error if it is unusable, total and free space, and the replicas in it.
+/// A folder in which a broker stores replicas.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogDir {
     /// Its path on the host.
@@ -22,7 +22,7 @@ pub struct LogDir {
     pub replicas: Vec<LogDirReplica>,
 }
 
-/// A replica in a log directory: its partition, size and lag, and whether it is being copied from another directory.
+/// A replica in a log directory.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LogDirReplica {
     /// The topic.
@@ -39,9 +39,6 @@ pub struct LogDirReplica {
 
 impl KafkaClient {
     /// Fetches the log directories of a broker with the replicas in them.
-    ///
-    /// # Errors
-    /// When that broker does not answer or refuses.
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Vec<LogDir>> {
         let request = DescribeLogDirsRequest::default().with_topics(None);
         let answer = self.send_to_broker(broker, &request).await?;
@@ -54,7 +51,6 @@ impl KafkaClient {
     }
 }
 
-/// Converts one log directory of a response.
 fn read_log_dir(raw: &DescribeLogDirsResult) -> LogDir {
     let mut replicas: Vec<LogDirReplica> = raw
         .topics
@@ -70,6 +66,7 @@ fn read_log_dir(raw: &DescribeLogDirsResult) -> LogDir {
         })
         .collect();
     replicas.sort();
+
     LogDir {
         path: raw.log_dir.to_string(),
         error: BrokerRefusal::from_code(raw.log_dir.to_string(), raw.error_code, None)

@@ -44,13 +44,12 @@ pub(super) fn client_of_member(driver_request: DriverRequest<'_>) -> KafkaClient
     client_of_brokers(driver_request, driver_request.member.into_iter())
 }
 
-/// Creates a client with these brokers as bootstrap servers, a 10 s time limit, and sdtd's certificate if it has one.
+/// Creates a client with these brokers as bootstrap servers, a 10 s time limit, and sdtd's
+/// certificate if it has one.
 pub(super) fn client_of_brokers<'a>(
     driver_request: DriverRequest<'_>,
     brokers: impl Iterator<Item = &'a InstanceView>,
 ) -> KafkaClient {
-    let client_endpoint =
-        |m: &InstanceView| Some(BrokerEndpoint::new(&m.address, m.port_for_probes(CLIENT)?));
     let bootstrap = brokers.filter_map(client_endpoint).collect();
     // If sdtd has no certificate, the dialer says why.
     let identity = driver_request.credentials.identity().unwrap_or_default();
@@ -59,23 +58,31 @@ pub(super) fn client_of_brokers<'a>(
         .with_identity(identity.cloned())
 }
 
-/// Returns the node IDs of the service's brokers according to the request, without asking the cluster.
+/// Returns the address at which sdtd asks a broker; `None` if the instance is no broker.
+pub(super) fn client_endpoint(member: &InstanceView) -> Option<BrokerEndpoint> {
+    let port = member.port_for_probes(CLIENT)?;
+    Some(BrokerEndpoint::new(&member.address, port))
+}
+
+/// Returns the node IDs of the service's brokers according to the request, without asking the
+/// cluster.
 pub(super) fn expected_broker_ids(driver_request: DriverRequest<'_>) -> Vec<i32> {
     node_ids(brokers_of(driver_request))
 }
 
 /// Returns the Kafka node IDs of these members, without those that have none.
 pub(super) fn node_ids<'a>(members: impl Iterator<Item = &'a InstanceView>) -> Vec<i32> {
-    let numbers = members.filter_map(|m| m.number);
-    numbers.filter_map(|n| i32::try_from(n).ok()).collect()
+    members.filter_map(node_id).collect()
+}
+
+/// Returns the Kafka node ID of an instance; `None` if it has none.
+pub(super) fn node_id(member: &InstanceView) -> Option<i32> {
+    i32::try_from(member.number?).ok()
 }
 
 /// Returns the Kafka node ID of the request's member; `None` if it has none.
 pub(super) fn member_id(driver_request: DriverRequest<'_>) -> Option<i32> {
-    driver_request
-        .member
-        .and_then(|m| m.number)
-        .and_then(|n| i32::try_from(n).ok())
+    driver_request.member.and_then(node_id)
 }
 
 /// Returns the answer of a probe for a member without a node ID, which is `Broken`.
@@ -84,7 +91,6 @@ pub(super) fn missing_number() -> ProbeAnswer {
 }
 
 impl From<BrokerError> for Problem {
-    /// Converts the error to a problem with its error code.
     fn from(error: BrokerError) -> Self {
         Self::new(error.code(), error.to_string())
     }

@@ -8,13 +8,13 @@ use kafka_protocol::messages::metadata_response::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The brokers and topics of a cluster, and the broker that takes controller requests, as a broker reports them.
+/// The brokers and topics of a cluster, as one broker reports them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMetadata {
     /// The cluster's id.
     pub cluster_id: Option<String>,
     /// The broker that takes requests for the controller; in KRaft mode this is *any* live broker.
-    /// For the active controller see [`KafkaClient::active_controller`](super::KafkaClient::active_controller).
+    /// For the active controller, see [`crate::KafkaClient::active_controller`].
     pub controller: Option<i32>,
     /// The registered brokers, sorted by ID.
     pub brokers: Vec<BrokerMetadata>,
@@ -35,7 +35,7 @@ pub struct BrokerMetadata {
     pub rack: Option<String>,
 }
 
-/// A topic in the cluster's metadata: its name, whether it is internal, its error code, and its partitions.
+/// A topic in the cluster's metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicMetadata {
     /// Its name.
@@ -48,7 +48,7 @@ pub struct TopicMetadata {
     pub partitions: Vec<PartitionMetadata>,
 }
 
-/// A partition in the cluster's metadata: its leader, its replicas, and which of them are in sync or offline.
+/// A partition in the cluster's metadata.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartitionMetadata {
     /// Its index.
@@ -57,7 +57,8 @@ pub struct PartitionMetadata {
     pub leader: Option<i32>,
     /// The brokers that have a replica. The first is the preferred leader.
     pub replicas: Vec<i32>,
-    /// The brokers whose replica is in sync. Without a leader, the last one stays listed here although it is dead.
+    /// The brokers whose replica is in sync. Without a leader, the last one stays listed here
+    /// although it is dead.
     pub isr: Vec<i32>,
     /// The brokers whose replica is offline, since the broker or its disk is down.
     pub offline: Vec<i32>,
@@ -83,7 +84,8 @@ impl ClusterMetadata {
 }
 
 impl TopicMetadata {
-    /// Returns the lowest and the highest number of replicas of the topic's partitions; `None` if it has none.
+    /// Returns the lowest and the highest number of replicas of the topic's partitions; `None` if
+    /// it has none.
     pub fn replication_range(&self) -> Option<(usize, usize)> {
         let counts: BTreeSet<usize> = self.partitions.iter().map(|p| p.replicas.len()).collect();
         Some((*counts.first()?, *counts.last()?))
@@ -93,11 +95,10 @@ impl TopicMetadata {
 impl PartitionMetadata {
     /// Returns the brokers whose replica is offline or not in sync.
     pub fn out_of_sync_replicas(&self) -> Vec<i32> {
-        let is_out_of_sync = |r: &&i32| !self.isr.contains(r) || self.offline.contains(r);
         self.replicas
             .iter()
-            .filter(is_out_of_sync)
             .copied()
+            .filter(|id| !self.isr.contains(id) || self.offline.contains(id))
             .collect()
     }
 
@@ -111,7 +112,6 @@ impl PartitionMetadata {
 }
 
 impl From<MetadataResponse> for ClusterMetadata {
-    /// Converts a metadata response, and sorts brokers, topics and partitions.
     fn from(answer: MetadataResponse) -> Self {
         let mut brokers: Vec<BrokerMetadata> =
             answer.brokers.iter().filter_map(read_broker).collect();
@@ -127,12 +127,11 @@ impl From<MetadataResponse> for ClusterMetadata {
     }
 }
 
-/// Returns a broker ID of a response; `None` for -1, which means that there is no broker.
+/// In a response, -1 means that there is no such broker.
 fn valid_id(raw: i32) -> Option<i32> {
     (raw >= 0).then_some(raw)
 }
 
-/// Converts one broker of a metadata response; `None` if its port is invalid.
 fn read_broker(raw: &MetadataResponseBroker) -> Option<BrokerMetadata> {
     Some(BrokerMetadata {
         id: raw.node_id.0,
@@ -142,7 +141,6 @@ fn read_broker(raw: &MetadataResponseBroker) -> Option<BrokerMetadata> {
     })
 }
 
-/// Converts one topic of a metadata response; `None` if it has no name.
 fn read_topic(raw: &MetadataResponseTopic) -> Option<TopicMetadata> {
     let mut partitions: Vec<PartitionMetadata> =
         raw.partitions.iter().map(read_partition).collect();
@@ -155,7 +153,6 @@ fn read_topic(raw: &MetadataResponseTopic) -> Option<TopicMetadata> {
     })
 }
 
-/// Converts one partition of a metadata response.
 fn read_partition(raw: &MetadataResponsePartition) -> PartitionMetadata {
     let to_numbers = |all: &[kafka_protocol::messages::BrokerId]| all.iter().map(|b| b.0).collect();
     PartitionMetadata {

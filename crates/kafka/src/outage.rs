@@ -1,4 +1,5 @@
-//! Assesses the impact of broker restarts: reassignments by other tools, and partitions with a single replica.
+//! Assesses the impact of broker restarts: reassignments by other tools, and partitions with a
+//! single replica.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,7 +28,6 @@ const UNKNOWN: &str = "run the same command again; if that does not help, `sdtd 
 
 #[async_trait]
 impl RestartImpact for KafkaDriver {
-    /// Finds partitions that are unavailable while these brokers restart, and moves by other tools, which forbid that.
     async fn assess_outage(
         &self,
         request: DriverRequest<'_>,
@@ -41,27 +41,24 @@ impl RestartImpact for KafkaDriver {
     }
 }
 
-/// Finds partitions whose only replica is on a restarting broker, and other tools' moves; nothing if Kafka is down.
-/// If the only broker restarts, returns a warning in place of the partitions. Finds nothing if no broker accepts
-/// connections.
-///
-/// # Errors
-/// When the cluster does not answer within 25 s, or refuses a request.
 async fn assess_stops(client: &KafkaClient, stops: PlannedStops<'_>) -> Result<OutageImpact> {
     let Some(metadata) = metadata_if_serving(client).await? else {
         return Ok(OutageImpact::default());
     };
     let stopped = node_ids(stops.members.iter().copied());
     let mut outage = OutageImpact::default();
+
     let under_way = ongoing_reassignments(client).await?;
-    let foreign = under_way
+    let foreign: Vec<&OngoingReassignment> = under_way
         .iter()
-        .filter(|moving| !is_sdtd_reassignment(moving, stops));
-    let foreign: Vec<&OngoingReassignment> = foreign.collect();
+        .filter(|moving| !is_sdtd_reassignment(moving, stops))
+        .collect();
     let why = "a restart and these moves would delay each other";
     outage
         .forbidden
         .extend(foreign_reassignments_problem(&foreign, why));
+
+    // With a single broker every partition is unavailable, so a warning replaces the list.
     let has_other_brokers = metadata.brokers.iter().any(|b| !stopped.contains(&b.id));
     if !has_other_brokers && stopped.len() == 1 {
         let text = format!(
@@ -74,39 +71,52 @@ async fn assess_stops(client: &KafkaClient, stops: PlannedStops<'_>) -> Result<O
         );
         return Ok(outage);
     }
+
     for id in stopped {
-        let mut topics: BTreeMap<String, Vec<String>> = BTreeMap::new();
-        for found in unreplicated_partitions(&metadata, id) {
-            let index = found.partition.index;
-            // By the time of the restart, the plan may have added replicas or moved the partition.
-            let to = planned_replicas(stops.planned, &found.topic, index);
-            if to.is_none_or(|to| to == [id]) {
-                topics
-                    .entry(found.topic)
-                    .or_default()
-                    .push(index.to_string());
-            }
-        }
-        let format_topic_line = |(topic, indexes): (String, Vec<String>)| {
-            let noun = if indexes.len() == 1 {
-                "partition"
-            } else {
-                "partitions"
-            };
-            format!(
-                "topic {topic}, {noun} {}: only on broker {id}",
-                indexes.join(", ")
-            )
-        };
         outage
             .unavailable
-            .extend(topics.into_iter().map(format_topic_line));
+            .extend(describe_unreplicated(&metadata, id, stops));
     }
     Ok(outage)
 }
 
-/// Fetches the cluster's metadata, retrying for up to 25 s; `None` if no broker accepts connections.
-/// Then no client is served. A late answer does not mean that.
+/// Describes, topic by topic, the partitions whose only replica is on this broker when it
+/// restarts.
+fn describe_unreplicated(
+    metadata: &ClusterMetadata,
+    id: i32,
+    stops: PlannedStops<'_>,
+) -> Vec<String> {
+    let mut topics: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for found in unreplicated_partitions(metadata, id) {
+        let index = found.partition.index;
+        // By the time of the restart, the plan may have added replicas or moved the partition.
+        let to = planned_replicas(stops.planned, &found.topic, index);
+        if to.is_none_or(|to| to == [id]) {
+            topics
+                .entry(found.topic)
+                .or_default()
+                .push(index.to_string());
+        }
+    }
+
+    let mut lines = Vec::new();
+    for (topic, indexes) in topics {
+        let noun = if indexes.len() == 1 {
+            "partition"
+        } else {
+            "partitions"
+        };
+        let indexes = indexes.join(", ");
+        lines.push(format!(
+            "topic {topic}, {noun} {indexes}: only on broker {id}"
+        ));
+    }
+    lines
+}
+
+/// Returns `None` if no broker accepts connections, so that no client is served anyway. A late
+/// answer does not mean that, and is retried.
 async fn metadata_if_serving(client: &KafkaClient) -> Result<Option<ClusterMetadata>> {
     let fetch_if_listening = || async {
         match client.fetch_metadata().await {
@@ -119,14 +129,15 @@ async fn metadata_if_serving(client: &KafkaClient) -> Result<Option<ClusterMetad
         .await
 }
 
-/// Whether no broker answered because every connection broke or could not be opened (refused or timed out).
 fn is_nobody_listening(error: &BrokerError) -> bool {
-    let is_connection_error =
-        |e: &BrokerError| matches!(e, BrokerError::Dial { .. } | BrokerError::Io { .. });
-    matches!(error, BrokerError::NoBroker(all) if all.iter().all(is_connection_error))
+    let BrokerError::NoBroker(failures) = error else {
+        return false;
+    };
+    failures
+        .iter()
+        .all(|failure| matches!(failure, BrokerError::Dial { .. } | BrokerError::Io { .. }))
 }
 
-/// Fetches the ongoing reassignments, with retries for up to 25 s.
 async fn ongoing_reassignments(client: &KafkaClient) -> Result<Vec<OngoingReassignment>> {
     let list_reassignments = || async { client.list_reassignments().await.map(Some) };
     client
@@ -134,7 +145,8 @@ async fn ongoing_reassignments(client: &KafkaClient) -> Result<Vec<OngoingReassi
         .await
 }
 
-/// Whether the plan or an interrupted run moves this partition, or the plan changes its topic's replication factor.
+/// Whether the plan or an interrupted run moves this partition, or the plan changes its topic's
+/// replication factor.
 fn is_sdtd_reassignment(moving: &OngoingReassignment, stops: PlannedStops<'_>) -> bool {
     let changes_replication = |change: &&ResourceChange| match &change.change {
         ServiceChange::Topic(TopicChange::SetReplication { topic, .. }) => *topic == moving.topic,

@@ -1,7 +1,8 @@
 //! Whether clients outside the cluster's network are led to the right brokers.
 //!
-//! A client asks any broker for the list of all, and then connects to the addresses in that list. So the list that
-//! a broker gives at its outside port must name the outside addresses, and each address must lead to its broker.
+//! A client asks any broker for the list of all, and then connects to the addresses in that list.
+//! So the list that a broker gives at its outside port must name the outside addresses, and each
+//! address must lead to its broker.
 
 use std::io;
 use std::sync::Arc;
@@ -24,9 +25,10 @@ const OUTSIDE: &str = "outside";
 /// How long one request may take before the address counts as unreachable.
 const REQUEST: Duration = Duration::from_secs(5);
 
-/// Probes whether a broker advertises its outside address and answers there; passes with a note if that is unreachable.
-/// If logins are required and sdtd has a certificate, only the certificate at that address is checked.
-/// Otherwise, if it is unreachable, the advertised address is checked through the broker's host.
+/// Probes whether a broker advertises its outside address and answers there.
+///
+/// This machine may be unable to reach that address, because of the router. Then only the
+/// advertised address is checked, through the broker's host, and the probe passes with a note.
 pub(super) async fn probe_outside_address(
     driver_request: DriverRequest<'_>,
 ) -> Result<ProbeAnswer> {
@@ -38,18 +40,22 @@ pub(super) async fn probe_outside_address(
     let (Some(endpoint), Some(port)) = (endpoint, port) else {
         return Ok(ProbeAnswer::Broken("it has no outside address".to_owned()));
     };
+
+    // Where logins are required, sdtd can't ask for the metadata at this port.
     if let (SecurityPhase::Closed, Ok(Some(identity))) = (
         driver_request.view.security.phase,
         driver_request.credentials.identity(),
     ) {
         return Ok(probe_certificate_at(&endpoint, identity, &member.address).await);
     }
+
     let client = client_at(Arc::new(DirectDialer), &endpoint);
     match client.fetch_metadata_of(&[]).await {
         Ok(metadata) => {
             if let Some(wrong) = wrong_address(&metadata, id, &endpoint) {
                 return Ok(ProbeAnswer::NotYet(wrong));
             }
+
             // Settings of a broker are answered by that very broker only.
             match client
                 .describe_configs(&[ConfigResource::Broker(id)], &[])
@@ -77,8 +83,8 @@ pub(super) async fn probe_outside_address(
     }
 }
 
-/// Probes whether an outside address shows the certificate of the host `address`; also `Yes` if it is unreachable.
-/// Metadata would need a login.
+/// Probes whether an outside address shows the certificate of the host `address`. An unreachable
+/// one passes with a note.
 async fn probe_certificate_at(
     endpoint: &BrokerEndpoint,
     identity: &ClientIdentity,
@@ -107,13 +113,11 @@ async fn probe_certificate_at(
     }
 }
 
-/// Creates a client that has this endpoint as its only bootstrap server.
 fn client_at(dialer: Arc<dyn Dialer>, endpoint: &BrokerEndpoint) -> KafkaClient {
     let limit = REQUEST * dialer.patience();
     KafkaClient::new(dialer, vec![endpoint.clone()]).with_timeout(limit)
 }
 
-/// Describes what is wrong if the metadata lists the broker with another address or not at all; else `None`.
 fn wrong_address(metadata: &ClusterMetadata, id: i32, wanted: &BrokerEndpoint) -> Option<String> {
     let Some(broker) = metadata.broker(id) else {
         return Some(format!("broker {id} is missing in the list for clients"));
@@ -123,7 +127,6 @@ fn wrong_address(metadata: &ClusterMetadata, id: i32, wanted: &BrokerEndpoint) -
         .then(|| format!("the broker gives clients the address {given} instead of {wanted}"))
 }
 
-/// Whether an error means that nothing answered at the address.
 fn is_unreachable(error: &BrokerError) -> bool {
     match error {
         BrokerError::Dial { .. } | BrokerError::Io { .. } | BrokerError::Timeout { .. } => true,

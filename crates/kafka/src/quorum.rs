@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::client::KafkaClient;
 use super::endpoint::BrokerEndpoint;
-use super::error::{BrokerError, BrokerRefusal, Result, check_refusals};
+use super::error::{BrokerError, Result, check_error_code};
 use super::request::topic_name;
 
 const METADATA_LOG: &str = "__cluster_metadata";
@@ -48,23 +48,25 @@ pub struct QuorumMember {
 }
 
 impl ControllerQuorum {
-    /// Returns by how many ms a voter lags behind the leader; `None` if it has no vote, or was never in sync.
+    /// Returns by how many ms a voter lags behind the leader; `None` if it has no vote, or was
+    /// never in sync.
     #[must_use]
     pub fn voter_lag_ms(&self, id: i32) -> Option<i64> {
-        let find_voter = |id: i32| self.voters.iter().find(|voter| voter.id == id);
         if self.leader == Some(id) {
             return Some(0);
         }
-        let (leader, voter) = (find_voter(self.leader?)?, find_voter(id)?);
+        let leader = self.voter(self.leader?)?;
+        let voter = self.voter(id)?;
         (voter.last_caught_up >= 0).then_some(leader.last_caught_up - voter.last_caught_up)
     }
 
-    /// Returns the latest observer with this ID and its lag in ms, if known; `None` if it or the leader is missing.
+    /// Returns the latest observer with this ID and its lag in ms, if known; `None` if it or the
+    /// leader is missing.
     #[must_use]
     pub fn observer(&self, id: i32) -> Option<(&QuorumMember, Option<i64>)> {
         let all = self.observers.iter().filter(|observer| observer.id == id);
         let newest = all.max_by_key(|observer| observer.last_fetch)?;
-        let leader = self.voters.iter().find(|one| Some(one.id) == self.leader)?;
+        let leader = self.voter(self.leader?)?;
         let behind = leader.last_caught_up - newest.last_caught_up;
         Some((newest, (newest.last_caught_up >= 0).then_some(behind)))
     }
@@ -89,18 +91,16 @@ impl KafkaClient {
     /// A broker forwards the request; a controller only answers if it is the active one (KIP-919).
     ///
     /// # Errors
-    /// When it does not answer, or is a controller that does not lead.
+    /// [`BrokerError::Refused`] from a controller that does not lead.
     pub async fn describe_quorum_at(&self, node: &BrokerEndpoint) -> Result<ControllerQuorum> {
-        read_quorum(
-            self.send_to_endpoint(node, &quorum_request(), i16::MAX)
-                .await?,
-        )
+        let response = self
+            .send_to_endpoint(node, &quorum_request(), i16::MAX)
+            .await?;
+        read_quorum(response)
     }
 
-    /// Fetches the active controller's ID (the KRaft leader, or the broker elected in ZooKeeper); `None` if none is.
-    ///
-    /// # Errors
-    /// When no broker answers.
+    /// Fetches the ID of the active controller: the KRaft leader, or else the broker that was
+    /// elected in ZooKeeper.
     pub async fn active_controller(&self) -> Result<Option<i32>> {
         match self.describe_quorum().await {
             Ok(quorum) => Ok(quorum.leader),
@@ -112,7 +112,6 @@ impl KafkaClient {
     }
 }
 
-/// Creates the request for the state of the controller quorum.
 fn quorum_request() -> DescribeQuorumRequest {
     let log = TopicData::default()
         .with_topic_name(topic_name(METADATA_LOG))
@@ -120,36 +119,26 @@ fn quorum_request() -> DescribeQuorumRequest {
     DescribeQuorumRequest::default().with_topics(vec![log])
 }
 
-/// Converts the response with the quorum's state; fails if the broker refused the request.
 fn read_quorum(answer: DescribeQuorumResponse) -> Result<ControllerQuorum> {
-    let quorum_refusal =
-        |code, message| BrokerRefusal::from_code("the quorum of controllers", code, message);
-    check_refusals([quorum_refusal(
-        answer.error_code,
-        answer.error_message.as_deref(),
-    )])?;
-    let partition = answer.topics.iter().flat_map(|t| &t.partitions).next();
-    let Some(p) = partition else {
+    let what = "the quorum of controllers";
+    check_error_code(what, answer.error_code, answer.error_message.as_deref())?;
+
+    let Some(log) = answer.topics.iter().flat_map(|t| &t.partitions).next() else {
         let empty = "the answer about the quorum is empty";
         return Err(BrokerError::Exchange(empty.to_owned()));
     };
-    check_refusals([quorum_refusal(p.error_code, p.error_message.as_deref())])?;
-    let read_sorted_members = |all: &[ReplicaState]| {
-        let mut members: Vec<QuorumMember> = all.iter().map(read_member).collect();
-        members.sort_by_key(|m| m.id);
-        members
-    };
+    check_error_code(what, log.error_code, log.error_message.as_deref())?;
+
     Ok(ControllerQuorum {
-        leader: (p.leader_id.0 >= 0).then_some(p.leader_id.0),
-        epoch: p.leader_epoch,
-        high_watermark: p.high_watermark,
-        voters: read_sorted_members(&p.current_voters),
-        observers: read_sorted_members(&p.observers),
+        leader: (log.leader_id.0 >= 0).then_some(log.leader_id.0),
+        epoch: log.leader_epoch,
+        high_watermark: log.high_watermark,
+        voters: read_sorted_members(&log.current_voters),
+        observers: read_sorted_members(&log.observers),
         endpoints: answer.nodes.iter().map(controller_endpoints).collect(),
     })
 }
 
-/// Returns the ID of a controller, and the addresses of its listeners.
 fn controller_endpoints(node: &Node) -> (i32, Vec<String>) {
     (
         node.node_id.0,
@@ -160,7 +149,11 @@ fn controller_endpoints(node: &Node) -> (i32, Vec<String>) {
     )
 }
 
-/// Converts one voter or observer of a response.
+fn read_sorted_members(all: &[ReplicaState]) -> Vec<QuorumMember> {
+    let mut members: Vec<QuorumMember> = all.iter().map(read_member).collect();
+    members.sort_by_key(|member| member.id);
+    members
+}
 fn read_member(raw: &ReplicaState) -> QuorumMember {
     let directory = raw.replica_directory_id;
     QuorumMember {

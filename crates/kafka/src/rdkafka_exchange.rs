@@ -1,8 +1,8 @@
 //! One message written and read back by librdkafka, as most users' own clients do.
 //!
-//! It dials for itself, so it is of use only where the brokers are reached directly. Like every consumer
-//! with a group it asks for the group's coordinator, on which a new cluster creates its offsets topic
-//! ([`OFFSETS`]); librdkafka has no consumer without a group.
+//! It dials for itself, so it is of use only where the brokers are reached directly. Like every
+//! consumer with a group it asks for the group's coordinator, on which a new cluster creates its
+//! offsets topic ([`OFFSETS`]); librdkafka has no consumer without a group.
 
 use std::time::{Duration, Instant};
 
@@ -18,11 +18,12 @@ use super::error::{BrokerError, Result};
 use super::exchange::{MessageExchange, OutgoingMessage};
 use super::messaging::single_message::not_read_back;
 
-/// The topic in which brokers store the offsets of consumer groups. It is created for the first consumer.
+/// The topic in which brokers store the offsets of consumer groups. It is created for the first
+/// consumer.
 pub const OFFSETS: &str = "__consumer_offsets";
 const POLL: Duration = Duration::from_millis(200);
 
-/// A `MessageExchange` that writes and reads test messages through librdkafka, connecting directly to the brokers.
+/// Writes and reads test messages through librdkafka.
 pub struct RdkafkaExchange {
     config: ClientConfig,
     producer: OnceCell<FutureProducer>,
@@ -44,33 +45,25 @@ impl RdkafkaExchange {
         }
     }
 
-    /// Sets one of librdkafka's settings, such as those for security.
-    #[must_use]
-    pub fn with_setting(mut self, key: &str, value: &str) -> Self {
-        self.config.set(key, value);
-        self
-    }
-
     /// Returns the producer that all messages share, which is created for the first one.
     async fn producer(
         &self,
         message: &OutgoingMessage,
         limit: Duration,
     ) -> Result<&FutureProducer> {
-        let create_producer = || async {
+        let producer = self.producer.get_or_try_init(|| async {
             let mut config = self.config.clone();
             config.set("message.timeout.ms", limit.as_millis().to_string());
             config
                 .create()
                 .map_err(|e| exchange_error(message, "no producer", &e))
-        };
-        self.producer.get_or_try_init(create_producer).await
+        });
+        producer.await
     }
 }
 
 #[async_trait::async_trait]
 impl MessageExchange for RdkafkaExchange {
-    /// Writes a message with acks=all and returns its offset.
     async fn write_message(&self, message: &OutgoingMessage, limit: Duration) -> Result<i64> {
         let record = FutureRecord::<(), [u8]>::to(&message.topic)
             .partition(message.partition)
@@ -81,14 +74,14 @@ impl MessageExchange for RdkafkaExchange {
             .map_err(|(e, _)| exchange_error(message, "not written", &e))
     }
 
-    /// Returns the content of the message at `offset` in the partition of `message`, read by a new consumer.
     async fn read_message(
         &self,
         message: &OutgoingMessage,
         offset: i64,
         limit: Duration,
     ) -> Result<Vec<u8>> {
-        let (config, sent) = (self.config.clone(), message.clone());
+        let config = self.config.clone();
+        let sent = message.clone();
         // librdkafka blocks in its calls, also while it closes.
         let reading =
             tokio::task::spawn_blocking(move || consume_message(&config, &sent, offset, limit));
@@ -109,11 +102,13 @@ fn consume_message(
     let consumer: BaseConsumer = config
         .create()
         .map_err(|e| exchange_error(message, "no consumer", &e))?;
+
     let mut wanted = TopicPartitionList::new();
     wanted
         .add_partition_offset(&message.topic, message.partition, Offset::Offset(offset))
         .and_then(|()| consumer.assign(&wanted))
         .map_err(|e| exchange_error(message, "not assigned", &e))?;
+
     let mut last = None;
     while start.elapsed() < limit {
         match consumer.poll(POLL) {
@@ -125,13 +120,13 @@ fn consume_message(
             Some(Ok(_)) | None => {}
         }
     }
+
     Err(match last {
         Some(e) => exchange_error(message, "not read", &e),
         None => not_read_back(&message.topic_partition(), offset, limit),
     })
 }
 
-/// Returns the error for a message that could not be written or read.
 fn exchange_error(message: &OutgoingMessage, what: &str, cause: &KafkaError) -> BrokerError {
     BrokerError::Exchange(format!("{}: {what}: {cause}", message.topic_partition()))
 }

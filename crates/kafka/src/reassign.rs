@@ -21,7 +21,8 @@ const PREFERRED: i8 = 0;
 /// The election of any live replica, even if it lacks messages.
 const UNCLEAN: i8 = 1;
 
-/// A partition that the controller is moving, with all its replicas and those being added and removed.
+/// A partition that the controller is moving, with all its replicas and those being added and
+/// removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OngoingReassignment {
     /// The topic.
@@ -49,9 +50,6 @@ pub struct ReplicaMove {
 
 impl KafkaClient {
     /// Fetches the ongoing reassignments, sorted by topic and partition.
-    ///
-    /// # Errors
-    /// When the controller does not answer.
     pub async fn list_reassignments(&self) -> Result<Vec<OngoingReassignment>> {
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(self.change_timeout_ms())
@@ -63,20 +61,19 @@ impl KafkaClient {
                 Ok(answer)
             })
             .await?;
-        let to_numbers = |all: &[BrokerId]| all.iter().map(|b| b.0).collect();
-        let mut found: Vec<OngoingReassignment> = answer
-            .topics
-            .iter()
-            .flat_map(|t| {
-                t.partitions.iter().map(move |p| OngoingReassignment {
-                    topic: t.name.to_string(),
-                    partition: p.partition_index,
-                    replicas: to_numbers(&p.replicas),
-                    adding: to_numbers(&p.adding_replicas),
-                    removing: to_numbers(&p.removing_replicas),
-                })
-            })
-            .collect();
+
+        let mut found = Vec::new();
+        for topic in &answer.topics {
+            for partition in &topic.partitions {
+                found.push(OngoingReassignment {
+                    topic: topic.name.to_string(),
+                    partition: partition.partition_index,
+                    replicas: to_numbers(&partition.replicas),
+                    adding: to_numbers(&partition.adding_replicas),
+                    removing: to_numbers(&partition.removing_replicas),
+                });
+            }
+        }
         found.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
         Ok(found)
     }
@@ -85,31 +82,38 @@ impl KafkaClient {
     /// Canceling one that is not ongoing is no error.
     ///
     /// # Errors
-    /// When the cluster refuses partitions: all of these are listed, and the others are moved.
+    /// [`crate::BrokerError::Refused`] lists all partitions that the cluster refuses. The others
+    /// are moved.
     pub async fn alter_reassignments(&self, moves: &[ReplicaMove]) -> Result<()> {
         if moves.is_empty() {
             return Ok(());
         }
+
         let mut topics: BTreeMap<&str, Vec<ReassignablePartition>> = BTreeMap::new();
-        for m in moves {
-            let to_broker_ids = |all: &Vec<i32>| all.iter().map(|id| BrokerId(*id)).collect();
-            topics.entry(&m.topic).or_default().push(
+        for wanted in moves {
+            let replicas = wanted
+                .replicas
+                .as_ref()
+                .map(|ids| ids.iter().copied().map(BrokerId).collect());
+            topics.entry(&wanted.topic).or_default().push(
                 ReassignablePartition::default()
-                    .with_partition_index(m.partition)
-                    .with_replicas(m.replicas.as_ref().map(to_broker_ids)),
+                    .with_partition_index(wanted.partition)
+                    .with_replicas(replicas),
             );
         }
-        let to_request_topic = |(name, partitions): (&str, Vec<ReassignablePartition>)| {
+        let topics = topics.into_iter().map(|(name, partitions)| {
             ReassignableTopic::default()
                 .with_name(topic_name(name))
                 .with_partitions(partitions)
-        };
+        });
         let request = AlterPartitionReassignmentsRequest::default()
             .with_timeout_ms(self.change_timeout_ms())
-            .with_topics(topics.into_iter().map(to_request_topic).collect());
+            .with_topics(topics.collect());
+
         self.send_to_controller(&request, i16::MAX, |answer| {
             let message = answer.error_message.as_deref();
             check_error_code("the reassignment", answer.error_code, message)?;
+
             let partitions = answer.responses.iter().flat_map(|t| {
                 t.partitions.iter().map(|p| {
                     let message = p.error_message.as_deref();
@@ -127,10 +131,11 @@ impl KafkaClient {
         .await
     }
 
-    /// Makes the first replica of each partition its leader, for `topics` (partitions by topic) or for all.
+    /// Makes the first replica of each partition its leader, for `topics` (partitions by topic) or
+    /// for all.
     ///
     /// # Errors
-    /// When the first replica of a partition can't lead now: all such partitions are listed.
+    /// [`crate::BrokerError::Refused`] lists all partitions whose first replica can't lead now.
     pub async fn elect_preferred_leaders(
         &self,
         topics: Option<&BTreeMap<String, Vec<i32>>>,
@@ -141,7 +146,7 @@ impl KafkaClient {
     /// Makes any live replica lead partitions that have no leader. Messages that it lacks are lost.
     ///
     /// # Errors
-    /// When no replica of a partition can lead now: all such partitions are listed.
+    /// [`crate::BrokerError::Refused`] lists all partitions of which no replica can lead now.
     pub async fn elect_unclean_leaders(&self, topics: &BTreeMap<String, Vec<i32>>) -> Result<()> {
         self.elect_leaders(UNCLEAN, Some(topics)).await
     }
@@ -153,19 +158,21 @@ impl KafkaClient {
         topics: Option<&BTreeMap<String, Vec<i32>>>,
     ) -> Result<()> {
         let partitions = topics.map(|topics| {
-            let to_request_topic = |(name, partitions): (&String, &Vec<i32>)| {
+            let topics = topics.iter().map(|(name, partitions)| {
                 TopicPartitions::default()
                     .with_topic(topic_name(name))
                     .with_partitions(partitions.clone())
-            };
-            topics.iter().map(to_request_topic).collect()
+            });
+            topics.collect()
         });
         let request = ElectLeadersRequest::default()
             .with_election_type(kind)
             .with_topic_partitions(partitions)
             .with_timeout_ms(self.change_timeout_ms());
+
         self.send_to_controller(&request, i16::MAX, |answer| {
             check_error_code("the election", answer.error_code, None)?;
+
             let partitions = answer.replica_election_results.iter().flat_map(|t| {
                 t.partition_result.iter().map(|p| {
                     let message = p.error_message.as_deref();
@@ -184,7 +191,9 @@ impl KafkaClient {
     }
 }
 
-/// Returns `TOPIC-PARTITION`, as error messages name a partition.
+fn to_numbers(ids: &[BrokerId]) -> Vec<i32> {
+    ids.iter().map(|id| id.0).collect()
+}
 fn partition_label(topic: &str, partition: i32) -> String {
     format!("{topic}-{partition}")
 }

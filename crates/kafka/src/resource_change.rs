@@ -1,11 +1,13 @@
-//! Changes that this driver proposes: they become part of a plan, and come back to it when they are to be made.
+//! Changes that this driver proposes: they become part of a plan, and come back to it when they are
+//! to be made.
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::DriverRequest;
 use sdtd_plan_model::service_change::ReplicaChange;
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
-/// Creates a change for the plan, which this driver will apply later. `text` describes it to the user.
+/// Creates a change for the plan, which this driver will apply later. `text` describes it to the
+/// user.
 pub(super) fn resource_change(
     request: DriverRequest<'_>,
     text: String,

@@ -1,4 +1,5 @@
-//! A message written and read back on every broker, and by a consumer group, with the client that fits.
+//! The probe `round-trip`: a message is written and read back on every broker, and by a consumer
+//! group.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use super::{KafkaClient, OwnExchange, direct_access, message_probe};
 /// How long a message may take to be written and read back.
 const MESSAGE: Duration = Duration::from_secs(20);
 
-/// Probes, with a temporary topic, whether each broker stores and returns a message, and consumer groups work.
+/// Runs the message probe with librdkafka where that reaches the brokers, and else with sdtd's own
+/// client.
 pub(super) async fn probe_round_trip(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -21,24 +23,22 @@ pub(super) async fn probe_round_trip(
         }
         None => message_probe::run_message_probe(client, &OwnExchange(client), MESSAGE).await?,
     };
-    let absent: Vec<String> = expected_broker_ids(driver_request)
-        .into_iter()
-        .filter(|id| !report.brokers.contains_key(id))
-        .map(|id| format!("broker {id} is not registered"))
-        .collect();
-    let mut wrong: Vec<String> = report
-        .failures()
-        .map(|(id, e)| format!("broker {id}: {e}"))
-        .collect();
-    wrong.extend(absent);
-    let group = report.group.as_ref().err();
-    wrong.extend(group.map(|e| format!("consumer groups do not work: {e}")));
-    wrong.extend(
-        report
-            .leftover
-            .iter()
-            .map(|e| format!("the probe topic was not removed: {e}")),
-    );
+
+    let mut wrong = Vec::new();
+    for (id, error) in report.failures() {
+        wrong.push(format!("broker {id}: {error}"));
+    }
+    for id in expected_broker_ids(driver_request) {
+        if !report.brokers.contains_key(&id) {
+            wrong.push(format!("broker {id} is not registered"));
+        }
+    }
+    if let Err(error) = &report.group {
+        wrong.push(format!("consumer groups do not work: {error}"));
+    }
+    if let Some(error) = &report.leftover {
+        wrong.push(format!("the probe topic was not removed: {error}"));
+    }
     if !wrong.is_empty() {
         return Ok(ProbeAnswer::NotYet(wrong.join("; ")));
     }

@@ -1,4 +1,6 @@
-//! Unclean leader elections: a partition without a live in-sync replica gets a leader that may lack messages.
+//! Unclean leader elections: a partition without a live in-sync replica gets a leader that may lack
+//! messages.
+//!
 //! They are never automatic: the user has to name the topic.
 
 use std::collections::BTreeMap;
@@ -33,8 +35,6 @@ const LATEST: i64 = -1;
 
 #[async_trait]
 impl UncleanElections for KafkaDriver {
-    /// Lists a topic's leaderless partitions with replica end offsets; fails if no election is needed or possible.
-    /// With `partition`, only that one is looked at.
     async fn leaderless_partitions(
         &self,
         request: DriverRequest<'_>,
@@ -44,7 +44,6 @@ impl UncleanElections for KafkaDriver {
         leaderless_partitions(request, topic, partition).await
     }
 
-    /// Returns the change that makes a live replica lead each of these partitions, even if it lacks messages.
     fn unclean_election_change(
         &self,
         request: DriverRequest<'_>,
@@ -63,11 +62,6 @@ impl UncleanElections for KafkaDriver {
     }
 }
 
-/// Lists a topic's leaderless partitions with their replicas' end offsets; fails if no election is needed or possible.
-/// With `partition`, only that one is looked at. Replicas that do not answer have no end offset.
-///
-/// # Errors
-/// When no broker answers, there is no such topic or partition, or no unclean election is needed or possible.
 async fn leaderless_partitions(
     driver_request: DriverRequest<'_>,
     topic: &str,
@@ -76,6 +70,7 @@ async fn leaderless_partitions(
     let client = client_of_service(driver_request);
     let metadata = client.fetch_metadata().await?;
     let mut found = find_leaderless(&metadata, topic, partition)?;
+
     for one in &mut found {
         for broker in one
             .replicas
@@ -91,7 +86,8 @@ async fn leaderless_partitions(
     Ok(found)
 }
 
-/// Lists a topic's leaderless partitions; fails if none exist, or one has a live in-sync replica or no live replica.
+/// Lists a topic's leaderless partitions; fails if none exist, or one has a live in-sync replica or
+/// no live replica.
 pub(super) fn find_leaderless(
     metadata: &ClusterMetadata,
     topic: &str,
@@ -103,6 +99,7 @@ pub(super) fn find_leaderless(
             format!("there is no topic `{topic}`"),
         ));
     };
+
     let asked = found.partitions.iter();
     let asked: Vec<&PartitionMetadata> = asked
         .filter(|p| partition.is_none_or(|index| p.index == index))
@@ -114,6 +111,7 @@ pub(super) fn find_leaderless(
             format!("there is no partition {topic}-{index}"),
         ));
     }
+
     let is_live = |id: &&i32| metadata.broker(**id).is_some();
     let leader_if_live = |p: &PartitionMetadata| p.leader.filter(|leader| is_live(&leader));
     let without: Vec<&PartitionMetadata> = asked
@@ -122,15 +120,16 @@ pub(super) fn find_leaderless(
         .filter(|p| leader_if_live(p).is_none())
         .collect();
     if without.is_empty() {
-        let describe_voter = |p: &&PartitionMetadata| {
-            format!("{topic}-{} by {}", p.index, leader_if_live(p).unwrap_or(-1))
-        };
-        let described: Vec<String> = asked.iter().map(describe_voter).collect();
+        let described: Vec<String> = asked
+            .iter()
+            .map(|p| format!("{topic}-{} by {}", p.index, leader_if_live(p).unwrap_or(-1)))
+            .collect();
         let cause = format!("all partitions have a leader: {}", described.join(", "));
         let help =
             "an unclean election is only for partitions without a leader; nothing was changed";
         return Err(Problem::new(ErrorCode::ElectionNotNeeded, cause).with_help(help));
     }
+
     let mut all = Vec::new();
     for p in without {
         if let Some(id) = p.isr.iter().find(is_live) {
@@ -158,11 +157,11 @@ pub(super) fn find_leaderless(
     Ok(all)
 }
 
-/// Elects a live replica for each of these partitions without a leader, which may lose messages, and waits for that.
+/// Elects a live replica for each of these partitions that has no leader, and waits for that.
 /// Messages that the elected replicas lack are lost.
 ///
 /// # Errors
-/// When the cluster refuses the election, or a partition has no leader in time.
+/// The cluster's refusal, or [`BrokerError::NotYet`] if a partition has no leader after a minute.
 pub async fn apply_unclean_election(
     client: &KafkaClient,
     partitions: &BTreeMap<String, Vec<i32>>,
@@ -177,19 +176,20 @@ pub async fn apply_unclean_election(
     if still.is_empty() {
         return Ok(());
     }
+
     client.elect_unclean_leaders(&still).await?;
+
     let describe_timeout = || "some partitions still have no leader".to_owned();
-    let check_leaders = || async {
-        let now = client.fetch_metadata().await?;
-        let mut all = still
-            .iter()
-            .flat_map(|(t, ps)| ps.iter().map(move |p| (t, *p)));
-        Ok(all
-            .all(|(t, p)| live_leader(&now, t, p).is_some())
-            .then_some(()))
-    };
     client
-        .poll_until_found(LED, describe_timeout, check_leaders)
+        .poll_until_found(LED, describe_timeout, || async {
+            let now = client.fetch_metadata().await?;
+            let are_all_led = still.iter().all(|(topic, indexes)| {
+                indexes
+                    .iter()
+                    .all(|index| live_leader(&now, topic, *index).is_some())
+            });
+            Ok(are_all_led.then_some(()))
+        })
         .await
 }
 
@@ -202,9 +202,6 @@ fn live_leader(metadata: &ClusterMetadata, topic: &str, index: i32) -> Option<i3
 
 impl KafkaClient {
     /// Fetches the end offset of a broker's own replica, whether or not it is the leader.
-    ///
-    /// # Errors
-    /// When that broker does not answer, or has no such replica.
     pub async fn log_end_offset(&self, broker: i32, topic: &str, partition: i32) -> Result<i64> {
         let wanted = ListOffsetsPartition::default()
             .with_partition_index(partition)
@@ -216,6 +213,7 @@ impl KafkaClient {
             .with_replica_id(BrokerId(DEBUGGING))
             .with_topics(vec![of]);
         let answer = self.send_to_broker(broker, &request).await?;
+
         let found = answer.topics.iter().flat_map(|t| &t.partitions).next();
         let what = format!("the end of {topic}-{partition} on broker {broker}");
         let Some(found) = found else {

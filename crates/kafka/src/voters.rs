@@ -1,7 +1,7 @@
 //! Lists, adds and removes the voters of the controller quorum (KIP-853).
 //!
-//! The active controller adds or removes one voter at a time, once all other voters are in sync. So the majorities
-//! before and after have a member in common. Repeating a change does nothing.
+//! The active controller adds or removes one voter at a time, once all other voters are in sync. So
+//! the majorities before and after have a member in common. Repeating a change does nothing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,21 +25,24 @@ use sdtd_plan_model::InstanceView;
 use sdtd_plan_model::service_change::VoterChange;
 
 use super::controller_probes::{
-    CONTROLLER, LAGS, describe_lagging, describe_quorum, is_controller,
+    CONTROLLER, LAGS, controller_endpoint, describe_lagging, describe_quorum, is_controller,
 };
 use super::driver::KafkaDriver;
 use super::error::check_error_code;
-use super::members::{member_id, missing_number, node_ids};
+use super::members::{member_id, missing_number, node_id};
 use super::pool::ConnectionPool;
 use super::quorum::{ControllerQuorum, QuorumMember as Voter};
 use super::request::{KafkaRequest, to_str_bytes};
 use super::{BrokerEndpoint, BrokerError, Result};
 
-/// How long to wait for a change of voters: another may be under way, or a new voter still catching up.
+/// How long to wait for a change of voters: another may be under way, or a new voter still catching
+/// up.
 const CHANGED: Duration = Duration::from_secs(120);
-/// How long the active controller may take for one request, which it answers once the new list is committed.
+/// How long the active controller may take for one request, which it answers once the new list is
+/// committed.
 const COMMITTED: Duration = Duration::from_secs(30);
-/// Errors which mean that the change was made already, or that the quorum has changed in the meantime.
+/// Errors which mean that the change was made already, or that the quorum has changed in the
+/// meantime.
 const BY_NOW: [ResponseError; 3] = [
     ResponseError::DuplicateVoter,
     ResponseError::VoterNotFound,
@@ -50,7 +53,6 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 #[async_trait]
 impl Voters for KafkaDriver {
-    /// Asks the quorum which of these controllers lack a vote or have an old address; `Fixed` if voters can't change.
     async fn voter_status(
         &self,
         request: DriverRequest<'_>,
@@ -60,7 +62,7 @@ impl Voters for KafkaDriver {
     }
 }
 
-/// The next step of a change of voters: done, wait, add a voter, remove one, or give up since it is impossible.
+/// The next step of a change of voters.
 #[derive(Debug, PartialEq)]
 enum VoterChangeStep {
     /// The change is complete.
@@ -75,10 +77,6 @@ enum VoterChangeStep {
     Never(String),
 }
 
-/// Asks the quorum which of these controllers lack a vote or have an old address; `Fixed` if voters can't change.
-///
-/// # Errors
-/// When no controller answers that it leads.
 async fn voter_status(
     driver_request: DriverRequest<'_>,
     controllers: &[&InstanceView],
@@ -94,30 +92,29 @@ async fn voter_status(
             Problem::new(ErrorCode::VotersFixed, cause).with_help(help),
         ));
     }
-    let lacks_vote = |member: &&&InstanceView| {
-        let id = node_ids(std::iter::once(**member)).into_iter().next();
-        id.is_some_and(|id| !has_vote(&quorum, id))
-    };
-    let lacking = controllers
-        .iter()
-        .filter(lacks_vote)
-        .map(|member| member.id.clone());
-    let moved = controllers.iter().filter(|member| {
-        find_directory_of_moved_voter(&quorum, member, [controller_port(member)]).is_some()
-    });
-    Ok(VoterStatus::Dynamic {
-        lacking: lacking.collect(),
-        moved: moved.map(|member| member.id.clone()).collect(),
-    })
+
+    let mut lacking = Vec::new();
+    let mut moved = Vec::new();
+    for member in controllers {
+        if node_id(member).is_some_and(|id| !has_vote(&quorum, id)) {
+            lacking.push(member.id.clone());
+        }
+        let port = controller_endpoint(member).port;
+        if find_directory_of_moved_voter(&quorum, member, [port]).is_some() {
+            moved.push(member.id.clone());
+        }
+    }
+    Ok(VoterStatus::Dynamic { lacking, moved })
 }
 
-/// Returns a voter's directory ID if the quorum lists it, but not at its present address with all `ports`; else `None`.
+/// Returns a voter's directory ID if the quorum lists it, but not at its present address with all
+/// `ports`; else `None`.
 fn find_directory_of_moved_voter(
     quorum: &ControllerQuorum,
     member: &InstanceView,
     ports: impl IntoIterator<Item = u16>,
 ) -> Option<[u8; 16]> {
-    let id = i32::try_from(member.number?).ok()?;
+    let id = node_id(member)?;
     let known = quorum.endpoints.get(&id)?;
     let is_complete = ports
         .into_iter()
@@ -126,19 +123,22 @@ fn find_directory_of_moved_voter(
     voter.directory.filter(|_| !is_complete)
 }
 
-/// Whether the voters are fixed in the nodes' files (`controller.quorum.voters`), so that they can't change.
+/// Whether the voters are fixed in the nodes' files (`controller.quorum.voters`), so that they
+/// can't change.
 /// Such voters have no directory IDs.
 fn has_static_voters(quorum: &ControllerQuorum) -> bool {
     quorum.voters.iter().all(|voter| voter.directory.is_none())
 }
 
-/// Whether a controller has a vote with its present directory, rather than with one that was emptied since.
+/// Whether a controller has a vote with its present directory, rather than with one that was
+/// emptied since.
 fn has_vote(quorum: &ControllerQuorum, id: i32) -> bool {
     let voter = quorum.voter(id);
     voter.is_some_and(|voter| observer_in_place_of(quorum, voter).is_none())
 }
 
-/// Returns the newer observer with a voter's node ID but another directory ID, as after a disk wipe; else `None`.
+/// Returns the newer observer with a voter's node ID but another directory ID, as after a disk
+/// wipe; else `None`.
 fn observer_in_place_of<'a>(quorum: &'a ControllerQuorum, voter: &Voter) -> Option<&'a Voter> {
     let (other, _) = quorum.observer(voter.id)?;
     let newer = other.last_fetch > voter.last_fetch && Some(voter.id) != quorum.leader;
@@ -150,10 +150,12 @@ pub async fn probe_follows_leader(driver_request: DriverRequest<'_>) -> Result<P
     let Some(id) = member_id(driver_request) else {
         return Ok(missing_number());
     };
+
     let quorum = describe_quorum(driver_request).await?;
     if describe_lagging(&quorum, vec![id]).is_empty() {
         return Ok(ProbeAnswer::Yes(Some("it is a voter".to_owned())));
     }
+
     Ok(match quorum.observer(id) {
         Some((_, Some(behind))) if behind <= LAGS => {
             ProbeAnswer::Yes(Some("it is a follower".to_owned()))
@@ -166,10 +168,12 @@ pub async fn probe_follows_leader(driver_request: DriverRequest<'_>) -> Result<P
     })
 }
 
-/// Adds or removes a controller's vote, or corrects its address, and waits until the change is in force.
+/// Adds or removes a controller's vote, or corrects its address, and waits until the change is in
+/// force.
 ///
 /// # Errors
-/// When the controllers refuse the change, or it is not in force after two minutes.
+/// [`BrokerError::Unsafe`] if the change is impossible, a lasting refusal, or
+/// [`BrokerError::NotYet`] after two minutes.
 pub async fn apply_voter_change(
     driver_request: DriverRequest<'_>,
     change: &VoterChange,
@@ -179,10 +183,12 @@ pub async fn apply_voter_change(
         VoterChange::Remove(instance) => (instance, VoteGoal::NoVote),
     };
     let member = driver_request.view.find_instance(instance);
-    let Some((member, id)) = member.and_then(|m| Some((m, i32::try_from(m.number?).ok()?))) else {
+    let Some((member, id)) = member.and_then(|member| Some((member, node_id(member)?))) else {
         return Err(BrokerError::Unsafe(format!("{instance} has no node id")));
     };
-    let (start, mut why) = (Instant::now(), String::new());
+
+    let start = Instant::now();
+    let mut why = String::new();
     while start.elapsed() < CHANGED {
         let done = match describe_quorum(driver_request).await {
             Ok(quorum) => match next_voter_step(&quorum, id, goal) {
@@ -214,6 +220,7 @@ pub async fn apply_voter_change(
             },
             Err(error) => Err(error),
         };
+
         // The leader may have changed, or the change may be complete: the next round finds out.
         match done {
             Ok(()) => {}
@@ -240,13 +247,13 @@ enum VoteGoal {
     NoVote,
 }
 
-/// Returns the next step to a controller's `goal`: add its vote, remove its old vote, wait, done, or impossible.
-/// A reinitialized controller loses its old vote first. Fixed voters and the only voter can't change.
+/// Decides the next step towards a controller's `goal`, from the state of the quorum alone.
 fn next_voter_step(quorum: &ControllerQuorum, id: i32, goal: VoteGoal) -> VoterChangeStep {
     let present_vote = quorum.voter(id);
     if has_static_voters(quorum) {
         return VoterChangeStep::Never("the voters are fixed (kraft.version is 0)".to_owned());
     }
+
     let done = match goal {
         VoteGoal::Voter => has_vote(quorum, id),
         VoteGoal::NoVote => present_vote.is_none(),
@@ -254,14 +261,21 @@ fn next_voter_step(quorum: &ControllerQuorum, id: i32, goal: VoteGoal) -> VoterC
     if done {
         return VoterChangeStep::Done;
     }
-    let voter_ids: Vec<i32> = quorum.voters.iter().map(|voter| voter.id).collect();
-    let other_ids: Vec<i32> = voter_ids.into_iter().filter(|other| *other != id).collect();
+
+    // The other voters must be in sync, since they carry the change.
+    let other_ids: Vec<i32> = quorum
+        .voters
+        .iter()
+        .map(|voter| voter.id)
+        .filter(|other| *other != id)
+        .collect();
     if other_ids.is_empty() {
         return VoterChangeStep::Never(format!("controller {id} is the only voter"));
     }
     if let Some(first) = describe_lagging(quorum, other_ids).into_iter().next() {
         return VoterChangeStep::Wait(first);
     }
+
     // A reinitialized controller must lose its old vote before it gets a new one.
     if let Some(old) = present_vote {
         let gone = VoterChangeStep::Wait(format!("the directory id of controller {id} is unknown"));
@@ -269,6 +283,7 @@ fn next_voter_step(quorum: &ControllerQuorum, id: i32, goal: VoteGoal) -> VoterC
             .directory
             .map_or(gone, |directory| VoterChangeStep::Remove(id, directory));
     }
+
     match quorum.observer(id) {
         Some((new, Some(behind))) if behind <= LAGS => match new.directory {
             Some(directory) => VoterChangeStep::Add(id, directory),
@@ -281,7 +296,6 @@ fn next_voter_step(quorum: &ControllerQuorum, id: i32, goal: VoteGoal) -> VoterC
     }
 }
 
-/// Requests that a controller get a vote with this directory ID.
 async fn add_voter(
     driver_request: DriverRequest<'_>,
     quorum: &ControllerQuorum,
@@ -301,6 +315,7 @@ async fn add_voter(
         .with_voter_id(id)
         .with_voter_directory_id(uuid::Uuid::from_bytes(directory))
         .with_listeners(listeners.collect());
+
     let answer = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the vote of controller {id}");
     check_error_code(what, answer.error_code, answer.error_message.as_deref())
@@ -331,12 +346,12 @@ async fn update_voter(
         .with_voter_directory_id(uuid::Uuid::from_bytes(directory))
         .with_listeners(listeners.collect())
         .with_k_raft_version_feature(versions);
+
     let answer = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the address of controller {id}");
     check_error_code(what, answer.error_code, None)
 }
 
-/// Requests that the vote of a controller with this directory ID be removed.
 async fn remove_voter(
     driver_request: DriverRequest<'_>,
     quorum: &ControllerQuorum,
@@ -347,6 +362,7 @@ async fn remove_voter(
         .with_cluster_id(None)
         .with_voter_id(id)
         .with_voter_directory_id(uuid::Uuid::from_bytes(directory));
+
     let answer = send_to_active_controller(driver_request, quorum, &request).await?;
     let what = format!("the removal of voter {id}");
     check_error_code(what, answer.error_code, answer.error_message.as_deref())
@@ -368,12 +384,14 @@ pub(super) async fn send_to_active_controller<R: KafkaRequest>(
     let leader = all
         .find(|m| m.number == number)
         .ok_or(BrokerError::NoLeader)?;
+
     let pool = ConnectionPool::new(Arc::clone(driver_request.dialer), COMMITTED * 2);
-    let endpoint = BrokerEndpoint::new(&leader.address, controller_port(leader));
-    pool.send(&endpoint, request, i16::MAX).await
+    pool.send(&controller_endpoint(leader), request, i16::MAX)
+        .await
 }
 
-/// Returns the listeners of a controller, each with its name in the configuration files and its port.
+/// Returns the listeners of a controller, each with its name in the configuration files and its
+/// port.
 fn controller_listeners(member: &InstanceView) -> impl Iterator<Item = (&'static str, u16)> {
     let listeners = [
         ("CONTROLLER", member.ports.get(CONTROLLER)),
@@ -384,12 +402,6 @@ fn controller_listeners(member: &InstanceView) -> impl Iterator<Item = (&'static
         .filter_map(|(name, port)| Some((name, *port?)))
 }
 
-/// Returns the controller port of a member; 0 if it has none.
-fn controller_port(member: &InstanceView) -> u16 {
-    member.port_for_probes(CONTROLLER).unwrap_or_default()
-}
-
-/// Converts a time limit to milliseconds, as requests have it.
 fn to_millis(limit: Duration) -> i32 {
     i32::try_from(limit.as_millis()).unwrap_or(i32::MAX)
 }

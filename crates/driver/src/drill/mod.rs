@@ -14,24 +14,28 @@ use crate::driver_request::DriverRequest;
 
 pub mod record;
 
-/// Sends messages to a service at a steady rate, and verifies afterwards that no acknowledged message was lost.
+/// Sends messages to a service at a steady rate, and verifies afterwards that no acknowledged
+/// message was lost.
 #[async_trait]
 pub trait LoadTest: Send + Sync {
-    /// Prepares a load without starting it: creates the topic if it is missing, and checks its settings.
+    /// Prepares a load without starting it: creates the topic if it is missing, and checks its
+    /// settings.
     ///
     /// # Errors
-    /// When this machine can't reach the service as its clients do, or the topic's settings are unsuitable for a drill.
+    /// `DrillLoadFailed` if this machine can't reach the service as its clients do, or the topic's
+    /// settings are unsuitable for a drill.
     async fn prepare_load(
         &self,
         request: DriverRequest<'_>,
         load: &LoadSpec,
     ) -> Result<Box<dyn PreparedLoad>, Problem>;
 
-    /// Waits for a healthy service, makes each replica leader in turn, and checks the topic against the load's record.
+    /// Waits for a healthy service, makes each replica leader in turn, and checks the topic against
+    /// the load's record.
     ///
     /// # Errors
-    /// When there is no record of the load, or the service does not answer. Lost messages are no error: the verdict
-    /// lists them.
+    /// `LocalFileFailed` if the record can't be read. Lost messages are no error: the verdict lists
+    /// them.
     async fn judge_load(
         &self,
         request: DriverRequest<'_>,
@@ -39,7 +43,8 @@ pub trait LoadTest: Send + Sync {
     ) -> Result<LoadVerdict, Problem>;
 }
 
-/// The parameters of a load: one producer with acks=all, and one consumer that reads the messages as they arrive.
+/// The parameters of a load: one producer with acks=all, and one consumer that reads the messages
+/// as they arrive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadSpec {
     /// The topic, which is created if it does not exist.
@@ -56,26 +61,30 @@ pub struct LoadSpec {
     pub record: PathBuf,
     /// How long the load lasts. `None`: until it is stopped.
     pub seconds: Option<u64>,
-    /// How long to wait for an acknowledgement before a message counts as unacknowledged. It may still be stored.
+    /// How long to wait for an acknowledgement before a message counts as unacknowledged. It may
+    /// still be stored.
     pub timeout: Duration,
     /// Whether the topic may lose acknowledged messages, to test that the loss is detected.
     pub may_lose: bool,
 }
 
-/// A load test (a producer and a consumer) that is ready to run, independent of the connections that prepared it.
+/// A load test (a producer and a consumer) that is ready to run, independent of the connections
+/// that prepared it.
 #[async_trait]
 pub trait PreparedLoad: Send {
     /// Returns the event that reports the start: the load's ID, topic, partitions and rate.
     fn started_event(&self) -> LoadStarted;
 
-    /// Sends and reads messages until it is stopped or its time is over, and records what happens in a file.
+    /// Sends and reads messages until it is stopped or its time is over, and records what happens
+    /// in a file.
     ///
     /// # Errors
-    /// When the record can't be written, or there is no producer. Messages that fail are no error: they are recorded.
+    /// If the record can't be written, or there is no producer. Messages that fail are no error:
+    /// they are recorded.
     async fn run(self: Box<Self>, stop: StopSignal) -> Result<LoadSummary, Problem>;
 }
 
-/// The event that reports the start of a load: its ID, topic, number of partitions, and messages per second.
+/// The event that reports the start of a load.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct LoadStarted {
     /// The load's ID, which is part of each of its messages.
@@ -90,7 +99,7 @@ pub struct LoadStarted {
     pub client: String,
 }
 
-/// The totals of a finished load: acknowledged, unacknowledged and received messages, and its duration.
+/// The totals of a finished load.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct LoadSummary {
     /// Acknowledged messages whose acknowledgement is in the record, on disk.
@@ -103,14 +112,15 @@ pub struct LoadSummary {
     pub took_ms: u64,
 }
 
-/// The parameters for judging a finished load test: its record file, the fault's time, and the criteria for passing.
+/// What a finished load is judged by.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadCheck {
     /// The record of the finished load.
     pub record: PathBuf,
     /// When the fault took place, if there was one.
     pub window: Option<TimeWindow>,
-    /// How many messages each partition must have acknowledged in each phase: with fewer, the load proves nothing.
+    /// How many messages each partition must have acknowledged in each phase: with fewer, the load
+    /// proves nothing.
     pub least: u64,
     /// Whether the fault is expected to stop writes, so that `least` does not apply while it lasts.
     pub stalls: bool,
@@ -118,7 +128,8 @@ pub struct LoadCheck {
     pub within: Duration,
 }
 
-/// The start and end of a period, in milliseconds since 1970, by the clock of the machine that runs the load.
+/// The start and end of a period, in milliseconds since 1970, by the clock of the machine that runs
+/// the load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimeWindow {
     /// Its start.
@@ -127,7 +138,7 @@ pub struct TimeWindow {
     pub to: u64,
 }
 
-/// The result of checking a load: whether acknowledged messages were lost, all other problems, and statistics.
+/// The result of checking a load.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadVerdict {
     /// Whether no problem was found.
@@ -151,11 +162,13 @@ pub struct LoadVerdict {
     pub phases: Vec<LoadPhase>,
     /// The messages that the consumer received during the load.
     pub reader: ConcurrentReadResult,
-    /// How many milliseconds after the start of the check the cluster was healthy; `None` if it is not.
+    /// How many milliseconds after the start of the check the cluster was healthy; `None` if it is
+    /// not.
     pub healed_ms: Option<u64>,
 }
 
-/// Counts the messages without a recorded acknowledgement, by whether they are in the topic, and by cause.
+/// Counts the messages without a recorded acknowledgement, by whether they are in the topic, and by
+/// cause.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnacknowledgedMessages {
     /// Unacknowledged messages that are in the topic.
@@ -177,8 +190,7 @@ pub struct TopicPosition {
     pub offset: i64,
 }
 
-/// The result of reading the whole topic once: its leaders, and lost, duplicate and damaged messages.
-/// The topic is read several times, under different leaders.
+/// The result of reading the whole topic once. It is read several times, under different leaders.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadPass {
     /// The leader of each partition during the read.
@@ -191,7 +203,8 @@ pub struct ReadPass {
     pub other: Vec<TopicPosition>,
     /// Positions of messages that the same producer has already stored earlier in the partition.
     pub duplicates: Vec<TopicPosition>,
-    /// Positions of duplicates that the client sent under a new producer ID or epoch, which the server can't detect.
+    /// Positions of duplicates that the client sent under a new producer ID or epoch, which the
+    /// server can't detect.
     #[serde(default)]
     pub resent: Vec<TopicPosition>,
     /// How many messages are damaged or come from no load.
@@ -200,7 +213,7 @@ pub struct ReadPass {
     pub trouble: Vec<String>,
 }
 
-/// The duration, message counts and longest pauses of one phase of a load, such as the time during the fault.
+/// The statistics of one phase of a load, such as the time during the fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadPhase {
     /// `before`, `during`, `after` or `whole`.
@@ -219,7 +232,7 @@ pub struct LoadPhase {
     pub reader_pause_ms: u64,
 }
 
-/// How many messages the consumer received during the load, which it skipped or are gone, and how often it restarted.
+/// What the consumer received while the load ran.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConcurrentReadResult {
     /// How many messages it received.

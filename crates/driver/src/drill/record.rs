@@ -1,4 +1,5 @@
-//! The record of a load: a file of one JSON object a line, of which nothing counts before it is on the disk.
+//! The record of a load: a file with one JSON object on each line. Nothing in it counts before it
+//! is on the disk.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -17,7 +18,8 @@ const GROUP: Duration = Duration::from_millis(20);
 /// How many entries are written together at most.
 const MOST: usize = 256;
 
-/// The first line of a load's record: the parameters from which all its messages can be reconstructed.
+/// The first line of a load's record: the parameters from which all its messages can be
+/// reconstructed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadRecordHeader {
     /// The version of the format.
@@ -37,7 +39,8 @@ pub struct LoadRecordHeader {
 }
 
 impl LoadRecordHeader {
-    /// Creates the header for `rate` messages per second of `size` bytes. Its start time is 0 until the load starts.
+    /// Creates the header for `rate` messages per second of `size` bytes. Its start time is 0 until
+    /// the load starts.
     #[must_use]
     pub fn new(run: String, topic: String, partitions: i32, (rate, size): (u32, usize)) -> Self {
         Self {
@@ -52,8 +55,7 @@ impl LoadRecordHeader {
     }
 }
 
-/// An event of a load: an acknowledged, unacknowledged or received message, a restart of the consumer, or the end.
-/// Times are in milliseconds since 1970 and never decrease.
+/// An event of a load. Times are in milliseconds since 1970 and never decrease.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "k", rename_all = "kebab-case")]
 pub enum LoadRecordEntry {
@@ -94,7 +96,8 @@ pub enum LoadRecordEntry {
         /// When it was received.
         at: u64,
     },
-    /// The concurrent consumer failed, for example because its offset does not exist, and starts again.
+    /// The concurrent consumer failed, for example because its offset does not exist, and starts
+    /// again.
     Reset {
         /// When it failed.
         at: u64,
@@ -103,7 +106,8 @@ pub enum LoadRecordEntry {
     },
     /// The load ended, by itself or because it was stopped.
     End {
-        /// When it stopped sending. Outstanding acknowledgements and the consumer were still waited for.
+        /// When it stopped sending. Outstanding acknowledgements and the consumer were still waited
+        /// for.
         at: u64,
     },
 }
@@ -122,7 +126,7 @@ impl LoadRecordEntry {
     }
 }
 
-/// The record of a load, as read from its file: the header with its parameters, and its events in order.
+/// The record of a load, as read from its file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LoadRecord {
     /// The parameters of the load.
@@ -135,12 +139,8 @@ impl LoadRecord {
     /// Reads a load's record from its file. An incomplete last line is ignored.
     ///
     /// # Errors
-    /// When the file can't be read, has another format, or contains an invalid line.
+    /// An I/O error; its kind is `InvalidData` for another format or an invalid line.
     pub fn read(path: &Path) -> io::Result<Self> {
-        let line_error = |line: usize, what: &str| {
-            let text = format!("line {line}: {what}");
-            io::Error::new(io::ErrorKind::InvalidData, text)
-        };
         let mut file = BufReader::new(File::open(path)?);
         let mut line = String::new();
         file.read_line(&mut line)?;
@@ -149,6 +149,7 @@ impl LoadRecord {
         if header.v != FORMAT {
             return Err(line_error(1, &format!("format {} is unknown", header.v)));
         }
+
         let mut entries = Vec::new();
         for number in 2.. {
             line.clear();
@@ -161,21 +162,28 @@ impl LoadRecord {
         Ok(Self { header, entries })
     }
 
-    /// Returns when the load stopped sending, in milliseconds since 1970; if it was killed, its last entry's time.
+    /// Returns when the load stopped sending, in milliseconds since 1970; if it was killed, its
+    /// last entry's time.
     #[must_use]
     pub fn end_ms(&self) -> u64 {
-        let end = self.entries.iter().rev();
-        let end = end.filter(|entry| matches!(entry, LoadRecordEntry::End { .. }));
-        let last_entry_ms = || self.entries.iter().map(LoadRecordEntry::time_ms).max();
-        let ended = end
-            .map(LoadRecordEntry::time_ms)
-            .next()
-            .or_else(last_entry_ms);
+        let end = self
+            .entries
+            .iter()
+            .rfind(|entry| matches!(entry, LoadRecordEntry::End { .. }));
+        let ended = match end {
+            Some(end) => Some(end.time_ms()),
+            None => self.entries.iter().map(LoadRecordEntry::time_ms).max(),
+        };
         ended.unwrap_or_default().max(self.header.began)
     }
 }
 
-/// Counts the entries that are safely on disk, and says whether writing has failed. Shared between threads.
+fn line_error(line: usize, what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("line {line}: {what}"))
+}
+
+/// Counts the entries that are safely on disk, and says whether writing has failed. Shared between
+/// threads.
 #[derive(Debug, Clone, Default)]
 pub struct LoadRecordCounters {
     /// Acknowledgements.
@@ -189,45 +197,49 @@ pub struct LoadRecordCounters {
 }
 
 /// Creates the record file, which must not exist yet, writes the header, and flushes both to disk.
-///
-/// # Errors
-/// When the file exists already, or can't be written.
 pub fn create_record_file(path: &Path, header: &LoadRecordHeader) -> io::Result<File> {
     let mut file = OpenOptions::new().write(true).create_new(true).open(path)?;
     file.write_all(&to_json_line(header)?)?;
     file.sync_all()?;
+
     // The name as well: a record that is gone after a power cut would prove nothing.
     let folder = path.parent().filter(|p| !p.as_os_str().is_empty());
     File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
     Ok(file)
 }
 
-/// Appends received entries to the record file in synced groups and updates `counters`, until all senders are dropped.
+/// Appends received entries to the record file in synced groups and updates `counters`, until all
+/// senders are dropped.
 ///
 /// # Errors
-/// When the file can't be written. `counters.broken` is then set, so that the other threads notice.
+/// If the file can't be written. `counters.broken` is then set, so that the other threads notice.
 pub fn write_entries(
-    mut file: File,
+    file: File,
     entries: &Receiver<LoadRecordEntry>,
     counters: &LoadRecordCounters,
 ) -> io::Result<()> {
-    let written = (|| {
-        while let Some(group) = next_group(entries) {
-            let mut bytes = Vec::new();
-            for entry in &group {
-                bytes.extend(to_json_line(entry)?);
-            }
-            file.write_all(&bytes)?;
-            file.sync_data()?;
-            count_group(&group, counters);
-        }
-        Ok(())
-    })();
+    let written = append_groups(file, entries, counters);
     counters.broken.store(written.is_err(), Ordering::SeqCst);
     written
 }
 
-/// Serializes a value as a line of JSON.
+fn append_groups(
+    mut file: File,
+    entries: &Receiver<LoadRecordEntry>,
+    counters: &LoadRecordCounters,
+) -> io::Result<()> {
+    while let Some(group) = next_group(entries) {
+        let mut bytes = Vec::new();
+        for entry in &group {
+            bytes.extend(to_json_line(entry)?);
+        }
+        file.write_all(&bytes)?;
+        file.sync_data()?;
+        count_group(&group, counters);
+    }
+    Ok(())
+}
+
 fn to_json_line(what: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut bytes = serde_json::to_vec(what)?;
     bytes.push(b'\n');
@@ -247,19 +259,15 @@ fn next_group(entries: &Receiver<LoadRecordEntry>) -> Option<Vec<LoadRecordEntry
     Some(group)
 }
 
-/// Adds a group's acknowledged, unacknowledged and received messages to the counters. Skips damaged ones.
 fn count_group(group: &[LoadRecordEntry], counters: &LoadRecordCounters) {
-    let add_count = |to: &AtomicU64, is: fn(&LoadRecordEntry) -> bool| {
-        let found = group.iter().filter(|entry| is(entry)).count();
-        to.fetch_add(u64::try_from(found).unwrap_or_default(), Ordering::SeqCst);
-    };
-    add_count(&counters.acked, |e| {
-        matches!(e, LoadRecordEntry::Ack { .. })
-    });
-    add_count(&counters.unsure, |e| {
-        matches!(e, LoadRecordEntry::Unsure { .. })
-    });
-    add_count(&counters.read, |e| {
-        matches!(e, LoadRecordEntry::Read { s: Some(_), .. })
-    });
+    for entry in group {
+        let counter = match entry {
+            LoadRecordEntry::Ack { .. } => &counters.acked,
+            LoadRecordEntry::Unsure { .. } => &counters.unsure,
+            // A damaged message has no sequence number, and does not count as read.
+            LoadRecordEntry::Read { s: Some(_), .. } => &counters.read,
+            _ => continue,
+        };
+        counter.fetch_add(1, Ordering::SeqCst);
+    }
 }

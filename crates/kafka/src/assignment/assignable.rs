@@ -1,6 +1,6 @@
 //! What an assignment starts from: the brokers, and the partitions with their present replicas.
 
-/// A broker as input of the replica assignment, with its rack, its free disk space, and whether it leaves.
+/// A broker as input of the replica assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AssignableBroker {
     /// Its id.
@@ -14,14 +14,15 @@ pub struct AssignableBroker {
     pub free: Option<u64>,
 }
 
-/// A partition to assign: its current replicas, size and wanted replica count, and whether it is offline or moving.
+/// A partition as input of the replica assignment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AssignedPartition {
     /// The topic.
     pub topic: String,
     /// The partition's index.
     pub index: i32,
-    /// The brokers that have a replica, or will have one after an ongoing move; the preferred leader first.
+    /// The brokers that have a replica, or will have one after an ongoing move; the preferred
+    /// leader first.
     pub replicas: Vec<i32>,
     /// The size of one replica in bytes.
     pub bytes: u64,
@@ -36,7 +37,8 @@ pub struct AssignedPartition {
 /// Whether an assignment also balances the brokers, or makes only the moves that are necessary.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AssignmentGoal {
-    /// Replicas and leaders are balanced, and replicas are spread over as many racks or hosts as possible.
+    /// Replicas and leaders are balanced, and replicas are spread over as many racks or hosts as
+    /// possible.
     Balance,
     /// Only leaving brokers are emptied and replication factors corrected.
     NecessaryMoves,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::assignable::{AssignableBroker, AssignedPartition, AssignmentGoal};
 
-/// A partition during the assignment: its current and its chosen brokers, and how many racks or hosts it must span.
+/// A partition during the assignment.
 pub(super) struct PartitionAssignment<'a> {
     /// The partition as it is now.
     pub(super) given: &'a AssignedPartition,
@@ -30,7 +30,8 @@ impl PartitionAssignment<'_> {
     }
 }
 
-/// The assignment of replicas to brokers while it is computed. Brokers and partitions are referred to by index.
+/// The assignment of replicas to brokers while it is computed. Brokers and partitions are referred
+/// to by index.
 pub(super) struct AssignmentState<'a> {
     /// The broker IDs, sorted, without those that leave. A broker's index here is its slot.
     pub(super) ids: Vec<i32>,
@@ -49,8 +50,9 @@ pub(super) struct AssignmentState<'a> {
 }
 
 impl<'a> AssignmentState<'a> {
-    /// Creates the initial state, in which each partition keeps its replicas except those on leaving brokers.
-    /// To balance, replicas must be spread over as many racks or hosts as possible, otherwise over no fewer than now.
+    /// Creates the initial state, in which each partition keeps its replicas except those on
+    /// leaving brokers. To balance, replicas must be spread over as many racks or hosts as
+    /// possible, otherwise over no fewer than now.
     pub(super) fn new(
         brokers: &[AssignableBroker],
         partitions: &'a [AssignedPartition],
@@ -70,11 +72,13 @@ impl<'a> AssignmentState<'a> {
             of_topic: Vec::new(),
             ids,
         };
+
         let mut given: Vec<&AssignedPartition> = partitions.iter().collect();
         given.sort_by(|a, b| (&a.topic, a.index).cmp(&(&b.topic, b.index)));
         let (topics, topic) = number_distinct(given.iter().map(|p| p.topic.as_str()));
         state.of_topic = vec![vec![0; state.ids.len()]; topics];
         let before: BTreeMap<i32, String> = brokers.iter().map(|b| (b.id, unit_name(b))).collect();
+
         for (given, topic) in given.into_iter().zip(topic) {
             let distinct = count_distinct(given.replicas.iter().map(|id| before.get(id)));
             let staying = if goal == AssignmentGoal::Balance && !given.under_way {
@@ -82,6 +86,7 @@ impl<'a> AssignmentState<'a> {
             } else {
                 distinct.min(given.wanted)
             };
+
             let old: Vec<Option<usize>> =
                 given.replicas.iter().map(|id| state.slot_of(*id)).collect();
             state.parts.push(PartitionAssignment {
@@ -91,6 +96,7 @@ impl<'a> AssignmentState<'a> {
                 topic,
                 old,
             });
+
             let n = state.parts.len() - 1;
             for slot in state.parts[n].old.clone().into_iter().flatten() {
                 state.add_replica(n, slot);
@@ -99,7 +105,8 @@ impl<'a> AssignmentState<'a> {
         state
     }
 
-    /// Returns the slot (the index in `ids`) of the broker with this ID; `None` if it leaves or is unknown.
+    /// Returns the slot (the index in `ids`) of the broker with this ID; `None` if it leaves or is
+    /// unknown.
     fn slot_of(&self, id: i32) -> Option<usize> {
         self.ids.binary_search(&id).ok()
     }
@@ -111,10 +118,15 @@ impl<'a> AssignmentState<'a> {
 
     /// Returns how many replicas must be copied to brokers that do not have them yet.
     pub(super) fn copied_count(&self) -> usize {
-        let count_new_replicas = |p: &PartitionAssignment<'_>| {
-            p.chosen.iter().filter(|s| !p.had_replica_on(**s)).count()
-        };
-        self.parts.iter().map(count_new_replicas).sum()
+        self.parts
+            .iter()
+            .map(|part| {
+                part.chosen
+                    .iter()
+                    .filter(|slot| !part.had_replica_on(**slot))
+                    .count()
+            })
+            .sum()
     }
 
     /// Returns how many replicas are assigned to a broker.
@@ -122,7 +134,8 @@ impl<'a> AssignmentState<'a> {
         self.held[slot].len()
     }
 
-    /// Returns the average number of replicas per broker, rounded (down, up): the bounds of an even assignment.
+    /// Returns the average number of replicas per broker, rounded (down, up): the bounds of an even
+    /// assignment.
     pub(super) fn even_loads(&self) -> (usize, usize) {
         let total: usize = self.held.iter().map(Vec::len).sum();
         let brokers = self.ids.len().max(1);
@@ -152,19 +165,23 @@ impl<'a> AssignmentState<'a> {
         count_distinct(self.parts[n].chosen.iter().map(|s| self.unit[*s]))
     }
 
-    /// Whether a chosen replica of partition `n` is in the rack or host of broker `slot`, ignoring `without`.
+    /// Whether a chosen replica of partition `n` is in the rack or host of broker `slot`, ignoring
+    /// `without`.
     pub(super) fn shares_unit(&self, n: usize, slot: usize, without: Option<usize>) -> bool {
         let unit = self.unit[slot];
         let mut other_slots = self.parts[n].chosen.iter().filter(|s| Some(**s) != without);
         other_slots.any(|s| self.unit[*s] == unit)
     }
 
-    /// Returns the change in replicas to copy (-1 to 1) if partition `n` moves between two slots; `None` if forbidden.
+    /// Returns the change in replicas to copy (-1 to 1) if partition `n` moves between two slots;
+    /// `None` if forbidden.
     pub(super) fn shift_cost(&self, n: usize, from: usize, to: usize) -> Option<i32> {
         let part = &self.parts[n];
         if part.given.under_way || part.chosen.contains(&to) {
             return None;
         }
+
+        // The move must not leave the partition in fewer racks or hosts than it needs.
         if self.unit[from] != self.unit[to] && part.units > 1 {
             let lost = !self.shares_unit(n, from, Some(from));
             let won = !self.shares_unit(n, to, Some(from));
@@ -172,16 +189,19 @@ impl<'a> AssignmentState<'a> {
                 return None;
             }
         }
+
         Some(i32::from(!part.had_replica_on(to)) - i32::from(!part.had_replica_on(from)))
     }
 
-    /// Returns each partition's new replica list as broker slots. Replicas that stay keep their position in the list.
+    /// Returns each partition's new replica list as broker slots. Replicas that stay keep their
+    /// position in the list.
     pub(super) fn replica_lists(&self) -> Vec<Vec<usize>> {
         self.parts.iter().map(replica_list).collect()
     }
 }
 
-/// Returns a partition's new replica list as broker slots: new replicas take the positions of removed ones.
+/// Returns a partition's new replica list as broker slots: new replicas take the positions of
+/// removed ones.
 fn replica_list(part: &PartitionAssignment<'_>) -> Vec<usize> {
     let mut fresh = part
         .chosen
@@ -197,7 +217,6 @@ fn replica_list(part: &PartitionAssignment<'_>) -> Vec<usize> {
     list
 }
 
-/// Returns the key of a broker's failure domain: `unit RACK_OR_HOST`, or `broker ID` if neither is known.
 fn unit_name(broker: &AssignableBroker) -> String {
     match &broker.unit {
         Some(unit) => format!("unit {unit}"),
@@ -205,7 +224,8 @@ fn unit_name(broker: &AssignableBroker) -> String {
     }
 }
 
-/// Numbers items so that equal ones get the same number. Returns how many numbers there are, and each item's.
+/// Numbers items so that equal ones get the same number. Returns how many numbers there are, and
+/// each item's.
 fn number_distinct<T: Ord>(names: impl Iterator<Item = T>) -> (usize, Vec<usize>) {
     let mut known = BTreeMap::new();
     let numbers = names

@@ -1,10 +1,12 @@
-//! Minimizes the number of copied replicas where single moves can't improve the assignment any more.
+//! Minimizes the number of copied replicas where single moves can't improve the assignment any
+//! more.
 //!
-//! Brokers are the nodes of a network. A partition that may go from one to another is an edge between them; it
-//! costs a replica copied, nothing, or saves one (when it goes back where it is now). A hub stands for the
-//! loads: taking from a broker that has too many, or giving to one that has too few, is worth more than
-//! all replicas. A choice is best when no cycle in this network is worth anything (Klein 1967); so such cycles
-//! are found (Bellman and Ford) and applied, one after another, until there is none.
+//! Brokers are the nodes of a network. A partition that may go from one to another is an edge
+//! between them; it costs a replica copied, nothing, or saves one (when it goes back where it is
+//! now). A hub stands for the loads: taking from a broker that has too many, or giving to one that
+//! has too few, is worth more than all replicas. A choice is best when no cycle in this network is
+//! worth anything (Klein 1967); so such cycles are found (Bellman and Ford) and applied, one after
+//! another, until there is none.
 
 use std::ops::RangeInclusive;
 
@@ -12,11 +14,11 @@ use super::assignment_state::AssignmentState;
 use super::even::{ShiftRestriction, best_shift};
 use super::shift_edges::{ReplicaShift, ShiftEdges};
 
-/// The cost of a broker with too many or too few replicas, which exceeds that of any chain of moves.
-const UNEVEN: i32 = 1_000_000;
-/// How much work is spent on improvements, in pairs of brokers.
-/// Clusters of 30 brokers need far less. One of 200 may end up copying a few replicas too many if racks restrict the
+/// The cost of a broker with too many or too few replicas, which exceeds that of any chain of
 /// moves.
+const UNEVEN: i32 = 1_000_000;
+/// How much work is spent on improvements, in pairs of brokers. Clusters of 30 brokers need far
+/// less. One of 200 may end up copying a few replicas too many if racks restrict the moves.
 const WORK: usize = 10_000_000;
 
 /// Moves replicas along cycles of brokers as long as this evens out loads or saves copies.
@@ -28,6 +30,7 @@ pub(super) fn improve_assignment(assignment: &mut AssignmentState<'_>, edges: Op
     if even && assignment.copied_count() <= min_replicas_to_copy(assignment, least) {
         return;
     }
+
     let mut edges = edges.unwrap_or_else(|| ShiftEdges::new(assignment));
     let rounds = (WORK / (edges.brokers * edges.brokers).max(1)).max(1);
     for _ in 0..rounds {
@@ -45,10 +48,13 @@ fn min_replicas_to_copy(assignment: &AssignmentState<'_>, least: usize) -> usize
     let mut have = vec![0_usize; assignment.ids.len()];
     let mut lacking = 0;
     for part in &assignment.parts {
-        let stay = part.old.iter().flatten();
-        stay.clone().for_each(|slot| have[*slot] += 1);
-        lacking += part.given.wanted.saturating_sub(stay.count());
+        let staying = part.old.iter().flatten();
+        for slot in staying.clone() {
+            have[*slot] += 1;
+        }
+        lacking += part.given.wanted.saturating_sub(staying.count());
     }
+
     have.sort_unstable_by(|a, b| b.cmp(a));
     let total: usize = assignment.held.iter().map(Vec::len).sum();
     let more = total - least * assignment.ids.len();
@@ -60,8 +66,9 @@ fn min_replicas_to_copy(assignment: &AssignmentState<'_>, least: usize) -> usize
     missing.max(lacking)
 }
 
-/// Returns the cost of an edge: the cheapest move between two brokers (`None` if none), or a load change via the hub.
-/// The hub is the node after the last broker: edges to and from it change how many replicas a broker has.
+/// Returns the cost of an edge: the cheapest move between two brokers (`None` if none), or a load
+/// change via the hub. The hub is the node after the last broker: edges to and from it change how
+/// many replicas a broker has.
 fn edge_cost(
     assignment: &AssignmentState<'_>,
     edges: &ShiftEdges,
@@ -69,7 +76,8 @@ fn edge_cost(
     from: usize,
     to: usize,
 ) -> Option<i32> {
-    let (least, most) = (*even_loads.start(), *even_loads.end());
+    let least = *even_loads.start();
+    let most = *even_loads.end();
     let hub = edges.brokers;
     if from == hub {
         let load = assignment.load_of(to);
@@ -82,6 +90,7 @@ fn edge_cost(
         };
         return Some(giving);
     }
+
     if to == hub {
         let load = assignment.load_of(from);
         let taking = if load < least {
@@ -96,7 +105,8 @@ fn edge_cost(
     edges.cheapest_cost(from, to)
 }
 
-/// Finds a cycle of broker slots along which moving replicas saves copies or evens out loads; `None` if there is none.
+/// Finds a cycle of broker slots along which moving replicas saves copies or evens out loads;
+/// `None` if there is none.
 fn find_saving_cycle(
     assignment: &AssignmentState<'_>,
     edges: &ShiftEdges,
@@ -109,6 +119,8 @@ fn find_saving_cycle(
             matrix[from * nodes + to] = edge_cost(assignment, edges, even_loads, from, to);
         }
     }
+
+    // Bellman and Ford, from all nodes at once.
     let mut distance = vec![0; nodes];
     let mut before = vec![usize::MAX; nodes];
     for _ in 0..=nodes {
@@ -125,6 +137,7 @@ fn find_saving_cycle(
                 }
             }
         }
+
         if let Some(cycle) = cycle_among_predecessors(&before) {
             return Some(cycle);
         }
@@ -135,7 +148,8 @@ fn find_saving_cycle(
     None
 }
 
-/// Finds a cycle by following the predecessors of nodes; `None` if there is none. Such a cycle has a negative cost.
+/// Finds a cycle by following the predecessors of nodes; `None` if there is none. Such a cycle has
+/// a negative cost.
 fn cycle_among_predecessors(before: &[usize]) -> Option<Vec<usize>> {
     let mut seen = vec![usize::MAX; before.len()];
     for start in 0..before.len() {
@@ -145,7 +159,8 @@ fn cycle_among_predecessors(before: &[usize]) -> Option<Vec<usize>> {
             at = before[at];
         }
         if at != usize::MAX && seen[at] == start {
-            let (mut found, first) = (vec![at], at);
+            let first = at;
+            let mut found = vec![first];
             at = before[at];
             while at != first {
                 found.push(at);
@@ -158,7 +173,8 @@ fn cycle_among_predecessors(before: &[usize]) -> Option<Vec<usize>> {
     None
 }
 
-/// Moves a replica between each two brokers of a cycle; if one can't be moved, undoes all and returns `false`.
+/// Moves a replica between each two brokers of a cycle; if one can't be moved, undoes all and
+/// returns `false`.
 fn apply_cycle(
     assignment: &mut AssignmentState<'_>,
     edges: &mut ShiftEdges,
@@ -171,6 +187,7 @@ fn apply_cycle(
         .iter()
         .map(|(a, b)| edges.cheapest_cost(*a, *b))
         .collect();
+
     let mut done: Vec<ReplicaShift> = Vec::new();
     for ((from, to), cost) in pairs.into_iter().zip(costs) {
         let used: Vec<usize> = done.iter().map(|shift| shift.partition).collect();
@@ -186,19 +203,19 @@ fn apply_cycle(
             let fresh = best_shift(assignment, from, to, Some(unused));
             fresh.or_else(|| best_shift(assignment, from, to, Some(any)))
         });
+
         let Some(partition) = found else {
             for shift in done.into_iter().rev() {
-                edges.apply_shift(
-                    assignment,
-                    ReplicaShift {
-                        from: shift.to,
-                        to: shift.from,
-                        ..shift
-                    },
-                );
+                let back = ReplicaShift {
+                    from: shift.to,
+                    to: shift.from,
+                    ..shift
+                };
+                edges.apply_shift(assignment, back);
             }
             return false;
         };
+
         let shift = ReplicaShift {
             partition,
             from,

@@ -1,13 +1,16 @@
-//! The mandatory changes: each partition gets its desired number of replicas, none of them on a leaving broker.
+//! The mandatory changes: each partition gets its desired number of replicas, none of them on a
+//! leaving broker.
 
 use std::cmp::Reverse;
 
 use super::assignment_state::AssignmentState;
 
-/// Removes surplus replicas, then adds missing ones as far as there are brokers, for the largest partitions first.
+/// Removes surplus replicas, then adds missing ones as far as there are brokers, for the largest
+/// partitions first.
 pub(super) fn fill_partitions(assignment: &mut AssignmentState<'_>) {
     let mut order: Vec<usize> = (0..assignment.parts.len()).collect();
     order.sort_by_key(|n| Reverse(assignment.parts[*n].given.bytes));
+
     for n in &order {
         let wanted = assignment.parts[*n].given.wanted;
         while assignment.parts[*n].chosen.len() > wanted {
@@ -17,6 +20,7 @@ pub(super) fn fill_partitions(assignment: &mut AssignmentState<'_>) {
             assignment.remove_replica(*n, slot);
         }
     }
+
     for n in order {
         let wanted = assignment.parts[n].given.wanted;
         while assignment.parts[n].chosen.len() < wanted {
@@ -28,8 +32,9 @@ pub(super) fn fill_partitions(assignment: &mut AssignmentState<'_>) {
     }
 }
 
-/// Returns the slot of the broker that should lose its replica of partition `n`; `None` if there is no replica.
-/// Prefers a broker in a shared rack, then one that is not the preferred leader, then the fullest.
+/// Returns the slot of the broker that should lose its replica of partition `n`; `None` if there is
+/// no replica. Prefers a broker in a shared rack, then one that is not the preferred leader, then
+/// the fullest.
 fn replica_to_drop(assignment: &AssignmentState<'_>, n: usize) -> Option<usize> {
     let part = &assignment.parts[n];
     let rank_slot = |slot: &usize| {
@@ -45,8 +50,8 @@ fn replica_to_drop(assignment: &AssignmentState<'_>, n: usize) -> Option<usize> 
     part.chosen.iter().copied().max_by_key(rank_slot)
 }
 
-/// Returns the slot of the broker that should get a new replica of partition `n`; `None` if all have one.
-/// Prefers a rack without a replica, then the broker with the fewest replicas.
+/// Returns the slot of the broker that should get a new replica of partition `n`; `None` if all
+/// have one. Prefers a rack without a replica, then the broker with the fewest replicas.
 fn broker_for_new_replica(assignment: &AssignmentState<'_>, n: usize) -> Option<usize> {
     let part = &assignment.parts[n];
     let free = (0..assignment.ids.len()).filter(|slot| !part.chosen.contains(slot));
@@ -61,7 +66,8 @@ fn broker_for_new_replica(assignment: &AssignmentState<'_>, n: usize) -> Option<
     })
 }
 
-/// Spreads each partition's replicas over as many racks or hosts as required. Skips partitions that are being moved.
+/// Spreads each partition's replicas over as many racks or hosts as required. Skips partitions that
+/// are being moved.
 pub(super) fn separate_racks(assignment: &mut AssignmentState<'_>) {
     for n in 0..assignment.parts.len() {
         if assignment.parts[n].given.under_way {
@@ -79,6 +85,7 @@ pub(super) fn separate_racks(assignment: &mut AssignmentState<'_>) {
                     *slot,
                 )
             });
+
             let apart =
                 (0..assignment.ids.len()).filter(|slot| !assignment.shares_unit(n, *slot, None));
             let to = apart.min_by_key(|slot| {
@@ -89,6 +96,7 @@ pub(super) fn separate_racks(assignment: &mut AssignmentState<'_>) {
                     *slot,
                 )
             });
+
             let (Some(from), Some(to)) = (from, to) else {
                 break;
             };

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use super::assignable::AssignmentGoal;
 use super::assignment_state::AssignmentState;
 
-/// Balances preferred leaders by reordering the replica `lists` of changed partitions, or of all for `Balance`.
-/// Skips partitions that are being moved.
+/// Balances preferred leaders by reordering the replica `lists` of changed partitions, or of all
+/// for `Balance`. Skips partitions that are being moved.
 pub(super) fn even_out_leaders(
     assignment: &AssignmentState<'_>,
     lists: &mut [Vec<usize>],
@@ -15,6 +15,7 @@ pub(super) fn even_out_leaders(
 ) {
     let mut led: Vec<Vec<usize>> = vec![Vec::new(); assignment.ids.len()];
     let mut count = vec![0; assignment.ids.len()];
+
     for (n, list) in lists.iter().enumerate() {
         let Some(first) = list.first() else { continue };
         count[*first] += 1;
@@ -25,11 +26,13 @@ pub(super) fn even_out_leaders(
             led[*first].push(n);
         }
     }
+
     // A broker that could not hand over a leadership may be able to once others have changed.
     while hand_over_leaderships(lists, &mut led, &mut count) {}
 }
 
-/// Reorders replica `lists` to even out preferred leaders, and updates `led` and `count`; returns whether any changed.
+/// Reorders replica `lists` to even out preferred leaders, and updates `led` and `count`; returns
+/// whether any changed.
 fn hand_over_leaderships(
     lists: &mut [Vec<usize>],
     led: &mut [Vec<usize>],
@@ -42,31 +45,41 @@ fn hand_over_leaderships(
             open.swap_remove(place);
             continue;
         };
-        for (n, old, new) in &path {
-            let list = &mut lists[*n];
-            if let Some(place) = list.iter().position(|slot| slot == new) {
+
+        for step in &path {
+            let list = &mut lists[step.partition];
+            if let Some(place) = list.iter().position(|slot| *slot == step.to) {
                 list.swap(0, place);
             }
-            led[*old].retain(|p| p != n);
-            led[*new].push(*n);
+            led[step.from].retain(|partition| *partition != step.partition);
+            led[step.to].push(step.partition);
         }
+
+        // The brokers within the chain each give one leadership and get one.
         if let (Some(first), Some(last)) = (path.last(), path.first()) {
-            count[first.1] -= 1;
-            count[last.2] += 1;
+            count[first.from] -= 1;
+            count[last.to] += 1;
         }
         changed = true;
     }
     changed
 }
 
-/// Finds the shortest chain of (partition, old leader, new leader) that relieves slot `from` of one leadership.
-/// It ends at a broker with at least two fewer; the last change comes first. `None` if there is no such chain.
+/// A partition whose preferred leader changes from one slot to another.
+struct Handover {
+    partition: usize,
+    from: usize,
+    to: usize,
+}
+
+/// Finds the shortest chain of handovers that relieves slot `from` of one leadership. It ends at a
+/// broker with at least two fewer. The last handover comes first.
 fn shortest_handover(
     lists: &[Vec<usize>],
     led: &[Vec<usize>],
     count: &[usize],
     from: usize,
-) -> Option<Vec<(usize, usize, usize)>> {
+) -> Option<Vec<Handover>> {
     let mut came: Vec<Option<(usize, usize)>> = vec![None; count.len()];
     let mut queue = VecDeque::from([from]);
     while let Some(at) = queue.pop_front() {
@@ -86,16 +99,18 @@ fn shortest_handover(
     None
 }
 
-/// Returns the chain of (partition, old leader, new leader) from slot `from` to slot `to`, the last change first.
-fn trace_chain(
-    came: &[Option<(usize, usize)>],
-    from: usize,
-    to: usize,
-) -> Vec<(usize, usize, usize)> {
-    let (mut steps, mut at) = (Vec::new(), to);
+fn trace_chain(came: &[Option<(usize, usize)>], from: usize, to: usize) -> Vec<Handover> {
+    let mut steps = Vec::new();
+    let mut at = to;
     while at != from {
-        let Some((n, before)) = came[at] else { break };
-        steps.push((n, before, at));
+        let Some((partition, before)) = came[at] else {
+            break;
+        };
+        steps.push(Handover {
+            partition,
+            from: before,
+            to: at,
+        });
         at = before;
     }
     steps

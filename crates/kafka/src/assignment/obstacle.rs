@@ -11,7 +11,7 @@ use super::assignable::{AssignableBroker, AssignedPartition};
 /// How many topics or partitions are listed in one line.
 const NAMED: usize = 5;
 
-/// Why replicas can't be assigned: too few brokers, too few racks or hosts, too little disk space, or missing leaders.
+/// Why replicas can't be assigned.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MoveObstacle {
     /// Topics should have more replicas than there will be brokers.
@@ -91,12 +91,12 @@ impl MoveObstacle {
     }
 }
 
-/// Joins the first five names with commas, and says how many more there are.
 fn name_first(all: &[String]) -> String {
     join_first(all.iter().cloned(), NAMED, ", ")
 }
 
-/// Finds the obstacles that are known before assigning replicas: too few brokers or racks, and missing leaders.
+/// Finds the obstacles that are known before assigning replicas: too few brokers or racks, and
+/// missing leaders.
 pub(super) fn find_obstacles(
     brokers: &[AssignableBroker],
     partitions: &[AssignedPartition],
@@ -117,6 +117,7 @@ pub(super) fn find_obstacles(
     } else {
         found.extend(lost_rack_separation(brokers, partitions));
     }
+
     let mut offline: Vec<(&str, i32)> = partitions
         .iter()
         .filter(|p| p.offline)
@@ -124,9 +125,11 @@ pub(super) fn find_obstacles(
         .collect();
     offline.sort_unstable();
     if !offline.is_empty() {
-        let format_partition = |(topic, index)| format!("{topic}-{index}");
+        let names = offline
+            .into_iter()
+            .map(|(topic, index)| format!("{topic}-{index}"));
         found.push(MoveObstacle::Offline {
-            partitions: offline.into_iter().map(format_partition).collect(),
+            partitions: names.collect(),
         });
     }
     found
@@ -142,25 +145,38 @@ fn topics_above<'a>(
         let most = topics.entry(&p.topic).or_default();
         *most = count.max(*most);
     }
-    let format_topic = |(topic, most)| format!("{topic} ({most})");
-    topics.into_iter().map(format_topic).collect()
+    topics
+        .into_iter()
+        .map(|(topic, most)| format!("{topic} ({most})"))
+        .collect()
 }
 
-/// Returns an obstacle if fewer racks or hosts remain than the replicas of some topic are spread over now.
+/// Returns an obstacle if fewer racks or hosts remain than the replicas of some topic are spread
+/// over now.
 fn lost_rack_separation(
     brokers: &[AssignableBroker],
     partitions: &[AssignedPartition],
 ) -> Option<MoveObstacle> {
-    let unit_of_broker = |b: &'_ AssignableBroker| Some((b.id, b.unit.clone()?));
-    let unit_of: BTreeMap<i32, String> = brokers.iter().filter_map(unit_of_broker).collect();
-    let remain = brokers.iter().filter(|b| !b.leaving);
-    let units = remain.filter_map(|b| b.unit.as_ref());
-    let units = units.collect::<BTreeSet<_>>().len();
-    let keeps_units = |p: &'_ AssignedPartition| {
-        let units = p.replicas.iter().filter_map(|id| unit_of.get(id));
-        p.wanted.min(units.collect::<BTreeSet<_>>().len())
-    };
-    let topics = topics_above(partitions.iter().map(|p| (p, keeps_units(p))), units);
+    let unit_of: BTreeMap<i32, &String> = brokers
+        .iter()
+        .filter_map(|broker| Some((broker.id, broker.unit.as_ref()?)))
+        .collect();
+    let remaining: BTreeSet<&String> = brokers
+        .iter()
+        .filter(|broker| !broker.leaving)
+        .filter_map(|broker| broker.unit.as_ref())
+        .collect();
+    let units = remaining.len();
+
+    let needed = partitions.iter().map(|partition| {
+        let now: BTreeSet<_> = partition
+            .replicas
+            .iter()
+            .filter_map(|id| unit_of.get(id))
+            .collect();
+        (partition, partition.wanted.min(now.len()))
+    });
+    let topics = topics_above(needed, units);
     (!topics.is_empty()).then_some(MoveObstacle::TooFewUnits { units, topics })
 }
 
@@ -176,20 +192,24 @@ pub(super) fn incoming_bytes(moves: &[MovedPartition]) -> BTreeMap<i32, u64> {
     incoming
 }
 
-/// Returns an obstacle for each broker whose free disk space is known and less than 120 % of its incoming bytes.
-/// Producers write more in the meantime.
+/// Returns an obstacle for each broker whose free disk space is known and less than 120 % of its
+/// incoming bytes. Producers write more in the meantime.
 pub fn disk_space_obstacles(
     brokers: &[AssignableBroker],
     incoming: &BTreeMap<i32, u64>,
 ) -> Vec<MoveObstacle> {
-    let no_room_obstacle = |b: &AssignableBroker| {
-        let (free, incoming) = (b.free?, *incoming.get(&b.id)?);
-        let asked = incoming.saturating_add(incoming / 5);
-        (free < asked).then_some(MoveObstacle::NoRoom {
-            broker: b.id,
-            free,
-            incoming,
-        })
-    };
-    brokers.iter().filter_map(no_room_obstacle).collect()
+    let mut obstacles = Vec::new();
+    for broker in brokers {
+        if let Some(free) = broker.free
+            && let Some(&incoming) = incoming.get(&broker.id)
+            && free < incoming.saturating_add(incoming / 5)
+        {
+            obstacles.push(MoveObstacle::NoRoom {
+                broker: broker.id,
+                free,
+                incoming,
+            });
+        }
+    }
+    obstacles
 }

@@ -5,7 +5,8 @@ use super::assignment_state::AssignmentState;
 /// How many different costs a move can have: -1, 0 and 1.
 const COSTS: usize = 3;
 
-/// A move of one partition's replica from one broker to another, during an assignment; all are given by index.
+/// A move of one partition's replica from one broker to another, during an assignment; all are
+/// given by index.
 #[derive(Clone, Copy)]
 pub(super) struct ReplicaShift {
     pub(super) partition: usize,
@@ -31,11 +32,13 @@ enum UnitMark {
     Clear,
 }
 
-/// Counts, for each pair of brokers and each cost, how many replicas could move from the one to the other.
+/// Counts, for each pair of brokers and each cost, how many replicas could move from the one to the
+/// other.
 pub(super) struct ShiftEdges {
     pub(super) brokers: usize,
     counts: Vec<u32>,
-    /// For the partition being counted, by slot: whether the broker has a replica now, and whether it will.
+    /// For the partition being counted, by slot: whether the broker has a replica now, and whether
+    /// it will.
     marks: Vec<u8>,
     /// For the partition being counted, by rack or host: whether another of its replicas is there.
     others: Vec<bool>,
@@ -47,7 +50,6 @@ const HAD: u8 = 1;
 const CHOSEN: u8 = 2;
 
 impl ShiftEdges {
-    /// Creates the table that counts the possible replica moves for each pair of brokers and each cost.
     pub(super) fn new(assignment: &AssignmentState<'_>) -> Self {
         let brokers = assignment.ids.len();
         let mut edges = Self {
@@ -62,9 +64,9 @@ impl ShiftEdges {
         edges
     }
 
-    /// Adds the possible moves of one partition's replicas to the counts, or subtracts them.
-    /// It does the same as [`AssignmentState::shift_cost`] for all brokers at once: large clusters spend their time
-    /// here.
+    /// Adds the possible moves of one partition's replicas to the counts, or subtracts them. It
+    /// does the same as [`AssignmentState::shift_cost`] for all brokers at once: large clusters
+    /// spend their time here.
     fn count_possible_moves(
         &mut self,
         assignment: &AssignmentState<'_>,
@@ -76,13 +78,14 @@ impl ShiftEdges {
             return;
         }
         let tight = part.units > 1 && assignment.occupied_units(partition) <= part.units;
-        part.old
-            .iter()
-            .flatten()
-            .for_each(|slot| self.marks[*slot] |= HAD);
-        part.chosen
-            .iter()
-            .for_each(|slot| self.marks[*slot] |= CHOSEN);
+
+        for slot in part.old.iter().flatten() {
+            self.marks[*slot] |= HAD;
+        }
+        for slot in &part.chosen {
+            self.marks[*slot] |= CHOSEN;
+        }
+
         for from in &part.chosen {
             self.mark_other_units(assignment, partition, *from, UnitMark::Set);
             let own_unit = assignment.unit[*from];
@@ -103,11 +106,14 @@ impl ShiftEdges {
             }
             self.mark_other_units(assignment, partition, *from, UnitMark::Clear);
         }
-        let marked = part.old.iter().flatten().chain(&part.chosen);
-        marked.for_each(|slot| self.marks[*slot] = 0);
+
+        for slot in part.old.iter().flatten().chain(&part.chosen) {
+            self.marks[*slot] = 0;
+        }
     }
 
-    /// Sets or clears the scratch marks of the racks or hosts with a partition's replicas, except the one on `from`.
+    /// Sets or clears the scratch marks of the racks or hosts with a partition's replicas, except
+    /// the one on `from`.
     fn mark_other_units(
         &mut self,
         assignment: &AssignmentState<'_>,
@@ -115,12 +121,11 @@ impl ShiftEdges {
         from: usize,
         mark: UnitMark,
     ) {
-        let is_marked = mark == UnitMark::Set;
-        let other_slots = assignment.parts[partition]
-            .chosen
-            .iter()
-            .filter(|s| **s != from);
-        other_slots.for_each(|slot| self.others[assignment.unit[*slot]] = is_marked);
+        for slot in &assignment.parts[partition].chosen {
+            if *slot != from {
+                self.others[assignment.unit[*slot]] = mark == UnitMark::Set;
+            }
+        }
     }
 
     /// Returns the index at which the counts for a pair of brokers begin.
@@ -128,7 +133,8 @@ impl ShiftEdges {
         (from * self.brokers + to) * COSTS
     }
 
-    /// Returns the lowest cost (-1 to 1 replicas to copy) of moving a replica between two brokers; `None` if none can.
+    /// Returns the lowest cost (-1 to 1 replicas to copy) of moving a replica between two brokers;
+    /// `None` if none can.
     pub(super) fn cheapest_cost(&self, from: usize, to: usize) -> Option<i32> {
         let at = self.index_of(from, to);
         let counts = &self.counts[at..at + COSTS];

@@ -1,4 +1,9 @@
-//! Checks a finished load: waits for a healthy cluster, reads the topic under every leader, and computes the verdict.
+//! Checks a finished load for lost messages.
+//!
+//! 1. It waits until the cluster is healthy.
+//! 2. It reads the topic once with each replica as the leader, since each must have every message.
+//!    Then the preferred leaders are restored.
+//! 3. An unhealthy cluster is read only once, under the leaders that it has.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -28,11 +33,11 @@ const LOOK: Duration = Duration::from_secs(10);
 /// How long to wait for a healthy cluster after the original leaders were restored.
 const PUT_BACK: Duration = Duration::from_secs(30);
 
-/// Checks a finished load for lost messages: awaits a healthy cluster, then reads with each replica made leader.
-/// It restores the preferred leaders afterwards. An unhealthy cluster is read only once.
+/// Reads the topic of a finished load, and returns the verdict.
 ///
 /// # Errors
-/// When the record can't be read, or brokers of a healthy cluster can't be reached from this machine.
+/// `LocalFileFailed` if the record can't be read; `DrillLoadFailed` if this machine can't reach the
+/// brokers of a healthy cluster.
 pub async fn check_load(
     driver_request: DriverRequest<'_>,
     load_check: &LoadCheck,
@@ -40,16 +45,20 @@ pub async fn check_load(
     let place = load_check.record.display();
     let record = LoadRecord::read(&load_check.record)
         .map_err(|e| Problem::new(ErrorCode::LocalFileFailed, format!("{place}: {e}")))?;
+
     let client = client_of_service(driver_request);
     let reader = choose_load_client(driver_request);
     let healed = healed::wait_until_healthy(driver_request, &client, load_check.within).await;
+
     let topic = &record.header.topic;
-    let (mut wrong, mut replicas) = (Vec::new(), ReplicasByPartition::new());
+    let mut wrong = Vec::new();
+    let mut replicas = ReplicasByPartition::new();
     match leaders::replicas_of_topic(&client, topic).await {
         Ok(found) => replicas = found,
         Err(error) => wrong.push(format!("the brokers of the topic are unknown: {error}")),
     }
     wrong.extend(unsuitable_settings(&client, topic, &replicas).await);
+
     let readings = if healed.is_ok() {
         check_reachable(driver_request).await?;
         let (readings, trouble) =
@@ -57,9 +66,9 @@ pub async fn check_load(
         wrong.extend(trouble);
         readings
     } else {
-        // In an unhealthy cluster, read under the current leaders without moving them.
         vec![read_topic(&client, &reader, &record).await]
     };
+
     let verdict = oracle::judge_load(&LoadEvidence {
         record: &record,
         readings: &readings,
@@ -68,6 +77,7 @@ pub async fn check_load(
         least: load_check.least,
         stalls: load_check.stalls,
     });
+
     let healed_ms = match healed {
         Ok(took) => {
             let after = healed::wait_until_healthy(driver_request, &client, PUT_BACK).await;
@@ -79,6 +89,7 @@ pub async fn check_load(
             None
         }
     };
+
     let verdict = LoadVerdict {
         healed_ms,
         client: reader.name().to_owned(),
@@ -87,7 +98,6 @@ pub async fn check_load(
     Ok(verdict.with_failures(wrong))
 }
 
-/// Lists the topic's settings that are unsuitable for a drill; if they can't be fetched, lists that error.
 async fn unsuitable_settings(
     client: &KafkaClient,
     topic: &str,
@@ -100,7 +110,8 @@ async fn unsuitable_settings(
     }
 }
 
-/// Reads the topic with each replica made leader, restores the leaders, and returns (read results, failure messages).
+/// Reads the topic with each replica made leader, restores the leaders, and returns (read results,
+/// failure messages).
 async fn read_under_each_leader(
     client: &KafkaClient,
     reader: &Arc<dyn LoadClient>,
@@ -108,7 +119,8 @@ async fn read_under_each_leader(
     replicas: &ReplicasByPartition,
 ) -> (Vec<TopicReadResult>, Vec<String>) {
     let turns = replicas.values().map(Vec::len).max().unwrap_or_default();
-    let (mut readings, mut wrong) = (Vec::new(), Vec::new());
+    let mut readings = Vec::new();
+    let mut wrong = Vec::new();
     for turn in 0..turns {
         let order = leaders::rotate_replicas(replicas, turn);
         match read_under_leader(client, reader, record, &order).await {
@@ -116,6 +128,7 @@ async fn read_under_each_leader(
             Err(error) => wrong.push(format!("reading {}: {error}", turn + 1)),
         }
     }
+
     if let Err(error) =
         leaders::make_first_replicas_lead(client, &record.header.topic, replicas).await
     {
@@ -140,7 +153,8 @@ async fn read_under_leader(
     Ok(reading)
 }
 
-/// Reads the whole topic, and looks up its leaders and the producers of duplicates; errors are noted in the result.
+/// Reads the whole topic, and looks up its leaders and the producers of duplicates; errors are
+/// noted in the result.
 async fn read_topic(
     client: &KafkaClient,
     reader: &Arc<dyn LoadClient>,
@@ -156,12 +170,14 @@ async fn read_topic(
         trouble: vec![format!("the consumer ended: {e}")],
         ..TopicReadResult::default()
     });
+
     match client.fetch_metadata_of(&[&record.header.topic]).await {
         Ok(metadata) => reading.leaders = leaders::current_leaders(&metadata, &record.header.topic),
         Err(error) => reading
             .trouble
             .push(format!("the leaders are unknown: {error}")),
     }
+
     let twice = reading.duplicates().into_iter();
     let places: BTreeSet<TopicPosition> = twice.flat_map(|(first, again)| [first, again]).collect();
     for place in places {
@@ -172,7 +188,6 @@ async fn read_topic(
     reading
 }
 
-/// Fetches the message at a position from its leader, and returns its producer's ID and epoch; `None` if that fails.
 async fn find_writer(
     client: &KafkaClient,
     topic: &str,

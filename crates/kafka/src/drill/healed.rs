@@ -1,9 +1,11 @@
-//! Checks that a cluster is healthy again: leaders, in-sync replicas, one controller, and no leftovers.
+//! Checks that a cluster is healthy again: leaders, in-sync replicas, one controller, and no
+//! leftovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use tracing::debug;
 
 use sdtd_driver::DriverRequest;
 
@@ -29,7 +31,7 @@ const THROTTLES: [&str; 5] = [
     FETCHING,
 ];
 
-/// A cluster's state for a health check: each broker's metadata, the controllers, ongoing moves, and all settings.
+/// Everything about a cluster from which its health is judged.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterSnapshot {
     /// The IDs of the brokers that should be there.
@@ -48,7 +50,8 @@ pub struct ClusterSnapshot {
     pub now: u64,
 }
 
-/// Lists a snapshot's problems with brokers, partitions and controllers, ongoing moves, and leftover throttles.
+/// Lists a snapshot's problems with brokers, partitions and controllers, ongoing moves, and
+/// leftover throttles.
 #[must_use]
 pub fn find_cluster_problems(state: &ClusterSnapshot) -> Vec<String> {
     let mut wrong = Vec::new();
@@ -58,24 +61,29 @@ pub fn find_cluster_problems(state: &ClusterSnapshot) -> Vec<String> {
             Some(view) => wrong.extend(problems_seen_by(*id, view, &state.expected)),
         }
     }
+
     wrong.extend(controller_disagreement(state));
     wrong.extend(state.quorum.clone());
-    wrong.extend(state.moves.iter().map(|m| {
-        let (topic, index) = (&m.topic, m.partition);
-        format!("{topic}-{index} is still being moved")
-    }));
+    for moving in &state.moves {
+        wrong.push(format!(
+            "{}-{} is still being moved",
+            moving.topic, moving.partition
+        ));
+    }
     wrong.extend(leftover_throttles(&state.configs));
     wrong.extend(leftover_probe_topics(state));
     wrong
 }
 
-/// Lists the brokers missing in one broker's metadata, and sums up its unhealthy partitions in one more line.
+/// Lists the brokers missing in one broker's metadata, and sums up its unhealthy partitions in one
+/// more line.
 fn problems_seen_by(id: i32, view: &ClusterMetadata, expected: &[i32]) -> Vec<String> {
     let mut wrong: Vec<String> = expected
         .iter()
         .filter(|other| view.broker(**other).is_none())
         .map(|other| format!("broker {id} reports that broker {other} is not registered"))
         .collect();
+
     let blocked = health::stop_blockers(view, id);
     if !blocked.is_empty() {
         let first: Vec<String> = blocked
@@ -108,21 +116,21 @@ fn controller_disagreement(state: &ClusterSnapshot) -> Option<String> {
     })
 }
 
-/// Lists replication throttles that are set on topics or brokers, except those in the brokers' files.
+/// Lists replication throttles that are set on topics or brokers, except those in the brokers'
+/// files.
 fn leftover_throttles(configs: &ConfigsByResource) -> Vec<String> {
     let mut wrong = Vec::new();
     for (resource, entries) in configs {
-        let set = entries.iter().filter(|e| {
-            let value = e.value.as_deref().unwrap_or_default();
-            THROTTLES.contains(&e.name.as_str()) && e.source.is_dynamic() && !value.is_empty()
-        });
-        wrong.extend(set.map(|e| {
-            let value = e.value.as_deref().unwrap_or_default();
-            format!(
-                "a throttle was not removed: {resource}: {} = {value} ({})",
-                e.name, e.source
-            )
-        }));
+        for entry in entries {
+            let value = entry.value.as_deref().unwrap_or_default();
+            let is_throttle = THROTTLES.contains(&entry.name.as_str());
+            if is_throttle && entry.source.is_dynamic() && !value.is_empty() {
+                wrong.push(format!(
+                    "a throttle was not removed: {resource}: {} = {value} ({})",
+                    entry.name, entry.source
+                ));
+            }
+        }
     }
     wrong
 }
@@ -141,10 +149,7 @@ fn leftover_probe_topics(state: &ClusterSnapshot) -> Vec<String> {
         .collect()
 }
 
-/// Fetches the metadata of each broker that answers, the state of the controllers, ongoing moves, and all settings.
-///
-/// # Errors
-/// When no broker answers.
+/// Asks the cluster for a snapshot. A broker that does not answer is left out of its views.
 pub async fn take_snapshot(
     driver_request: DriverRequest<'_>,
     client: &KafkaClient,
@@ -157,10 +162,12 @@ pub async fn take_snapshot(
         ..ClusterSnapshot::default()
     };
     for broker in &metadata.brokers {
-        if let Ok(view) = client.fetch_metadata_from(broker.id, None).await {
-            state.views.insert(broker.id, view);
+        match client.fetch_metadata_from(broker.id, None).await {
+            Ok(view) => _ = state.views.insert(broker.id, view),
+            Err(error) => debug!(broker = broker.id, %error, "a broker does not answer"),
         }
     }
+
     if controller_probes::controllers_of(driver_request)
         .next()
         .is_some()
@@ -174,6 +181,7 @@ pub async fn take_snapshot(
     } else {
         state.controllers = state.views.values().map(|view| view.controller).collect();
     }
+
     let topics = metadata
         .topics
         .iter()
@@ -185,7 +193,8 @@ pub async fn take_snapshot(
     Ok(state)
 }
 
-/// Waits until the cluster has no problems and returns how long that took. After `within`, returns the problems.
+/// Waits until the cluster has no problems and returns how long that took. After `within`, returns
+/// the problems.
 pub async fn wait_until_healthy(
     driver_request: DriverRequest<'_>,
     client: &KafkaClient,
@@ -197,12 +206,15 @@ pub async fn wait_until_healthy(
             Ok(state) => find_cluster_problems(&state),
             Err(error) => vec![format!("the cluster does not answer: {error}")],
         };
+
         if wrong.is_empty() {
             return Ok(start.elapsed());
         }
         if start.elapsed() >= within {
-            let describe_problem = |why: String| format!("not healthy: {why}");
-            return Err(wrong.into_iter().map(describe_problem).collect());
+            return Err(wrong
+                .iter()
+                .map(|why| format!("not healthy: {why}"))
+                .collect());
         }
         sleep(PAUSE).await;
     }

@@ -16,10 +16,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The replicas of each partition of a topic, the preferred leader first.
 pub type ReplicasByPartition = BTreeMap<i32, Vec<i32>>;
 
-/// Fetches the replicas of each partition of a topic, the preferred leader first; empty if the topic is unknown.
-///
-/// # Errors
-/// When no broker answers.
+/// Fetches the replicas of each partition of a topic; empty if the topic is unknown.
 pub async fn replicas_of_topic(client: &KafkaClient, topic: &str) -> Result<ReplicasByPartition> {
     let metadata = client.fetch_metadata_of(&[topic]).await?;
     let partitions = metadata.topic(topic).map(|t| t.partitions.as_slice());
@@ -30,50 +27,56 @@ pub async fn replicas_of_topic(client: &KafkaClient, topic: &str) -> Result<Repl
 /// Returns the replica lists, each rotated to the left by `by` places.
 #[must_use]
 pub fn rotate_replicas(replicas: &ReplicasByPartition, by: usize) -> ReplicasByPartition {
-    let rotate_replicas = |(index, ids): (&i32, &Vec<i32>)| {
-        let mut ids = ids.clone();
-        if !ids.is_empty() {
-            let by = by % ids.len();
-            ids.rotate_left(by);
-        }
-        (*index, ids)
-    };
-    replicas.iter().map(rotate_replicas).collect()
+    let mut rotated = replicas.clone();
+    for ids in rotated.values_mut().filter(|ids| !ids.is_empty()) {
+        let by = by % ids.len();
+        ids.rotate_left(by);
+    }
+    rotated
 }
 
-/// Reorders replicas as in `wanted`, repeats elections until the first of each leads, and returns the leaders.
+/// Reorders replicas as in `wanted`, repeats elections until the first of each leads, and returns
+/// the leaders.
 ///
 /// # Errors
-/// When the cluster refuses the order, or a first replica does not become the leader within a minute.
+/// The cluster's refusal, or [`BrokerError::NotYet`] if a first replica does not lead within a
+/// minute.
 pub async fn make_first_replicas_lead(
     client: &KafkaClient,
     topic: &str,
     wanted: &ReplicasByPartition,
 ) -> Result<BTreeMap<i32, i32>> {
     let now = replicas_of_topic(client, topic).await?;
-    let to_replica_move = |(index, ids): (&i32, &Vec<i32>)| {
-        (now.get(index) != Some(ids)).then(|| ReplicaMove {
+    let moves: Vec<ReplicaMove> = wanted
+        .iter()
+        .filter(|(index, ids)| now.get(index) != Some(ids))
+        .map(|(index, ids)| ReplicaMove {
             topic: topic.to_owned(),
             partition: *index,
             replicas: Some(ids.clone()),
         })
-    };
-    let moves: Vec<ReplicaMove> = wanted.iter().filter_map(to_replica_move).collect();
-    // A broker whose controller vanished silently waits for its answer, and answers no other request meanwhile.
+        .collect();
+
+    // A broker whose controller vanished silently waits for its answer, and answers no other
+    // request meanwhile.
     let describe_timeout = || format!("the order of the replicas of topic {topic} did not change");
     let request_moves = || async { client.alter_reassignments(&moves).await.map(Some) };
     client
         .poll_until_found(ELECTED, describe_timeout, request_moves)
         .await?;
+
     let until = Instant::now() + ELECTED;
     loop {
         let all = BTreeMap::from([(topic.to_owned(), wanted.keys().copied().collect())]);
         let elected = client.elect_preferred_leaders(Some(&all)).await;
         let leaders = current_leaders(&client.fetch_metadata_of(&[topic]).await?, topic);
-        let is_led_by_first = |(index, ids): (&i32, &Vec<i32>)| leaders.get(index) == ids.first();
-        if wanted.iter().all(is_led_by_first) {
+        if wanted
+            .iter()
+            .all(|(index, ids)| leaders.get(index) == ids.first())
+        {
             return Ok(leaders);
         }
+
         if Instant::now() >= until {
             elected?;
             return Err(BrokerError::NotYet {
@@ -88,7 +91,8 @@ pub async fn make_first_replicas_lead(
     }
 }
 
-/// Returns the leader's broker ID for each partition of a topic that has a leader; empty if the topic is unknown.
+/// Returns the leader's broker ID for each partition of a topic that has a leader; empty if the
+/// topic is unknown.
 #[must_use]
 pub fn current_leaders(metadata: &ClusterMetadata, topic: &str) -> BTreeMap<i32, i32> {
     let partitions = metadata.topic(topic).map(|t| t.partitions.as_slice());

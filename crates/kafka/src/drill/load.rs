@@ -1,4 +1,5 @@
-//! Prepares a load while the hosts are connected, and then runs it with connections to the brokers only.
+//! Prepares a load while the hosts are connected, and then runs it with connections to the brokers
+//! only.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
@@ -28,26 +29,29 @@ const COPIES: usize = 3;
 /// How long to wait for the concurrent consumer if it receives nothing new.
 const CATCH_UP: Duration = Duration::from_secs(15);
 
-/// Prepares a load and creates its topic if missing; fails if a broker is unreachable or the topic could lose messages.
-/// Unsuitable settings of the topic are accepted if the load has `may_lose`.
+/// Prepares a load, and creates its topic if that is missing.
 ///
 /// # Errors
-/// When a broker can't be reached from this machine, or the topic is unsuitable.
+/// `DrillLoadFailed` if a broker can't be reached from this machine, or if the topic could lose
+/// messages and the load lacks `may_lose`.
 pub async fn prepare_load(
     driver_request: DriverRequest<'_>,
     load: &LoadSpec,
 ) -> Result<Box<dyn PreparedLoad>, Problem> {
     check_reachable(driver_request).await?;
+
     let client = client_of_service(driver_request);
     let metadata = client.fetch_metadata().await?;
     if metadata.topic(&load.topic).is_none() {
         create_topic(&client, &metadata, load).await?;
     }
+
     let metadata = client.fetch_metadata_of(&[&load.topic]).await?;
     let topic = metadata.topic(&load.topic);
     let replicas = topic.and_then(super::super::TopicMetadata::replication_range);
     let partitions = topic.map_or(0, |topic| topic.partitions.len());
     let least = replicas.map_or(1, |(least, _)| least);
+
     let have = settings::effective_settings(&client, &load.topic).await?;
     let unfit = settings::unsuitable_settings(&have, least);
     if !unfit.is_empty() && !load.may_lose {
@@ -59,6 +63,7 @@ pub async fn prepare_load(
         return Err(Problem::new(ErrorCode::DrillLoadFailed, cause)
             .with_help("name a topic that does not exist yet: the drill creates it"));
     }
+
     let partitions = i32::try_from(partitions).unwrap_or(i32::MAX);
     let run = uuid::Uuid::new_v4().simple().to_string();
     let run = run.get(..12).unwrap_or(&run).to_owned();
@@ -80,14 +85,12 @@ pub fn choose_load_client(driver_request: DriverRequest<'_>) -> Arc<dyn LoadClie
 }
 
 /// Fails if this machine can't connect directly to every broker, as clients do.
-///
-/// # Errors
-/// Names the brokers that it can't connect to.
 pub async fn check_reachable(driver_request: DriverRequest<'_>) -> Result<(), Problem> {
     let missing = direct_access::unreachable_endpoints(brokers_of(driver_request)).await;
     if missing.is_empty() {
         return Ok(());
     }
+
     let named: Vec<String> = missing.iter().map(ToString::to_string).collect();
     let cause = format!("brokers do not answer this machine: {}", named.join(", "));
     Err(Problem::new(ErrorCode::DrillLoadFailed, cause).with_help(
@@ -95,7 +98,8 @@ pub async fn check_reachable(driver_request: DriverRequest<'_>) -> Result<(), Pr
     ))
 }
 
-/// Creates a load's topic with drill settings (lossy ones if `may_lose`), and waits until all brokers know its leaders.
+/// Creates a load's topic with drill settings (lossy ones if `may_lose`), and waits until all
+/// brokers know its leaders.
 async fn create_topic(
     client: &KafkaClient,
     metadata: &ClusterMetadata,
@@ -108,13 +112,14 @@ async fn create_topic(
     if load.may_lose {
         topic.config.extend(settings::lossy_settings());
     }
+
     client.create_topics(&[topic]).await?;
     let partitions = usize::try_from(load.partitions).unwrap_or_default();
     client.wait_for_topic(&load.topic, partitions).await?;
     Ok(())
 }
 
-/// A drill's prepared test traffic, ready to start: its parameters, record file header and client.
+/// A load that is ready to start.
 pub(super) struct KafkaLoad {
     pub load: LoadSpec,
     pub header: LoadRecordHeader,
@@ -123,7 +128,6 @@ pub(super) struct KafkaLoad {
 
 #[async_trait]
 impl PreparedLoad for KafkaLoad {
-    /// Returns the event that reports the start: the load's ID, topic, partitions, rate and client.
     fn started_event(&self) -> LoadStarted {
         LoadStarted {
             run: self.header.run.clone(),
@@ -134,19 +138,21 @@ impl PreparedLoad for KafkaLoad {
         }
     }
 
-    /// Writes, reads and records test messages in a blocking thread until stopped or out of time; returns the totals.
     async fn run(self: Box<Self>, stop: StopSignal) -> Result<LoadSummary, Problem> {
         // The client blocks in its calls, and the disk does.
         let work = tokio::task::spawn_blocking(move || self.run_load(&stop));
-        let join_problem = |e: tokio::task::JoinError| {
-            Problem::new(ErrorCode::DrillLoadFailed, format!("the load ended: {e}"))
-        };
-        work.await.map_err(join_problem)?
+        work.await.map_err(|error| {
+            Problem::new(
+                ErrorCode::DrillLoadFailed,
+                format!("the load ended: {error}"),
+            )
+        })?
     }
 }
 
 impl KafkaLoad {
-    /// Creates the record file, then sends, reads and records messages until the load ends. Blocks the thread.
+    /// Creates the record file, then sends, reads and records messages until the load ends. Blocks
+    /// the thread.
     pub(super) fn run_load(self, stop: &StopSignal) -> Result<LoadSummary, Problem> {
         let clock = LoadClock::start();
         let mut header = self.header;
@@ -156,6 +162,7 @@ impl KafkaLoad {
             |e: std::io::Error| Problem::new(ErrorCode::LocalFileFailed, format!("{place}: {e}"));
         let file = record::create_record_file(&self.load.record, &header)
             .map_err(|e| file_problem(e).with_help("name a new file in an existing folder"))?;
+
         let counters = LoadRecordCounters::default();
         let shared = SharedLoadState {
             client: self.client,
@@ -164,6 +171,7 @@ impl KafkaLoad {
             counters: counters.clone(),
             acknowledged: Arc::default(),
         };
+
         let (entries, received) = mpsc::channel();
         let counts = counters.clone();
         let writer = thread::spawn(move || record::write_entries(file, &received, &counts));
@@ -173,6 +181,7 @@ impl KafkaLoad {
             // The record's own count would not do: its last entries may still wait for the disk.
             wait_for_reader(&counters, shared.acknowledged.load(Ordering::SeqCst));
         }
+
         reader.stop();
         // Nobody waits for an entry that can't be written any more.
         let at = *produced.as_ref().unwrap_or(&clock.now_ms());
@@ -183,6 +192,7 @@ impl KafkaLoad {
                 "the task that writes the record ended",
             ))
         });
+
         written.map_err(file_problem)?;
         produced.map_err(|e| {
             Problem::new(
@@ -190,6 +200,7 @@ impl KafkaLoad {
                 format!("can't create a producer: {e}"),
             )
         })?;
+
         Ok(LoadSummary {
             acked: counters.acked.load(Ordering::SeqCst),
             unsure: counters.unsure.load(Ordering::SeqCst),
@@ -199,22 +210,24 @@ impl KafkaLoad {
     }
 }
 
-/// The handle and stop flag of the thread that reads a drill's topic while the producer writes to it.
+/// The thread that reads a drill's topic while the producer writes to it.
 struct ConcurrentReader {
     over: Arc<AtomicBool>,
     thread: JoinHandle<()>,
 }
 
 impl ConcurrentReader {
-    /// Starts a thread that reads the topic and records what it receives.
     fn start(shared: &SharedLoadState, entries: &mpsc::Sender<LoadRecordEntry>) -> Self {
         let over = Arc::new(AtomicBool::new(false));
-        let (shared, entries, end) = (shared.clone(), entries.clone(), Arc::clone(&over));
-        let thread = thread::spawn(move || read_concurrently(&shared, &entries, &end));
+        let thread = thread::spawn({
+            let shared = shared.clone();
+            let entries = entries.clone();
+            let over = Arc::clone(&over);
+            move || read_concurrently(&shared, &entries, &over)
+        });
         Self { over, thread }
     }
 
-    /// Stops the reader and waits until its thread has ended.
     fn stop(self) {
         self.over.store(true, Ordering::SeqCst);
         // What it saw is in the record; how it ended says nothing more.
@@ -222,16 +235,20 @@ impl ConcurrentReader {
     }
 }
 
-/// Blocks until the reader has as many messages as were acknowledged, gets none for 15 s, or the record is broken.
+/// Blocks until the reader has as many messages as were acknowledged, gets none for 15 s, or the
+/// record is broken.
 fn wait_for_reader(counters: &LoadRecordCounters, acked: u64) {
-    let mut seen = (counters.read.load(Ordering::SeqCst), Instant::now());
+    let mut seen = counters.read.load(Ordering::SeqCst);
+    let mut seen_at = Instant::now();
     loop {
         let read = counters.read.load(Ordering::SeqCst);
-        if read > seen.0 {
-            seen = (read, Instant::now());
+        if read > seen {
+            seen = read;
+            seen_at = Instant::now();
         }
+
         let broken = counters.broken.load(Ordering::SeqCst);
-        if broken || read >= acked || seen.1.elapsed() >= CATCH_UP {
+        if broken || read >= acked || seen_at.elapsed() >= CATCH_UP {
             return;
         }
         thread::sleep(Duration::from_millis(50));

@@ -12,7 +12,6 @@ use super::{check, load};
 
 #[async_trait]
 impl LoadTest for KafkaDriver {
-    /// Prepares a load and creates its topic if missing; fails if a broker is unreachable or the topic is unsuitable.
     async fn prepare_load(
         &self,
         request: DriverRequest<'_>,
@@ -21,7 +20,6 @@ impl LoadTest for KafkaDriver {
         load::prepare_load(request, load).await
     }
 
-    /// Waits for a healthy cluster, then reads the topic with each replica as the leader, and returns the verdict.
     async fn judge_load(
         &self,
         request: DriverRequest<'_>,

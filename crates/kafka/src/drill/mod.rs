@@ -1,12 +1,14 @@
-//! The measuring half of drills: a load whose every acknowledgement is kept, and the verdict on it afterwards.
+//! The measuring half of drills: a load whose every acknowledgement is kept, and the verdict on it
+//! afterwards.
 //!
 //! ```text
-//! load ─ producer, reader along ─▶ record (a file)
-//! check ─ record + fresh readings under every leader + settings + state of the cluster ─▶ oracle ─▶ Verdict
+//! load:   producer and concurrent reader ─▶ record (a file)
+//! check:  record + a fresh reading under every leader + settings + health ─▶ oracle ─▶ verdict
 //! ```
-//! [`oracle`], [`healed::find_cluster_problems`] and the reading of a [record](sdtd_driver::drill::record) are pure.
+//!
 //! librdkafka writes and reads the messages if it is built in, and sdtd's own client otherwise (see
-//! `load_client.rs`). All other requests to the cluster go through the thin client.
+//! `load_client.rs`). All other requests go through a `KafkaClient`. [`oracle`] and
+//! [`healed::find_cluster_problems`] are pure.
 
 mod check;
 pub mod healed;

@@ -1,7 +1,7 @@
 //! The verdict on a load, from its record and from what stands in the topic afterwards. Pure.
 //!
-//! What the live reader saw is not compared with what was acknowledged: that would hide what is cut off
-//! later. Fresh readings from offset 0 are, one under each replica as the leader.
+//! The acknowledged messages are compared with fresh readings from offset 0, one under each replica
+//! as the leader. What the concurrent reader saw would not do: it would hide what is cut off later.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use super::message::StoredMessage;
 /// How many positions are listed in one line.
 const NAMED: usize = 5;
 
-/// One read of the whole topic: its messages by position, leaders, producers of duplicates, and read failures.
+/// The result of reading the whole topic once.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TopicReadResult {
     /// The leader of each partition during the read.
@@ -32,7 +32,8 @@ pub struct TopicReadResult {
 }
 
 impl TopicReadResult {
-    /// Returns the first and the repeated position of each message of this load that is stored more than once.
+    /// Returns the first and the repeated position of each message of this load that is stored more
+    /// than once.
     #[must_use]
     pub fn duplicates(&self) -> Vec<(TopicPosition, TopicPosition)> {
         let mut seen = BTreeMap::new();
@@ -48,14 +49,15 @@ impl TopicReadResult {
         twice
     }
 
-    /// Whether two equal messages have different producer IDs or epochs, so that the broker can't detect the duplicate.
-    /// librdkafka sends a message again like this if it could not find out whether the first one was stored (KIP-98,
-    /// KIP-360, <https://github.com/confluentinc/librdkafka/issues/4953>).
+    /// Whether two equal messages have different producer IDs or epochs, so that the broker can't
+    /// detect the duplicate. librdkafka sends a message again like this if it could not find out
+    /// whether the first one was stored (KIP-98, KIP-360,
+    /// <https://github.com/confluentinc/librdkafka/issues/4953>).
     fn is_resent_by_client(&self, first: &TopicPosition, again: &TopicPosition) -> bool {
-        let writer_at = |place| self.writers.get(place);
-        writer_at(first)
-            .zip(writer_at(again))
-            .is_some_and(|(a, b)| a != b)
+        match (self.writers.get(first), self.writers.get(again)) {
+            (Some(first), Some(again)) => first != again,
+            _ => false,
+        }
     }
 }
 
@@ -69,7 +71,7 @@ pub struct MessageWriter {
     pub epoch: i16,
 }
 
-/// The input for judging a drill's test traffic: its record file, later reads of the topic, and the pass criteria.
+/// Everything from which a load is judged.
 #[derive(Debug, Clone)]
 pub struct LoadEvidence<'a> {
     /// The record of the load.
@@ -86,8 +88,8 @@ pub struct LoadEvidence<'a> {
     pub stalls: bool,
 }
 
-/// Judges a drill's test traffic from its record and the topic's content: lost or duplicate messages, and too few.
-/// Does not look at the cluster's health.
+/// Judges a load: whether messages were lost or duplicated, and whether there were enough to prove
+/// it. The cluster's health is not looked at.
 #[must_use]
 pub fn judge_load(evidence: &LoadEvidence<'_>) -> LoadVerdict {
     let record = evidence.record;
@@ -98,6 +100,7 @@ pub fn judge_load(evidence: &LoadEvidence<'_>) -> LoadVerdict {
         .map(|r| summarize_pass(r, &acks))
         .collect();
     let last = evidence.readings.last();
+
     let mut verdict = LoadVerdict {
         run: record.header.run.clone(),
         topic: record.header.topic.clone(),
@@ -108,6 +111,7 @@ pub fn judge_load(evidence: &LoadEvidence<'_>) -> LoadVerdict {
         rounds,
         ..LoadVerdict::default()
     };
+
     let mut wrong = Vec::new();
     for (number, round) in (1..).zip(&verdict.rounds) {
         wrong.extend(problems_of_pass(number, round));
@@ -116,6 +120,7 @@ pub fn judge_load(evidence: &LoadEvidence<'_>) -> LoadVerdict {
     wrong.extend(phases_without_proof(evidence, &verdict.phases));
     wrong.extend(problems_of_reader(&verdict.reader));
     wrong.extend(positions_taken_twice(&acks));
+
     verdict.good = wrong.is_empty();
     verdict.wrong = wrong;
     verdict
@@ -138,28 +143,26 @@ pub fn acknowledged_ends(record: &LoadRecord) -> BTreeMap<i32, i64> {
 /// The positions and sequence numbers of the acknowledged messages, sorted by position.
 type AcknowledgedMessages = BTreeSet<(TopicPosition, u64)>;
 
-/// Returns the position and sequence number of each acknowledged message in the record.
 fn acknowledged_messages(record: &LoadRecord) -> AcknowledgedMessages {
-    let to_acknowledgement = |entry: &LoadRecordEntry| match *entry {
-        LoadRecordEntry::Ack { p, o, s, .. } => Some((topic_position(p, o), s)),
-        _ => None,
-    };
     record
         .entries
         .iter()
-        .filter_map(to_acknowledgement)
+        .filter_map(|entry| match *entry {
+            LoadRecordEntry::Ack { p, o, s, .. } => Some((topic_position(p, o), s)),
+            _ => None,
+        })
         .collect()
 }
 
-/// Whether the broker reported the offset of an acknowledged message.
-/// If a message was sent again after its answer was lost, the broker may only confirm that it has it
+/// Whether the broker reported the offset of an acknowledged message. If a message was sent again
+/// after its answer was lost, the broker may only confirm that it has it
 /// (`DUPLICATE_SEQUENCE_NUMBER`); librdkafka then reports a negative offset.
 fn has_known_offset(position: TopicPosition) -> bool {
     position.offset >= 0
 }
 
-/// Replaces unknown offsets of acknowledged messages by those at which they were found in the topic.
-/// Messages that were not found keep the unknown offset, and count as lost.
+/// Replaces unknown offsets of acknowledged messages by those at which they were found in the
+/// topic. Messages that were not found keep the unknown offset, and count as lost.
 fn fill_in_unknown_offsets(
     acknowledged: AcknowledgedMessages,
     readings: &[TopicReadResult],
@@ -170,25 +173,29 @@ fn fill_in_unknown_offsets(
     {
         return acknowledged;
     }
+
     let mut places: BTreeMap<(i32, u64), TopicPosition> = BTreeMap::new();
     for (at, what) in readings.iter().flat_map(|reading| &reading.found) {
         if let StoredMessage::Ours(sequence) = what {
             places.entry((at.partition, *sequence)).or_insert(*at);
         }
     }
-    let fill_in_offset = |(at, s): (TopicPosition, u64)| match places.get(&(at.partition, s)) {
-        Some(place) if !has_known_offset(at) => (*place, s),
-        _ => (at, s),
-    };
-    acknowledged.into_iter().map(fill_in_offset).collect()
+
+    acknowledged
+        .into_iter()
+        .map(
+            |(at, sequence)| match places.get(&(at.partition, sequence)) {
+                Some(place) if !has_known_offset(at) => (*place, sequence),
+                _ => (at, sequence),
+            },
+        )
+        .collect()
 }
 
-/// Creates a [`TopicPosition`] from a partition and an offset.
 fn topic_position(partition: i32, offset: i64) -> TopicPosition {
     TopicPosition { partition, offset }
 }
 
-/// Compares one read of the topic with the acknowledged messages: which are lost, replaced or duplicated.
 fn summarize_pass(reading: &TopicReadResult, acknowledged: &AcknowledgedMessages) -> ReadPass {
     let mut round = ReadPass {
         leaders: reading.leaders.clone(),
@@ -196,6 +203,7 @@ fn summarize_pass(reading: &TopicReadResult, acknowledged: &AcknowledgedMessages
         trouble: reading.trouble.clone(),
         ..ReadPass::default()
     };
+
     for (place, sequence) in acknowledged {
         match reading.found.get(place) {
             Some(StoredMessage::Ours(found)) if found == sequence => {}
@@ -205,13 +213,15 @@ fn summarize_pass(reading: &TopicReadResult, acknowledged: &AcknowledgedMessages
             None => round.lost.push(*place),
         }
     }
-    let twice = reading.duplicates().into_iter();
-    let (resent, duplicates): (Vec<_>, Vec<_>) =
-        twice.partition(|(first, again)| reading.is_resent_by_client(first, again));
-    let second_positions = |pairs: Vec<(TopicPosition, TopicPosition)>| {
-        pairs.into_iter().map(|(_, again)| again).collect()
-    };
-    (round.resent, round.duplicates) = (second_positions(resent), second_positions(duplicates));
+
+    for (first, again) in reading.duplicates() {
+        if reading.is_resent_by_client(&first, &again) {
+            round.resent.push(again);
+        } else {
+            round.duplicates.push(again);
+        }
+    }
+
     let foreign = reading
         .found
         .values()
@@ -220,24 +230,23 @@ fn summarize_pass(reading: &TopicReadResult, acknowledged: &AcknowledgedMessages
     round
 }
 
-/// Describes the lost, replaced, duplicated and damaged messages of one read, and why it was incomplete.
 fn problems_of_pass(number: u64, round: &ReadPass) -> Vec<String> {
     let mut wrong = Vec::new();
-    let mut report_positions = |what: &str, places: &[TopicPosition]| {
+    for (what, places) in [
+        ("acknowledged messages are lost", &round.lost),
+        (
+            "offsets have another message than was acknowledged",
+            &round.other,
+        ),
+        ("messages are duplicated", &round.duplicates),
+    ] {
         if !places.is_empty() {
             let count = places.len();
-            wrong.push(format!(
-                "reading {number}: {count} {what}: {}",
-                list_positions(places)
-            ));
+            let listed = list_positions(places);
+            wrong.push(format!("reading {number}: {count} {what}: {listed}"));
         }
-    };
-    report_positions("acknowledged messages are lost", &round.lost);
-    report_positions(
-        "offsets have another message than was acknowledged",
-        &round.other,
-    );
-    report_positions("messages are duplicated", &round.duplicates);
+    }
+
     if round.foreign > 0 {
         let foreign = round.foreign;
         wrong.push(format!(
@@ -249,7 +258,8 @@ fn problems_of_pass(number: u64, round: &ReadPass) -> Vec<String> {
     wrong
 }
 
-/// Lists the partitions that do not exist, or were not read with each of their replicas as the leader.
+/// Lists the partitions that do not exist, or were not read with each of their replicas as the
+/// leader.
 fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
     let mut wrong = Vec::new();
     for index in 0..evidence.record.header.partitions {
@@ -264,6 +274,7 @@ fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
         if holders.is_empty() {
             wrong.push(format!("partition {index} does not exist"));
         }
+
         let missed: Vec<String> = holders
             .iter()
             .filter(|id| !led.contains(id))
@@ -279,15 +290,17 @@ fn replicas_not_read(evidence: &LoadEvidence<'_>) -> Vec<String> {
     wrong
 }
 
-/// Lists phases with too few acknowledged messages or none read; skips the fault's phase if a stall is expected.
+/// Lists phases with too few acknowledged messages or none read; skips the fault's phase if a stall
+/// is expected.
 fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Vec<String> {
     let mut wrong = Vec::new();
     for phase in phases {
         if evidence.stalls && phase.name == DURING {
             continue;
         }
-        let (name, least, wanted) = (&phase.name, phase.least, evidence.least);
-        if least < wanted {
+        let LoadPhase { name, least, .. } = phase;
+        let wanted = evidence.least;
+        if *least < wanted {
             wrong.push(format!(
                 "{name}: a partition acknowledged only {least} messages; the check needs {wanted}"
             ));
@@ -304,10 +317,13 @@ const DURING: &str = "during";
 const AFTER: &str = "after";
 const WHOLE: &str = "whole";
 
-/// Returns message counts and pauses for the whole load and, if there was a fault, for before, during and after it.
+/// Returns message counts and pauses for the whole load and, if there was a fault, for before,
+/// during and after it.
 fn summarize_phases(evidence: &LoadEvidence<'_>) -> Vec<LoadPhase> {
     let record = evidence.record;
-    let (began, ended) = (record.header.began, record.end_ms());
+    let began = record.header.began;
+    let ended = record.end_ms();
+
     let mut spans = Vec::new();
     if let Some(TimeWindow { from, to }) = evidence.window {
         spans.push((BEFORE, began, from));
@@ -321,11 +337,13 @@ fn summarize_phases(evidence: &LoadEvidence<'_>) -> Vec<LoadPhase> {
         .collect()
 }
 
-/// Counts a load's acknowledged and read messages in a period, and finds the longest pauses of producer and reader.
+/// Counts a load's acknowledged and read messages in a period, and finds the longest pauses of
+/// producer and reader.
 /// Times are in milliseconds since 1970.
 fn summarize_phase(record: &LoadRecord, name: &str, start_ms: u64, end_ms: u64) -> LoadPhase {
     let mut acked: BTreeMap<i32, u64> = BTreeMap::new();
-    let (mut written, mut read) = (Vec::new(), Vec::new());
+    let mut written = Vec::new();
+    let mut read = Vec::new();
     for entry in record
         .entries
         .iter()
@@ -340,8 +358,10 @@ fn summarize_phase(record: &LoadRecord, name: &str, start_ms: u64, end_ms: u64) 
             _ => {}
         }
     }
-    let acknowledged_in = |index: i32| acked.get(&index).copied().unwrap_or_default();
-    let least = (0..record.header.partitions).map(acknowledged_in).min();
+
+    let least = (0..record.header.partitions)
+        .map(|index| acked.get(&index).copied().unwrap_or_default())
+        .min();
     LoadPhase {
         name: name.to_owned(),
         took_ms: end_ms.saturating_sub(start_ms),
@@ -353,7 +373,6 @@ fn summarize_phase(record: &LoadRecord, name: &str, start_ms: u64, end_ms: u64) 
     }
 }
 
-/// Returns the longest time between successive moments, where the period's start and end count as moments.
 fn longest_pause_ms(mut moments: Vec<u64>, from: u64, to: u64) -> u64 {
     moments.extend([from, to.max(from)]);
     moments.sort_unstable();
@@ -361,7 +380,8 @@ fn longest_pause_ms(mut moments: Vec<u64>, from: u64, to: u64) -> u64 {
     gaps.max().unwrap_or_default()
 }
 
-/// Counts the messages without a recorded acknowledgement, by whether the last read found them, and by cause.
+/// Counts the messages without a recorded acknowledgement, by whether the last read found them, and
+/// by cause.
 fn count_unacknowledged(
     record: &LoadRecord,
     last: Option<&TopicReadResult>,
@@ -375,6 +395,7 @@ fn count_unacknowledged(
             _ => None,
         })
         .collect();
+
     let mut sum = UnacknowledgedMessages::default();
     let mut known: BTreeSet<u64> = acknowledged.iter().map(|(_, s)| *s).collect();
     for entry in &record.entries {
@@ -393,7 +414,8 @@ fn count_unacknowledged(
     sum
 }
 
-/// Finds acknowledged messages that the concurrent reader skipped, and received ones now gone; counts its restarts.
+/// Finds acknowledged messages that the concurrent reader skipped, and received ones now gone;
+/// counts its restarts.
 fn judge_concurrent_reader(
     record: &LoadRecord,
     last: Option<&TopicReadResult>,
@@ -415,30 +437,36 @@ fn judge_concurrent_reader(
             _ => {}
         }
     }
+
     sum.seen = to_u64(seen.len());
-    let is_already_read =
-        |at: &TopicPosition| furthest.get(&at.partition).is_some_and(|o| at.offset <= *o);
-    let missed = acknowledged
-        .iter()
-        .filter(|(at, s)| is_already_read(at) && seen.get(at) != Some(s));
-    sum.skipped = missed.map(|(at, _)| *at).collect();
+
+    for (at, sequence) in acknowledged {
+        let was_passed = furthest
+            .get(&at.partition)
+            .is_some_and(|reach| at.offset <= *reach);
+        if was_passed && seen.get(at) != Some(sequence) {
+            sum.skipped.push(*at);
+        }
+    }
+
+    // An incomplete reading can't tell that a message is gone.
     if let Some(last) = last.filter(|reading| reading.trouble.is_empty()) {
-        let is_missing_at_end = |(at, s): &(&TopicPosition, &u64)| {
-            last.found.get(at) != Some(&StoredMessage::Ours(**s))
-        };
-        sum.changed = seen
-            .iter()
-            .filter(is_missing_at_end)
-            .map(|(at, _)| *at)
-            .collect();
+        for (at, sequence) in &seen {
+            if last.found.get(at) != Some(&StoredMessage::Ours(*sequence)) {
+                sum.changed.push(*at);
+            }
+        }
     }
     sum
 }
 
-/// Describes the messages that the concurrent reader missed, and those it received that are no longer there.
+/// Describes the messages that the concurrent reader missed, and those it received that are no
+/// longer there.
 fn problems_of_reader(reader: &ConcurrentReadResult) -> Vec<String> {
     let mut wrong = Vec::new();
-    let (skipped, changed) = (&reader.skipped, &reader.changed);
+    let ConcurrentReadResult {
+        skipped, changed, ..
+    } = reader;
     if !skipped.is_empty() {
         let count = skipped.len();
         wrong.push(format!(
@@ -456,22 +484,25 @@ fn problems_of_reader(reader: &ConcurrentReadResult) -> Vec<String> {
     wrong
 }
 
-/// Returns a problem if two messages were acknowledged at the same position.
-fn positions_taken_twice(acknowledged: &AcknowledgedMessages) -> Vec<String> {
+fn positions_taken_twice(acknowledged: &AcknowledgedMessages) -> Option<String> {
     let places: Vec<TopicPosition> = acknowledged.iter().map(|(at, _)| *at).collect();
-    let twice = places
+    let twice: Vec<TopicPosition> = places
         .windows(2)
-        .filter(|pair| pair[0] == pair[1] && pair[0].offset >= 0);
-    let twice: Vec<TopicPosition> = twice.map(|pair| pair[0]).collect();
-    let none = twice.is_empty();
-    let line = format!(
-        "two messages were acknowledged at the same offset: {}",
-        list_positions(&twice)
-    );
-    (!none).then_some(line).into_iter().collect()
+        .filter(|pair| pair[0] == pair[1] && has_known_offset(pair[0]))
+        .map(|pair| pair[0])
+        .collect();
+    if twice.is_empty() {
+        return None;
+    }
+
+    let listed = list_positions(&twice);
+    Some(format!(
+        "two messages were acknowledged at the same offset: {listed}"
+    ))
 }
 
-/// Joins the first five positions: `2-117` is offset 117 of partition 2, `2-?` has an unknown offset.
+/// Joins the first five positions: `2-117` is offset 117 of partition 2, `2-?` has an unknown
+/// offset.
 fn list_positions(places: &[TopicPosition]) -> String {
     let first = places.iter().take(NAMED);
     let mut text = first
@@ -487,7 +518,6 @@ fn list_positions(places: &[TopicPosition]) -> String {
     text
 }
 
-/// Converts a count to `u64`.
 fn to_u64(count: usize) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX)
 }

@@ -16,16 +16,17 @@ use super::shared_load_state::SharedLoadState;
 
 /// The pause between two checks whether messages are due.
 const TICK: Duration = Duration::from_millis(5);
-/// How many milliseconds' worth of messages is sent at most to catch up after a delay. The rest is skipped.
+/// How many milliseconds' worth of messages is sent at most to catch up after a delay. The rest is
+/// skipped.
 const LATE: u64 = 1000;
 /// The pause before a failed producer is replaced, so that a lasting refusal is no busy loop.
 const RESTART_PAUSE: Duration = Duration::from_millis(200);
 
-/// Sends messages at a steady rate until the load ends, awaits delivery reports, and returns the time sending ended.
-/// The time is in milliseconds since 1970.
+/// Sends messages at a steady rate until the load ends, and waits for their delivery reports.
+/// Returns when it stopped sending, in milliseconds since 1970.
 ///
 /// # Errors
-/// When no producer can be created. Messages that fail are no error: they are recorded.
+/// If no producer can be created. Messages that fail are no error: they are recorded.
 pub fn produce_messages(
     shared: &SharedLoadState,
     load: &LoadSpec,
@@ -42,7 +43,8 @@ pub fn produce_messages(
 
     let rate = u64::from(load.rate);
     let began = clock.elapsed_ms();
-    let (mut sent, mut skipped) = (0_u64, 0_u64);
+    let mut sent = 0_u64;
+    let mut skipped = 0_u64;
     loop {
         let since = clock.elapsed_ms() - began;
         let over = load
@@ -63,6 +65,7 @@ pub fn produce_messages(
                 // As an application would, the load goes on with a new producer.
                 Err(SendError::ProducerFailed) => {
                     debug!("the producer of the load has failed; creating a new one");
+
                     std::thread::sleep(RESTART_PAUSE);
                     producer = shared.client.create_producer(load, reporter.clone())?;
                     break;
@@ -79,7 +82,8 @@ pub fn produce_messages(
     Ok(ended)
 }
 
-/// Builds and queues the test message with this sequence number, round-robin over the partitions; does not wait.
+/// Builds and queues the test message with this sequence number, round-robin over the partitions;
+/// does not wait.
 fn send_message(
     producer: &mut dyn LoadProducer,
     shared: &SharedLoadState,

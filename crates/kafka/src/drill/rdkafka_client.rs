@@ -16,6 +16,7 @@ use rdkafka::producer::{
     BaseRecord, DeliveryResult, Producer as _, ProducerContext, ThreadedProducer,
 };
 use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
+use tracing::debug;
 
 use sdtd_driver::drill::record::LoadRecordHeader;
 use sdtd_driver::drill::{LoadSpec, TopicPosition};
@@ -137,7 +138,9 @@ impl LoadProducer for RdkafkaProducer {
 
     fn finish(self: Box<Self>, timeout: Duration) {
         // Each message is given up by itself when its time is over.
-        let _ = self.producer.flush(timeout);
+        if let Err(error) = self.producer.flush(timeout) {
+            debug!(%error, "librdkafka has not reported all messages");
+        }
     }
 }
 
@@ -148,8 +151,10 @@ impl ClientContext for DeliveryContext {
     /// Discards librdkafka's log messages, which would go to standard error.
     fn log(&self, _: RDKafkaLogLevel, _: &str, _: &str) {}
 
-    /// Discards librdkafka's errors: those that matter are in the record.
-    fn error(&self, _: KafkaError, _: &str) {}
+    /// The errors that matter for the verdict are in the record.
+    fn error(&self, error: KafkaError, reason: &str) {
+        debug!(%error, reason, "librdkafka's producer reports an error");
+    }
 }
 
 impl ProducerContext for DeliveryContext {
@@ -204,13 +209,15 @@ impl LoadConsumer for RdkafkaConsumer {
     }
 }
 
-/// Discards a consumer's log messages and errors, which would go to standard error.
+/// Keeps a consumer's log messages and errors from going to standard error.
 struct SilentContext;
 
 impl ClientContext for SilentContext {
     fn log(&self, _: RDKafkaLogLevel, _: &str, _: &str) {}
 
-    fn error(&self, _: KafkaError, _: &str) {}
+    fn error(&self, error: KafkaError, reason: &str) {
+        debug!(%error, reason, "librdkafka's consumer reports an error");
+    }
 }
 
 impl ConsumerContext for SilentContext {}

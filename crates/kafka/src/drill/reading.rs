@@ -6,8 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
 use std::time::{Duration, Instant};
 
+use tracing::debug;
+
 use sdtd_driver::drill::TopicPosition;
 use sdtd_driver::drill::record::{LoadRecordEntry, LoadRecordHeader};
+use sdtd_model::retry::Retry;
 
 use super::load_client::{LoadClient, LoadConsumer, PollError};
 use super::message::{self, StoredMessage};
@@ -26,7 +29,8 @@ const LATE: Duration = Duration::from_secs(10);
 /// How long to wait before starting a failed consumer again.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Reads the topic until `over` is set, and records all messages but those of other loads. Starts again after errors.
+/// Reads the topic until `over` is set, and records all messages but those of other loads. Starts
+/// again after errors.
 pub fn read_concurrently(
     shared: &SharedLoadState,
     entries: &Sender<LoadRecordEntry>,
@@ -48,7 +52,8 @@ pub fn read_concurrently(
     }
 }
 
-/// Records received messages and advances `next_offsets` until `should_stop` is set; returns a fatal error, if any.
+/// Records received messages and advances `next_offsets` until `should_stop` is set; returns a
+/// fatal error, if any.
 fn follow_topic(
     consumer: &mut dyn LoadConsumer,
     shared: &SharedLoadState,
@@ -61,7 +66,11 @@ fn follow_topic(
         let message = match consumer.poll(POLL) {
             Some(Ok(message)) => message,
             Some(Err(PollError::Fatal(why))) => return Some(why),
-            Some(Err(PollError::Temporary(_))) | None => continue,
+            Some(Err(PollError::Temporary(why))) => {
+                debug!(%why, "the reader of the load goes on after an error");
+                continue;
+            }
+            None => continue,
         };
 
         let TopicPosition {
@@ -80,8 +89,10 @@ fn follow_topic(
     None
 }
 
-/// Reads the whole topic from offset 0, waiting for the offsets in `known`; failures are noted in the result.
-/// A broker that just became the leader may report too early an end, until it knows how much is committed.
+/// Reads the whole topic from offset 0. Failures are noted in the result.
+///
+/// It waits for the offsets in `known` even if a partition reports an earlier end. A broker that
+/// has just become the leader does so until it knows how much is committed.
 pub fn read_from_beginning(
     client: &dyn LoadClient,
     header: &LoadRecordHeader,
@@ -98,6 +109,7 @@ pub fn read_from_beginning(
             return reading;
         }
     };
+
     let mut ends = BTreeMap::new();
     for index in 0..header.partitions {
         match partition_end(consumer.as_ref(), index) {
@@ -110,13 +122,15 @@ pub fn read_from_beginning(
             }
         }
     }
+
     read_until_ends(consumer.as_mut(), header, &ends, known, &mut reading);
     reading
 }
 
-/// Returns the end offset of a partition; fails if it does not begin at offset 0. Retries for up to 30 s.
+/// Returns the end offset of a partition; fails if it does not begin at offset 0. Retries for up to
+/// 30 s.
 fn partition_end(consumer: &dyn LoadConsumer, index: i32) -> Result<i64, String> {
-    let until = Instant::now() + LED;
+    let mut retry = Retry::new("fetch the end of a partition", POLL).within(LED);
     loop {
         match consumer.fetch_offsets(index, ENDS) {
             Ok(Range { start: 0, end }) => return Ok(end),
@@ -124,13 +138,16 @@ fn partition_end(consumer: &dyn LoadConsumer, index: i32) -> Result<i64, String>
                 return Err(format!("begins at offset {start}: messages were deleted"));
             }
             // The leader has just changed, and the consumer needs a moment to learn that.
-            Err(_) if Instant::now() < until => std::thread::sleep(POLL),
-            Err(error) => return Err(format!("does not report its end offset: {error}")),
+            Err(error) => match retry.next_pause(&error) {
+                Some(pause) => std::thread::sleep(pause),
+                None => return Err(format!("does not report its end offset: {error}")),
+            },
         }
     }
 }
 
-/// Reads messages into `reading` until every partition ends or nothing arrives for a while; notes those cut short.
+/// Reads messages into `reading` until every partition ends or nothing arrives for a while; notes
+/// those cut short.
 fn read_until_ends(
     consumer: &mut dyn LoadConsumer,
     header: &LoadRecordHeader,
@@ -138,11 +155,11 @@ fn read_until_ends(
     acknowledged_ends: &BTreeMap<i32, i64>,
     reading: &mut TopicReadResult,
 ) {
-    // The next offset of each partition that has not reached both its reported and its acknowledged end.
+    // The next offset of each partition that has not reached both its reported and its acknowledged
+    // end.
     let mut open: BTreeMap<i32, i64> = reported_ends.keys().map(|index| (*index, 0)).collect();
-    let offset_of =
-        |of: &BTreeMap<i32, i64>, index: &i32| of.get(index).copied().unwrap_or_default();
-    let (mut last, mut trouble) = (Instant::now(), String::new());
+    let mut last = Instant::now();
+    let mut trouble = String::new();
     loop {
         open.retain(|index, next| {
             *next < offset_of(reported_ends, index).max(offset_of(acknowledged_ends, index))
@@ -154,6 +171,7 @@ fn read_until_ends(
         if open.is_empty() || last.elapsed() >= patience {
             break;
         }
+
         let message = match consumer.poll(POLL) {
             Some(Ok(message)) => message,
             Some(Err(PollError::Temporary(why))) => {
@@ -175,6 +193,7 @@ fn read_until_ends(
             *next = offset + 1;
         }
     }
+
     // Acknowledged messages beyond the partition's reported end are lost, not unread.
     for (index, next) in open
         .iter()
@@ -185,4 +204,8 @@ fn read_until_ends(
         reading.trouble.push(cause);
         reading.unread.insert(*index);
     }
+}
+
+fn offset_of(offsets: &BTreeMap<i32, i64>, partition: &i32) -> i64 {
+    offsets.get(partition).copied().unwrap_or_default()
 }

@@ -1,11 +1,13 @@
-//! The settings of a drill's topic: without them a lost message would prove nothing, or nothing could be lost.
+//! The settings of a drill's topic: without them a lost message would prove nothing, or nothing
+//! could be lost.
 
 use std::collections::BTreeMap;
 
 use super::super::config::ConfigResource;
 use super::super::{KafkaClient, NewTopic, Result};
 
-/// Returns the topic settings that a drill needs, with which no acknowledged message may be lost or deleted.
+/// Returns the topic settings that a drill needs, with which no acknowledged message may be lost or
+/// deleted.
 #[must_use]
 pub fn required_settings(replication: usize) -> BTreeMap<String, String> {
     // With one replica there is no other to wait for.
@@ -21,7 +23,8 @@ pub fn required_settings(replication: usize) -> BTreeMap<String, String> {
     .into()
 }
 
-/// Returns topic settings with which acknowledged messages may be lost, to test that a drill detects it.
+/// Returns topic settings with which acknowledged messages may be lost, to test that a drill
+/// detects it.
 #[must_use]
 pub fn lossy_settings() -> BTreeMap<String, String> {
     [
@@ -45,9 +48,6 @@ pub fn drill_topic(name: &str, partitions: i32, replication: i16) -> NewTopic {
 }
 
 /// Fetches the settings that apply to the topic: its own and inherited ones.
-///
-/// # Errors
-/// When no broker answers.
 pub async fn effective_settings(
     client: &KafkaClient,
     topic: &str,
@@ -60,14 +60,10 @@ pub async fn effective_settings(
         .collect())
 }
 
-/// Describes each topic setting that is missing or differs from a drill's needs; a higher min ISR is fine.
+/// Describes each topic setting that is missing or differs from a drill's needs; a higher min ISR
+/// is fine.
 #[must_use]
 pub fn unsuitable_settings(have: &BTreeMap<String, String>, replication: usize) -> Vec<String> {
-    let parse_number = |text: &str| text.parse::<i64>().unwrap_or(0);
-    let is_acceptable = |key: &str, value: &str, wanted: &str| match key {
-        "min.insync.replicas" => parse_number(value) >= parse_number(wanted),
-        _ => value == wanted,
-    };
     let mut wrong = Vec::new();
     for (key, wanted) in required_settings(replication) {
         match have.get(&key) {
@@ -77,4 +73,11 @@ pub fn unsuitable_settings(have: &BTreeMap<String, String>, replication: usize) 
         }
     }
     wrong
+}
+
+fn is_acceptable(key: &str, value: &str, wanted: &str) -> bool {
+    match key {
+        "min.insync.replicas" => value.parse::<i64>().unwrap_or(0) >= wanted.parse().unwrap_or(0),
+        _ => value == wanted,
+    }
 }

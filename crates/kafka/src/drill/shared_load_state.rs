@@ -8,7 +8,7 @@ use sdtd_driver::drill::record::{LoadRecordCounters, LoadRecordHeader};
 use super::load_client::LoadClient;
 use super::load_clock::LoadClock;
 
-/// The data that producer and consumer of a load share: client, record header, clock and counters.
+/// What the producer and the concurrent reader of a load share.
 #[derive(Clone)]
 pub struct SharedLoadState {
     /// The client that writes and reads.

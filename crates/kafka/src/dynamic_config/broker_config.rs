@@ -14,7 +14,7 @@ use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 
 use crate::config::{AlterMode, ConfigAlteration, ConfigResource, ConfigSource};
 use crate::error::{BrokerRefusal, check_refusals};
-use crate::members::client_of_brokers;
+use crate::members::{client_of_brokers, node_id};
 use crate::request::to_str_bytes;
 use crate::topics::is_same_value;
 use crate::{BrokerError, KafkaClient, Result};
@@ -34,9 +34,8 @@ struct SingleBrokerClient {
 }
 
 impl SingleBrokerClient {
-    /// Creates a client for the settings of this broker; `None` if it has no node ID.
     fn for_member(driver_request: DriverRequest<'_>, member: &InstanceView) -> Option<Self> {
-        let id = i32::try_from(member.number?).ok()?;
+        let id = node_id(member)?;
         let client = client_of_brokers(driver_request, std::iter::once(member));
         Some(Self { client, id })
     }
@@ -52,6 +51,7 @@ impl SingleBrokerClient {
             .with_resources(vec![broker])
             .with_include_synonyms(true);
         let answer = self.client.send_to_any(&request).await?;
+
         check_refusals(answer.results.iter().map(|r| {
             BrokerRefusal::from_code(
                 format!("broker {}", self.id),
@@ -59,13 +59,13 @@ impl SingleBrokerClient {
                 r.error_message.as_deref(),
             )
         }))?;
+
         let all = answer.results.iter().flat_map(|result| &result.configs);
         Ok(all
             .map(|raw| (raw.name.to_string(), read_setting(raw)))
             .collect())
     }
 
-    /// Changes settings of the broker, or has it only check whether it would accept them.
     async fn alter_settings(&self, changes: &[ConfigAlteration], mode: AlterMode) -> Result<()> {
         let broker = ConfigResource::Broker(self.id);
         self.client.alter_configs(&broker, changes, mode).await
@@ -81,8 +81,10 @@ impl SingleBrokerClient {
         }
     }
 
-    /// Changes a broker setting and waits until it applies; may reach a refused number in doubling or halving steps.
-    /// It does so if a restart would not set that number either. Any other refusal is an error.
+    /// Changes a setting and waits until it applies.
+    ///
+    /// If the broker refuses a number that a restart would not set either, the number is approached
+    /// by doubling or halving. Any other refusal is an error.
     async fn change_setting(&self, alter: &SettingAlteration) -> Result<()> {
         let mut now = alter.from.clone();
         loop {
@@ -94,6 +96,7 @@ impl SingleBrokerClient {
                 Err(error @ BrokerError::Refused(_)) => error,
                 Err(error) => return Err(error),
             };
+
             // A restart would not set this value, so approach it in steps.
             let next = alter.next_value(&now).filter(|_| alter.is_restart_useless);
             let Some(next) = next else {
@@ -107,22 +110,22 @@ impl SingleBrokerClient {
         }
     }
 
-    /// Waits up to 30 s until the broker's own dynamic value of `key` is `value`; for `None`, until it has none.
+    /// Waits up to 30 s until the broker's own dynamic value of `key` is `value`; for `None`, until
+    /// it has none.
     async fn wait_for_value(&self, key: &str, value: Option<&str>) -> Result<()> {
         let describe_timeout = || format!("broker {} does not use its new {key} yet", self.id);
-        let check_in_use = || async {
-            let settings = self.fetch_settings().await?;
-            let own_changes = settings
-                .get(key)
-                .and_then(|kept| kept.value_from(ConfigSource::Broker));
-            let shows = match (own_changes, value) {
-                (Some(own), Some(value)) => is_same_value(value, own),
-                (own, value) => own.is_none() && value.is_none(),
-            };
-            Ok(shows.then_some(()))
-        };
         self.client
-            .poll_until_found(SHOWS, describe_timeout, check_in_use)
+            .poll_until_found(SHOWS, describe_timeout, || async {
+                let settings = self.fetch_settings().await?;
+                let own = settings
+                    .get(key)
+                    .and_then(|setting| setting.value_from(ConfigSource::Broker));
+                let is_in_use = match (own, value) {
+                    (Some(own), Some(value)) => is_same_value(value, own),
+                    (own, value) => own.is_none() && value.is_none(),
+                };
+                Ok(is_in_use.then_some(()))
+            })
             .await
     }
 }
@@ -173,12 +176,11 @@ async fn find_drift(
     })
 }
 
-/// Applies the desired settings to a running broker and waits for them; ignores refused ones that a restart will set.
-/// Settings that can't change while it runs are skipped.
-/// Safe to repeat.
+/// Applies the desired settings to a running broker, and waits until it uses them. It is safe to
+/// repeat.
 ///
-/// # Errors
-/// When the broker does not answer or refuses.
+/// Settings that can't change while it runs are left to its restart, and so are refused ones that
+/// the restart will set.
 pub async fn apply_broker_config(
     driver_request: DriverRequest<'_>,
     dynamic_config: &DynamicConfig,
@@ -192,6 +194,7 @@ pub async fn apply_broker_config(
             dynamic_config.member
         )));
     };
+
     for one in decide_changes(&broker.fetch_settings().await?, dynamic_config).alter {
         match broker.change_setting(&one).await {
             Err(BrokerError::Refused(_)) if !one.is_restart_useless => {
@@ -203,16 +206,17 @@ pub async fn apply_broker_config(
     Ok(())
 }
 
-/// Converts one setting of a response to whether it can change without a restart, and its value from each source.
 fn read_setting(raw: &DescribeConfigsResourceResult) -> BrokerSetting {
-    let own_synonyms = raw.synonyms.iter().filter(|one| one.name == raw.name);
-    let parse_synonym =
-        |one: &kafka_protocol::messages::describe_configs_response::DescribeConfigsSynonym| {
-            let value = one.value.as_ref()?.to_string();
-            Some((ConfigSource::from_wire(one.source), value))
-        };
+    let values = raw
+        .synonyms
+        .iter()
+        .filter(|synonym| synonym.name == raw.name)
+        .filter_map(|synonym| {
+            let value = synonym.value.as_ref()?.to_string();
+            Some((ConfigSource::from_wire(synonym.source), value))
+        });
     BrokerSetting {
         is_dynamic: !raw.read_only,
-        values: own_synonyms.filter_map(parse_synonym).collect(),
+        values: values.collect(),
     }
 }

@@ -1,5 +1,7 @@
 //! Compares and changes the settings that the cluster stores for all brokers.
-//! They override the brokers' files, so a value stored at the first deploy would hide later ones of the inventory.
+//!
+//! They override the brokers' files, so a value stored at the first deploy would hide later ones of
+//! the inventory.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +13,11 @@ use crate::config::{
 use crate::topics::is_same_value;
 use crate::{KafkaClient, Result};
 
-/// The settings that a cluster stores by itself at its first start (4.1: with eligible leader replicas).
+/// The settings that a cluster stores by itself at its first start (4.1: with eligible leader
+/// replicas).
 pub(super) const KEPT: [&str; 1] = [MIN_ISR];
 
-/// Lists the changes needed in settings stored for all brokers; only checks `min.insync.replicas`.
-/// That is the only setting that a cluster stores by itself.
-///
-/// # Errors
-/// When no broker answers.
+/// Lists the changes needed in those settings that a cluster stores by itself ([`KEPT`]).
 pub async fn compare_cluster_settings(
     client: &KafkaClient,
     wanted: &BTreeMap<String, String>,
@@ -30,17 +29,21 @@ pub async fn compare_cluster_settings(
     if keys.is_empty() {
         return Ok(Vec::new());
     }
+
     let found = client
         .describe_configs(&[ConfigResource::AllBrokers], &keys)
         .await?;
     let entries = found
         .get(&ConfigResource::AllBrokers)
         .map_or(&[][..], Vec::as_slice);
-    let change_of_key = |key: &&str| compare_setting(key, wanted.get(*key)?, entries);
-    Ok(keys.iter().filter_map(change_of_key).collect())
+    Ok(keys
+        .iter()
+        .filter_map(|key| compare_setting(key, wanted.get(*key)?, entries))
+        .collect())
 }
 
-/// Returns a change if the cluster stores a value other than `to` for all brokers; `None` also if it stores none.
+/// Returns a change if the cluster stores a value other than `to` for all brokers; `None` also if
+/// it stores none.
 fn compare_setting(key: &str, to: &str, entries: &[ConfigEntry]) -> Option<ClusterSettingChange> {
     let entry = entries.iter().find(|entry| entry.name == key)?;
     let from = entry.value.as_ref()?;
@@ -53,9 +56,6 @@ fn compare_setting(key: &str, to: &str, entries: &[ConfigEntry]) -> Option<Clust
 }
 
 /// Sets the new value of a setting that the cluster stores for all brokers.
-///
-/// # Errors
-/// When the cluster refuses it.
 pub async fn apply_setting_change(
     client: &KafkaClient,
     change: &ClusterSettingChange,

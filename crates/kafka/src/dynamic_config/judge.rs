@@ -11,12 +11,13 @@ use crate::topics::is_same_value;
 
 use super::cluster_settings::KEPT;
 
-/// A broker's setting: whether it can change without a restart, and its value from each source, such as the file.
+/// A setting of a running broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct BrokerSetting {
     /// Whether it can be changed without a restart.
     pub is_dynamic: bool,
-    /// Its values by source. A value set on the broker overrides one set for all brokers, and both override the file.
+    /// Its values by source. A value set on the broker overrides one set for all brokers, and both
+    /// override the file.
     pub values: BTreeMap<ConfigSource, String>,
 }
 
@@ -28,7 +29,7 @@ impl BrokerSetting {
     }
 }
 
-/// A live change of one broker setting: key, old and new value, and whether a restart would fail to make it.
+/// A change of one setting of a running broker.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingAlteration {
     /// The key of the setting.
@@ -39,8 +40,8 @@ pub struct SettingAlteration {
     pub to: Option<String>,
     /// The value in effect after the change.
     pub end: String,
-    /// Whether a restart would not have the same effect as this change.
-    /// Either the value set on the broker overrides its file, or the broker was started with the right value already.
+    /// Whether a restart would not have the same effect as this change. Either the value set on the
+    /// broker overrides its file, or the broker was started with the right value already.
     pub is_restart_useless: bool,
 }
 
@@ -54,8 +55,9 @@ impl SettingAlteration {
         }
     }
 
-    /// Returns the next step from `now` to the final number, at most double or half; `None` if there is none.
-    /// No steps lead from or to a negative number: it stands for something else, such as no limit.
+    /// Returns the next step from `now` to the final number, at most double or half; `None` if
+    /// there is none. No steps lead from or to a negative number: it stands for something else,
+    /// such as no limit.
     #[must_use]
     pub fn next_value(&self, now: &str) -> Option<String> {
         let (now, end) = (now.parse::<u64>().ok()?, self.end.parse::<u64>().ok()?);
@@ -69,7 +71,6 @@ impl SettingAlteration {
 }
 
 impl fmt::Display for SettingAlteration {
-    /// Writes the change as `KEY OLD -> NEW`, or says that the value comes from the file again.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { key, from, end, .. } = self;
         if from == end {
@@ -80,18 +81,20 @@ impl fmt::Display for SettingAlteration {
     }
 }
 
-/// The live changes for a broker, the settings that need a restart, and whether dynamic values would override its file.
+/// What to do about the settings of one running broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DynamicConfigDecision {
     /// The changes to make.
     pub alter: Vec<SettingAlteration>,
     /// Settings that differ and can't be changed while the broker runs.
     pub not: Vec<String>,
-    /// Whether a value that is set on the broker, or on all, would override its file after a restart.
+    /// Whether a value that is set on the broker, or on all, would override its file after a
+    /// restart.
     pub left: bool,
 }
 
-/// Compares a broker's settings with the desired ones, and returns which to change live and which need a restart.
+/// Compares a broker's settings with the desired ones, and returns which to change live and which
+/// need a restart.
 #[must_use]
 pub fn decide_changes(
     broker_settings: &BTreeMap<String, BrokerSetting>,
@@ -108,7 +111,7 @@ pub fn decide_changes(
     judged
 }
 
-/// A broker setting's current and wanted values, and who set them; decides between a live change and a restart.
+/// All values of one setting, from which follows whether it needs a live change or a restart.
 struct SettingComparison<'a> {
     /// The key by which the setting is changed on a running broker.
     key: &'a str,
@@ -131,74 +134,68 @@ struct SettingComparison<'a> {
 }
 
 impl<'a> SettingComparison<'a> {
-    /// Creates the comparison for one setting: collects its broker, cluster-wide, start-up and wanted values.
     fn for_key(
         broker_settings: &BTreeMap<String, BrokerSetting>,
         dynamic_config: &DynamicConfig,
         key: &'a str,
     ) -> Self {
-        let matching_keys = || {
-            dynamic_config
-                .keys
-                .iter()
-                .filter(|one| one.dynamic_name() == key)
-        };
-        let value_in = |from: &BTreeMap<String, String>| {
-            matching_keys().find_map(|one| Some(effective_value(one, from.get(&one.key)?)))
-        };
-        let value_from_source = |source| {
-            let value_of_key = |one: &DynamicKey| {
-                broker_settings
-                    .get(&one.key)?
-                    .value_from(source)
-                    .map(|v| effective_value(one, v))
-            };
-            matching_keys().find_map(value_of_key)
-        };
-        let (wanted, before) = (
-            value_in(&dynamic_config.wanted),
-            value_in(&dynamic_config.before),
-        );
-        let default = value_from_source(ConfigSource::Default);
+        // The file may have the setting under several keys, each with a unit of its own.
+        let spellings: Vec<&DynamicKey> = dynamic_config
+            .keys
+            .iter()
+            .filter(|one| one.dynamic_name() == key)
+            .collect();
+        let wanted = value_in_file(&spellings, &dynamic_config.wanted);
+        let before = value_in_file(&spellings, &dynamic_config.before);
+        let default = value_at_broker(&spellings, broker_settings, ConfigSource::Default);
+        let started = value_at_broker(&spellings, broker_settings, ConfigSource::File);
+
         let here = broker_settings.get(key);
-        let dynamic_value_from = |source| {
-            here.and_then(|setting| setting.value_from(source))
-                .map(str::to_owned)
-        };
-        let own_value = dynamic_value_from(ConfigSource::Broker);
+        let own_value = here
+            .and_then(|setting| setting.value_from(ConfigSource::Broker))
+            .map(str::to_owned);
+        let all = here
+            .and_then(|setting| setting.value_from(ConfigSource::AllBrokers))
+            .map(str::to_owned);
         let ours = are_equivalent(&own_value, &before) || are_equivalent(&own_value, &wanted);
+
         Self {
             key,
             is_dynamic: here.is_some_and(|setting| setting.is_dynamic),
-            all: dynamic_value_from(ConfigSource::AllBrokers),
-            started: value_from_source(ConfigSource::File).or_else(|| default.clone()),
+            all,
+            started: started.or_else(|| default.clone()),
             moves: wanted != before,
             wanted: wanted.or(default),
-            in_inventory: matching_keys()
+            in_inventory: spellings
+                .iter()
                 .any(|one| dynamic_config.set_by_inventory.contains(&one.key)),
             ours,
             own: own_value,
         }
     }
 
-    /// Adds this setting's change, or its need for a restart, to `judged`. Skips overrides that sdtd does not manage.
+    /// Adds this setting's change, or its need for a restart, to `judged`. Values that somebody
+    /// else has set stay.
     fn decide(&self, judged: &mut DynamicConfigDecision) {
         if !self.is_dynamic {
             let differs = self.moves && !are_equivalent(&self.wanted, &self.started);
             judged.not.extend(differs.then(|| self.key.to_owned()));
             return;
         }
+
         // The cluster stores this setting by itself; `compare_cluster_settings` handles it.
         let keeps_value = KEPT.contains(&self.key) && self.all.is_some() && self.own.is_none();
         let theirs = !self.in_inventory && self.own.is_some() && !self.ours;
         if keeps_value || theirs {
             return;
         }
+
         // Somebody else set a value for all brokers, and the inventory does not name the setting.
         let hidden = !self.in_inventory && self.all.is_some();
         judged.left |= self.own.is_some() || self.all.is_some() && !hidden;
-        let below = self.all.as_ref().or(self.started.as_ref());
-        let below = below.cloned();
+
+        // The value that applies without the broker's own.
+        let below = self.all.clone().or_else(|| self.started.clone());
         if hidden || are_equivalent(&below, &self.wanted) {
             let own_value = self.own.as_ref().zip(below);
             judged
@@ -215,7 +212,8 @@ impl<'a> SettingComparison<'a> {
         }
     }
 
-    /// Creates the change from `from` to `end`: sets `to` on the broker, or removes its own value if `to` is `None`.
+    /// Creates the change from `from` to `end`: sets `to` on the broker, or removes its own value
+    /// if `to` is `None`.
     fn alteration(&self, from: &str, to: Option<&String>, end: String) -> SettingAlteration {
         SettingAlteration {
             key: self.key.to_owned(),
@@ -227,7 +225,24 @@ impl<'a> SettingComparison<'a> {
     }
 }
 
-/// Converts a value from the unit in the file to that of the running broker; -1 stands for any negative number.
+fn value_in_file(spellings: &[&DynamicKey], file: &BTreeMap<String, String>) -> Option<String> {
+    spellings
+        .iter()
+        .find_map(|key| Some(effective_value(key, file.get(&key.key)?)))
+}
+
+fn value_at_broker(
+    spellings: &[&DynamicKey],
+    settings: &BTreeMap<String, BrokerSetting>,
+    source: ConfigSource,
+) -> Option<String> {
+    spellings.iter().find_map(|key| {
+        let value = settings.get(&key.key)?.value_from(source)?;
+        Some(effective_value(key, value))
+    })
+}
+/// Converts a value from the unit in the file to that of the running broker; -1 stands for any
+/// negative number.
 fn effective_value(key: &DynamicKey, value: &str) -> String {
     let Some((_, factor)) = &key.into else {
         return value.to_owned();

@@ -1,8 +1,10 @@
-//! Compares the dynamic settings of running brokers (KIP-226) with the inventory and their files, and changes them.
+//! Compares the dynamic settings of running brokers (KIP-226) with the inventory and their files,
+//! and changes them.
 //!
-//! A dynamic value overrides the broker's file permanently. So each value also goes into the file, and the dynamic one
-//! is removed once the broker has started with that file. A value stored for all brokers would hide later values of
-//! the inventory, so it is updated too ([`apply_setting_change`]).
+//! A dynamic value overrides the broker's file permanently. So each value also goes into the file,
+//! and the dynamic one is removed once the broker has started with that file. A value stored for
+//! all brokers would hide later values of the inventory, so it is updated too
+//! ([`apply_setting_change`]).
 
 mod broker_config;
 mod cluster_settings;
@@ -28,7 +30,6 @@ pub use judge::{BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_
 
 #[async_trait]
 impl DynamicConfiguration for KafkaDriver {
-    /// Lists the change needed in the `min.insync.replicas` stored for all brokers; none if they do not answer yet.
     async fn compare_cluster_settings(
         &self,
         request: DriverRequest<'_>,
@@ -43,6 +44,7 @@ impl DynamicConfiguration for KafkaDriver {
             }
             other => other.map_err(|e| Problem::new(e.code(), format!("settings: {e}")))?,
         };
+
         let changes = changes.into_iter().map(|change| {
             let text = change.to_string();
             resource_change(request, text, ServiceChange::ClusterSetting(change))
@@ -50,7 +52,6 @@ impl DynamicConfiguration for KafkaDriver {
         Ok(changes.collect())
     }
 
-    /// Compares the settings that the request's broker uses with the desired ones; `None` if it does not answer.
     async fn compare_dynamic_config(
         &self,
         request: DriverRequest<'_>,

@@ -1,8 +1,11 @@
 //! A consumer that reads committed messages, alone or as a member of a group.
 //!
-//! 1. Each broker has at most one request in flight, so memory does not grow with the rate of messages.
-//! 2. Unless the consumer follows, it stops fetching at the end that a partition had in the first response.
-//! 3. An offset is committed only after the sink has delivered the messages before it: at least once.
+//! 1. Each broker has at most one request in flight, so memory does not grow with the rate of
+//!    messages.
+//! 2. Unless the consumer follows, it stops fetching at the end that a partition had in the first
+//!    response.
+//! 3. An offset is committed only after the sink has delivered the messages before it: at least
+//!    once.
 //! 4. A partition that stays unavailable is reported; the others are still read.
 //! 5. So are offsets behind an open transaction: at the end, or while following once it has been
 //!    open for the time limit.
@@ -33,7 +36,8 @@ use crate::error::{BrokerError, BrokerRefusal, Result, check_error_code};
 
 /// How long a broker holds back a request while it has no new messages.
 const FETCH_WAIT_MS: i32 = 200;
-/// How long a response is passed to a slow sink before offsets are committed; the rest is fetched again.
+/// How long a response is passed to a slow sink before offsets are committed; the rest is fetched
+/// again.
 const DELIVERY_TIME: Duration = Duration::from_secs(1);
 
 /// What a consumer does if the offset that it wants does not exist.
@@ -45,7 +49,8 @@ pub(crate) enum MissingOffset {
     Fail,
 }
 
-/// Reads a topic's committed messages into `sink`; if the options name a group, also joins it, commits and leaves.
+/// Reads a topic's committed messages into `sink`; if the options name a group, also joins it,
+/// commits and leaves.
 pub(crate) async fn consume_topic(
     client: &MessagingClient,
     options: &ConsumerOptions,
@@ -64,18 +69,15 @@ pub(crate) async fn consume_topic(
         requests: JoinSet::new(),
     };
     consumer.client.isolation_level = READ_COMMITTED;
+
     match &options.partitions {
         PartitionSelection::All => {
             consumer.add_new_partitions();
             consumer.read_assigned(None).await.map(drop)
         }
         PartitionSelection::Given(partitions) => {
-            consumer.replace_assignment(
-                partitions
-                    .iter()
-                    .map(|partition| (*partition, None))
-                    .collect(),
-            );
+            let assigned = partitions.iter().map(|partition| (*partition, None));
+            consumer.replace_assignment(assigned.collect());
             consumer.read_assigned(None).await.map(drop)
         }
         PartitionSelection::Resumed(offsets) => {
@@ -91,7 +93,7 @@ pub(crate) async fn consume_topic(
     }
 }
 
-/// Where a consumer continues in a partition: at a known offset, or at a position that must be looked up first.
+/// Where a consumer continues in a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NextRead {
     /// At a position whose offset must be looked up first.
@@ -100,7 +102,7 @@ enum NextRead {
     Fetch(i64),
 }
 
-/// Since when and why a partition can't be read, and whether that has lasted for the time limit.
+/// Since when and why a partition can't be read.
 struct ReadFailure {
     since: Instant,
     cause: String,
@@ -108,7 +110,7 @@ struct ReadFailure {
     is_overdue: bool,
 }
 
-/// A consumer's state in one partition: where it continues and ends, its request in flight, and any failure.
+/// A consumer's state in one partition.
 struct PartitionCursor {
     next: NextRead,
     /// The offset at which reading ends; unknown before the first response, and while following.
@@ -140,7 +142,16 @@ impl PartitionCursor {
                 .is_some_and(|failure| failure.is_overdue)
     }
 
-    /// Stores the cause of a failed read; the failure counts as begun `took` ago, unless an earlier one still lasts.
+    /// Notes that an open transaction holds the partition up at `offset`. Returns `true` once, when
+    /// that has lasted for `limit`.
+    fn is_due_to_report_hold_up(&mut self, offset: i64, limit: Duration) -> bool {
+        self.held_up.take_if(|(at, _)| *at != offset);
+        let (_, since) = self.held_up.get_or_insert((offset, Some(Instant::now())));
+        since.take_if(|since| since.elapsed() >= limit).is_some()
+    }
+
+    /// Stores the cause of a failed read; the failure counts as begun `took` ago, unless an earlier
+    /// one still lasts.
     fn record_failure(&mut self, took: Duration, cause: String) {
         match &mut self.failure {
             Some(failure) => failure.cause = cause,
@@ -169,7 +180,7 @@ struct LeaderResponse {
     answers: Result<BTreeMap<i32, PartitionAnswer>>,
 }
 
-/// Why a consumer stopped reading its assigned partitions: it has finished, or its group rebalances.
+/// Why a consumer stopped reading its assigned partitions.
 #[derive(PartialEq, Eq)]
 enum ReadingEnd {
     /// It has read all that was wanted, or was asked to stop.
@@ -201,6 +212,7 @@ impl TopicConsumer<'_> {
             ..
         } = self.options;
         self.sink.show_note("joining the group");
+
         loop {
             let joined = tokio::select! {
                 joined = membership.join(topic, *timeout) => joined,
@@ -212,17 +224,9 @@ impl TopicConsumer<'_> {
                         .show_note(&format!("still trying to join the group: {error}"));
                     continue;
                 }
-                joined => joined.map_err(|error| {
-                    let help = match error.code() {
-                        ErrorCode::ClientRefused => {
-                            "`sdtd users list` shows what each login may do"
-                        }
-                        _ => "`sdtd status` shows which brokers are down",
-                    };
-                    Problem::new(error.code(), format!("can't join the group: {error}"))
-                        .with_help(help)
-                })?,
+                joined => joined.map_err(|error| join_problem(&error))?,
             };
+
             self.sink.show_note(&match assigned.len() {
                 0 => "assigned no partition: other members of the group read them all".to_owned(),
                 _ => format!(
@@ -230,11 +234,13 @@ impl TopicConsumer<'_> {
                     join_first(assigned.keys().map(i32::to_string), 20, ", ")
                 ),
             });
+
             self.replace_assignment(assigned);
             let end = self.read_assigned(Some(membership)).await;
-            let committed = membership.release_assignment(*timeout).await.map_err(|error| {
-                Problem::new(error.code(), format!("the last offsets were not committed, so the group may read messages again: {error}"))
-            });
+            let committed = membership
+                .release_assignment(*timeout)
+                .await
+                .map_err(|error| commit_problem(&error));
             if end? == ReadingEnd::Finished {
                 return committed;
             }
@@ -260,7 +266,8 @@ impl TopicConsumer<'_> {
         }
     }
 
-    /// Adds a cursor at the committed offset, or else at the wanted position; at the start if the partition is new.
+    /// Adds a cursor at the committed offset, or else at the wanted position; at the start if the
+    /// partition is new.
     fn add_cursor(&mut self, partition: i32, committed: Option<i64>) {
         let position = if partition < self.initial_partition_count {
             self.options.from
@@ -282,7 +289,8 @@ impl TopicConsumer<'_> {
         );
     }
 
-    /// Reads assigned partitions into the sink until done, stopped or a rebalance; fails if some stayed unavailable.
+    /// Reads assigned partitions into the sink until done, stopped or a rebalance; fails if some
+    /// stayed unavailable.
     async fn read_assigned(
         &mut self,
         mut membership: Option<&mut GroupMembership>,
@@ -293,12 +301,16 @@ impl TopicConsumer<'_> {
             if matches!(self.options.partitions, PartitionSelection::All) {
                 self.add_new_partitions();
             }
+
             self.send_requests();
             let flow = tokio::select! {
                 Some(Ok(response)) = self.requests.join_next() => self.handle_response(response)?,
                 () = tokio::time::sleep(RETRY_PAUSE) => ControlFlow::Continue(()),
             };
+
             self.mark_overdue_partitions();
+
+            // Only what the sink has flushed may be committed.
             if self.sink.flush().is_break() {
                 return Ok(ReadingEnd::Finished);
             }
@@ -308,6 +320,7 @@ impl TopicConsumer<'_> {
             if flow.is_break() || self.options.stop.is_requested() {
                 return Ok(ReadingEnd::Finished);
             }
+
             if let Some(membership) = &mut membership
                 && (membership.has_lost_assignment()
                     || self.leaders.partition_count() > partition_count)
@@ -315,6 +328,13 @@ impl TopicConsumer<'_> {
                 return Ok(ReadingEnd::Rebalance);
             }
         }
+
+        self.report_unread_offsets()?;
+        Ok(ReadingEnd::Finished)
+    }
+
+    /// Notes what open transactions hide, and fails if partitions were not read to their end.
+    fn report_unread_offsets(&mut self) -> Result<(), Problem> {
         let topic = &self.options.topic;
         for (partition, cursor) in &self.cursors {
             if let (NextRead::Fetch(next), Some(log_end)) = (cursor.next, cursor.log_end)
@@ -334,7 +354,7 @@ impl TopicConsumer<'_> {
         });
         let missing: Vec<String> = missing.collect();
         if missing.is_empty() {
-            return Ok(ReadingEnd::Finished);
+            return Ok(());
         }
         let cause = format!(
             "{} of {} partitions could not be read to their end",
@@ -377,7 +397,8 @@ impl TopicConsumer<'_> {
                 None => cursor.record_failure(Duration::ZERO, "it has no leader".to_owned()),
                 Some(leader) if busy.contains(&leader) => {}
                 Some(leader) => {
-                    (cursor.is_in_flight, cursor.last_leader) = (true, Some(leader));
+                    cursor.is_in_flight = true;
+                    cursor.last_leader = Some(leader);
                     reads
                         .entry(leader)
                         .or_default()
@@ -386,12 +407,11 @@ impl TopicConsumer<'_> {
                 }
             }
         }
+
         for (broker, reads) in reads {
-            let (client, topic, is_retry) = (
-                self.client.clone(),
-                self.options.topic.clone(),
-                failing.contains(&broker),
-            );
+            let client = self.client.clone();
+            let topic = self.options.topic.clone();
+            let is_retry = failing.contains(&broker);
             self.requests.spawn(async move {
                 if is_retry {
                     debug!(broker, %topic, "reading again after a failure");
@@ -408,8 +428,11 @@ impl TopicConsumer<'_> {
         }
     }
 
-    /// Passes a response's messages to the sink and updates the cursors; `Break` if the sink has enough.
-    /// Temporary failures are noted in the cursors. A lasting refusal or a protocol error is returned.
+    /// Passes a response's messages to the sink and updates the cursors; `Break` if the sink has
+    /// enough.
+    ///
+    /// Temporary failures are noted in the cursors. A lasting refusal or a protocol error is
+    /// returned.
     fn handle_response(&mut self, response: LeaderResponse) -> Result<ControlFlow<()>, Problem> {
         let LeaderResponse {
             broker,
@@ -417,6 +440,7 @@ impl TopicConsumer<'_> {
             mut answers,
         } = response;
         let until = Instant::now() + DELIVERY_TIME;
+
         for (partition, cursor) in self
             .cursors
             .iter_mut()
@@ -424,6 +448,7 @@ impl TopicConsumer<'_> {
         {
             cursor.is_in_flight = false;
             let id = TopicPartition::new(&self.options.topic, *partition);
+
             let data = match answers.as_mut().map(|answers| answers.remove(partition)) {
                 Err(error) if error.code() == ErrorCode::ServiceProtocolMismatch => {
                     return Err(Problem::new(error.code(), error.to_string()));
@@ -448,7 +473,8 @@ impl TopicConsumer<'_> {
                 }
                 Ok(Some(PartitionAnswer::Records(data))) => data,
             };
-            let NextRead::Fetch(offset) = &mut cursor.next else {
+
+            let NextRead::Fetch(offset) = cursor.next else {
                 continue;
             };
             match BrokerRefusal::from_code(format!("broker {broker}"), data.error_code, None) {
@@ -457,67 +483,63 @@ impl TopicConsumer<'_> {
                         let cause = format!("{id}: offset {offset} does not exist");
                         return Err(Problem::new(ErrorCode::ServiceRefused, cause));
                     }
-                    cursor.next = NextRead::Lookup(LogPosition::Offset(*offset))
+                    cursor.next = NextRead::Lookup(LogPosition::Offset(offset));
+                    continue;
                 }
                 Some(refusal) if refusal.code.is_retriable() => {
-                    cursor.record_failure(took, refusal.to_string())
+                    cursor.record_failure(took, refusal.to_string());
+                    continue;
                 }
                 Some(refusal) => return Err(BrokerError::Refused(vec![refusal]).into()),
-                None => {
-                    if cursor
-                        .failure
-                        .take()
-                        .is_some_and(|failure| failure.is_overdue)
-                        && self.options.is_following
-                    {
-                        self.sink.show_note(&format!("{id} is available again"));
-                    }
-                    if !self.options.is_following {
-                        cursor.end.get_or_insert(data.last_stable_offset);
-                        cursor.log_end.get_or_insert(data.high_watermark);
-                    } else if (data.last_stable_offset..data.high_watermark).contains(offset) {
-                        cursor.held_up.take_if(|(at, _)| at != offset);
-                        let (_, since) =
-                            (cursor.held_up).get_or_insert((*offset, Some(Instant::now())));
-                        if since
-                            .take_if(|since| since.elapsed() >= self.options.timeout)
-                            .is_some()
-                        {
-                            (self.sink).note_open_transaction(&id, *offset..data.high_watermark);
-                        }
-                    }
-                    let flow =
-                        deliver_records(*data, offset, until, self.sink).map_err(|error| {
-                            Problem::new(
-                            ErrorCode::ServiceProtocolMismatch,
-                            format!(
-                                "{id}: the messages at offset {offset} can't be decoded: {error}"
-                            ),
-                        )
-                        .with_help("start after them with `--partition` and `--from`")
-                        })?;
-                    if flow.is_break() {
-                        return Ok(flow);
-                    }
+                None => {}
+            }
+
+            let was_overdue = cursor
+                .failure
+                .take()
+                .is_some_and(|failure| failure.is_overdue);
+            if self.options.is_following {
+                if was_overdue {
+                    self.sink.show_note(&format!("{id} is available again"));
                 }
+                let is_held_up = (data.last_stable_offset..data.high_watermark).contains(&offset);
+                if is_held_up && cursor.is_due_to_report_hold_up(offset, self.options.timeout) {
+                    self.sink
+                        .note_open_transaction(&id, offset..data.high_watermark);
+                }
+            } else {
+                cursor.end.get_or_insert(data.last_stable_offset);
+                cursor.log_end.get_or_insert(data.high_watermark);
+            }
+
+            let mut next = offset;
+            let delivered = deliver_records(*data, &mut next, until, self.sink);
+            cursor.next = NextRead::Fetch(next);
+            let flow = delivered.map_err(|error| decoding_problem(&id, next, &error))?;
+            if flow.is_break() {
+                return Ok(flow);
             }
         }
         Ok(ControlFlow::Continue(()))
     }
 
-    /// Marks partitions failing for too long as overdue (telling the sink if following), and requests fresh leaders.
+    /// Marks partitions failing for too long as overdue (telling the sink if following), and
+    /// requests fresh leaders.
     fn mark_overdue_partitions(&mut self) {
         for (partition, cursor) in &mut self.cursors {
             let Some(failure) = &mut cursor.failure else {
                 continue;
             };
             self.leaders.request_refresh();
+
             if failure.is_overdue
                 || cursor.is_in_flight
                 || failure.since.elapsed() < self.options.timeout
             {
                 continue;
             }
+
+            // A leader that has not been asked yet gets its chance, for as long again at most.
             let has_new_leader = self
                 .leaders
                 .leader_of(*partition)
@@ -525,6 +547,7 @@ impl TopicConsumer<'_> {
             if has_new_leader && failure.since.elapsed() < self.options.timeout * 2 {
                 continue;
             }
+
             failure.is_overdue = true;
             if self.options.is_following {
                 self.sink.show_note(&format!(
@@ -536,7 +559,27 @@ impl TopicConsumer<'_> {
     }
 }
 
-/// Describes for the user why reading continues at another offset than the wanted one.
+fn join_problem(error: &BrokerError) -> Problem {
+    let help = match error.code() {
+        ErrorCode::ClientRefused => "`sdtd users list` shows what each login may do",
+        _ => "`sdtd status` shows which brokers are down",
+    };
+    Problem::new(error.code(), format!("can't join the group: {error}")).with_help(help)
+}
+
+fn commit_problem(error: &BrokerError) -> Problem {
+    let cause = format!(
+        "the last offsets were not committed, so the group may read messages again: {error}"
+    );
+    Problem::new(error.code(), cause)
+}
+
+fn decoding_problem(id: &TopicPartition, offset: i64, error: &anyhow::Error) -> Problem {
+    let cause = format!("{id}: the messages at offset {offset} can't be decoded: {error}");
+    Problem::new(ErrorCode::ServiceProtocolMismatch, cause)
+        .with_help("start after them with `--partition` and `--from`")
+}
+
 fn describe_offset_jump(partition: &TopicPartition, wanted: i64, found: i64) -> String {
     if found > wanted {
         format!(
@@ -548,7 +591,8 @@ fn describe_offset_jump(partition: &TopicPartition, wanted: i64, found: i64) -> 
     }
 }
 
-/// Decodes fetched records, passes them to the sink and advances `offset` until the deadline; `Break` if it has enough.
+/// Decodes fetched records, passes them to the sink and advances `offset` until the deadline;
+/// `Break` if it has enough.
 fn deliver_records(
     data: PartitionData,
     offset: &mut i64,
@@ -572,29 +616,34 @@ fn deliver_records(
     Ok(ControlFlow::Continue(()))
 }
 
-/// Looks up offsets or fetches records for each partition in `reads`, and returns the answers by partition index.
+/// Looks up offsets or fetches records for each partition in `reads`, and returns the answers by
+/// partition index.
 async fn ask_leader(
     client: &MessagingClient,
     broker: i32,
     topic: &str,
     reads: &BTreeMap<i32, NextRead>,
 ) -> Result<BTreeMap<i32, PartitionAnswer>> {
-    let (mut lookups, mut fetches) = (BTreeMap::<LogPosition, Vec<i32>>::new(), Vec::new());
+    let mut lookups: BTreeMap<LogPosition, Vec<i32>> = BTreeMap::new();
+    let mut fetches = Vec::new();
     for (partition, next) in reads {
         match next {
             NextRead::Lookup(position) => lookups.entry(*position).or_default().push(*partition),
             NextRead::Fetch(offset) => fetches.push((*partition, *offset)),
         }
     }
+
     let mut answers = BTreeMap::new();
     for (position, partitions) in lookups {
+        let partitions = name_partitions(topic, &partitions);
         for (id, offset) in client
-            .resolve_position(broker, &name_partitions(topic, &partitions), position)
+            .resolve_position(broker, &partitions, position)
             .await?
         {
             answers.insert(id.partition, PartitionAnswer::Offset(offset));
         }
     }
+
     if fetches.is_empty() {
         return Ok(answers);
     }

@@ -26,13 +26,18 @@ const FETCH_MANY_GROUPS: i16 = 8;
 const GROUPS_PER_REQUEST: usize = 1000;
 
 impl MessagingClient {
-    /// Fetches all consumer groups that a broker coordinates, with their members and committed offsets.
+    /// Fetches all consumer groups that a broker coordinates, with their members and committed
+    /// offsets.
     pub async fn describe_groups(&self, broker: i32) -> Result<Vec<ConsumerGroup>> {
         let listed = self
             .send_to_broker(broker, &ListGroupsRequest::default(), i16::MAX)
             .await?;
         check_error_code("its consumer groups", listed.error_code, None)?;
-        let (mut groups, mut classic, mut incremental) = (Vec::new(), Vec::new(), Vec::new());
+
+        // Each protocol has its own request for members. An empty group needs none.
+        let mut groups = Vec::new();
+        let mut classic = Vec::new();
+        let mut incremental = Vec::new();
         for group in listed.groups {
             if !["", CONSUMER, STREAMS].contains(&group.protocol_type.as_str()) {
                 continue;
@@ -45,6 +50,7 @@ impl MessagingClient {
                 classic.push(group.group_id);
             }
         }
+
         if !classic.is_empty() {
             groups.extend(self.describe_classic_groups(broker, classic).await?);
         }
@@ -54,6 +60,7 @@ impl MessagingClient {
                     .await?,
             );
         }
+
         for some in groups.chunks_mut(GROUPS_PER_REQUEST) {
             match self.add_offsets_of_many(broker, some).await {
                 // An older broker. Any other cause shows again.
@@ -100,19 +107,16 @@ impl MessagingClient {
         Ok(())
     }
 
-    /// Fetches state and members of groups with the classic protocol; leaves out groups that the broker refuses.
+    /// Fetches state and members of groups with the classic protocol; leaves out groups that the
+    /// broker refuses.
     async fn describe_classic_groups(
         &self,
         broker: i32,
         ids: Vec<GroupId>,
     ) -> Result<Vec<ConsumerGroup>> {
-        let response = self
-            .send_to_broker(
-                broker,
-                &DescribeGroupsRequest::default().with_groups(ids),
-                i16::MAX,
-            )
-            .await?;
+        let request = DescribeGroupsRequest::default().with_groups(ids);
+        let response = self.send_to_broker(broker, &request, i16::MAX).await?;
+
         let mut groups = Vec::new();
         for described in response.groups.iter().filter(|group| group.error_code == 0) {
             let mut group = group_without_members(&described.group_id, &described.group_state);
@@ -129,19 +133,16 @@ impl MessagingClient {
         Ok(groups)
     }
 
-    /// Fetches state and members of groups with the protocol of KIP-848; leaves out groups that the broker refuses.
+    /// Fetches state and members of groups with the protocol of KIP-848; leaves out groups that the
+    /// broker refuses.
     async fn describe_incremental_groups(
         &self,
         broker: i32,
         ids: Vec<GroupId>,
     ) -> Result<Vec<ConsumerGroup>> {
-        let response = self
-            .send_to_broker(
-                broker,
-                &ConsumerGroupDescribeRequest::default().with_group_ids(ids),
-                i16::MAX,
-            )
-            .await?;
+        let request = ConsumerGroupDescribeRequest::default().with_group_ids(ids);
+        let response = self.send_to_broker(broker, &request, i16::MAX).await?;
+
         let mut groups = Vec::new();
         for described in response.groups.iter().filter(|group| group.error_code == 0) {
             let mut group = group_without_members(&described.group_id, &described.group_state);
@@ -162,7 +163,6 @@ impl MessagingClient {
     }
 }
 
-/// Creates a group with a name and a state, but without members or offsets.
 fn group_without_members(name: &str, state: &str) -> ConsumerGroup {
     ConsumerGroup {
         name: name.to_owned(),
@@ -188,7 +188,8 @@ pub(super) fn decode_assignment(bytes: &Bytes) -> Vec<TopicPartition> {
         .collect()
 }
 
-/// Decodes a subscription or assignment of any version as version 0, which later ones only extend; `None` if invalid.
+/// Decodes a subscription or assignment of any version as version 0, which later ones only extend;
+/// `None` if invalid.
 pub(super) fn decode_member_data<T: Decodable>(bytes: &Bytes) -> Option<T> {
     T::decode(&mut bytes.get(2..)?, 0).ok()
 }

@@ -1,4 +1,5 @@
-//! Membership in a consumer group by the classic protocol, with the `range` assignor that all common clients offer.
+//! Membership in a consumer group by the classic protocol, with the `range` assignor that all
+//! common clients offer.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -28,11 +29,13 @@ use crate::request::{to_str_bytes, topic_name};
 
 /// How long the coordinator keeps a member that sends no heartbeat.
 const SESSION_TIMEOUT_MS: i32 = 10_000;
-/// How long a rebalance may take. It waits for members that died, whose sessions last 45 s by default (KIP-735).
+/// How long a rebalance may take. It waits for members that died, whose sessions last 45 s by
+/// default (KIP-735).
 const REBALANCE_TIMEOUT_MS: u16 = 60_000;
 /// How often a member sends a heartbeat, and commits offsets that have changed.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-/// The version of subscriptions and assignments; groups that migrate to KIP-848 need at least this one.
+/// The version of subscriptions and assignments; groups that migrate to KIP-848 need at least this
+/// one.
 const MEMBER_DATA_VERSION: i16 = 3;
 // Versions that Kafka 2.7 to 4 all support.
 const JOIN_VERSION: i16 = 5;
@@ -54,7 +57,8 @@ pub(super) fn is_temporary(error: &BrokerError) -> bool {
 /// The indexes of a member's partitions, each with the group's committed offset if it has one.
 pub(super) type AssignedOffsets = BTreeMap<i32, Option<i64>>;
 
-/// A consumer's membership in a group. While it lasts, a task sends heartbeats and commits delivered offsets.
+/// A consumer's membership in a group. While it lasts, a task sends heartbeats and commits
+/// delivered offsets.
 pub(super) struct GroupMembership {
     client: MessagingClient,
     identity: MemberIdentity,
@@ -76,9 +80,11 @@ impl GroupMembership {
         }
     }
 
-    /// Joins the group, starts heartbeats and returns the assignment; fails if no coordinator works for `timeout`.
+    /// Joins the group, starts heartbeats and returns the assignment; fails if no coordinator works
+    /// for `timeout`.
     pub async fn join(&mut self, topic: &str, timeout: Duration) -> Result<AssignedOffsets> {
-        let (mut last_contact, mut rejoins) = (Instant::now(), 0);
+        let mut last_contact = Instant::now();
+        let mut rejoins = 0;
         loop {
             match self.try_join(topic).await {
                 Ok(assigned) => {
@@ -106,15 +112,19 @@ impl GroupMembership {
         }
     }
 
-    /// Joins and syncs the group once, assigning partitions if leader; returns its own with their committed offsets.
+    /// Joins and syncs the group once, assigning partitions if leader; returns its own with their
+    /// committed offsets.
     async fn try_join(&mut self, topic: &str) -> Result<AssignedOffsets> {
         let group = self.identity.group.clone();
         let coordinator = self.client.find_coordinator(&group).await?;
-        // A quick request first: a frozen coordinator must not get the long time limit of a rebalance.
+
+        // A quick request first: a frozen coordinator must not get the long time limit of a
+        // rebalance.
         self.client
             .fetch_committed_offsets(coordinator, &group)
             .await?;
         self.identity.coordinator = coordinator;
+
         let rebalance_client = self.client.with_own_connections(
             Duration::from_millis(REBALANCE_TIMEOUT_MS.into()) + HEARTBEAT_INTERVAL,
         );
@@ -133,6 +143,7 @@ impl GroupMembership {
         let joined = rebalance_client
             .send_to_broker(coordinator, &request, JOIN_VERSION)
             .await?;
+
         match ResponseError::try_from_code(joined.error_code) {
             None | Some(ResponseError::MemberIdRequired) => {
                 self.identity.member_id = joined.member_id
@@ -152,6 +163,7 @@ impl GroupMembership {
             .send_to_broker(coordinator, &request, SYNC_VERSION)
             .await?;
         check_group_error(&group, synced.error_code)?;
+
         let committed = self
             .client
             .fetch_committed_offsets(coordinator, &group)
@@ -164,8 +176,8 @@ impl GroupMembership {
             .collect())
     }
 
-    /// Fetches all topics, and divides the partitions of each into ranges for the members that subscribe to it.
-    /// Only a leader is given members; without any, the result is empty.
+    /// Fetches all topics, and divides the partitions of each into ranges for the members that
+    /// subscribe to it. Only a leader is given members; without any, the result is empty.
     async fn assign_partitions(
         &self,
         mut members: Vec<JoinGroupResponseMember>,
@@ -173,11 +185,13 @@ impl GroupMembership {
         if members.is_empty() {
             return Ok(Vec::new());
         }
+
         members.sort_by(|a, b| a.member_id.cmp(&b.member_id));
         let subscriptions: Vec<ConsumerProtocolSubscription> = members
             .iter()
             .map(|member| decode_member_data(&member.metadata).unwrap_or_default())
             .collect();
+
         let mut assignments = vec![ConsumerProtocolAssignment::default(); members.len()];
         for topic in self.client.fetch_metadata(None).await?.topics {
             let name = topic_name(&topic.name);
@@ -193,6 +207,7 @@ impl GroupMembership {
                 assignments[*member].assigned_partitions.push(share);
             }
         }
+
         let encoded = members
             .into_iter()
             .zip(assignments)
@@ -210,7 +225,8 @@ impl GroupMembership {
             .send_modify(|delivered| delivered.extend(offsets));
     }
 
-    /// Whether the member must join again, because a rebalance has begun or its heartbeats have failed.
+    /// Whether the member must join again, because a rebalance has begun or its heartbeats have
+    /// failed.
     pub fn has_lost_assignment(&mut self) -> bool {
         if self.rebalance.is_requested() {
             return true;
@@ -222,30 +238,29 @@ impl GroupMembership {
         ended.is_some()
     }
 
-    /// Stops the heartbeats and commits the delivered offsets, retrying temporary errors for `timeout`.
+    /// Stops the heartbeats and commits the delivered offsets, retrying temporary errors for
+    /// `timeout`.
     pub async fn release_assignment(&mut self, timeout: Duration) -> Result<()> {
         self.heartbeats.shutdown().await;
         let offsets = self.delivered.send_replace(PartitionOffsets::new());
         if offsets.is_empty() {
             return Ok(());
         }
+
         retry_temporary_errors("commit the last offsets", timeout, || async {
-            let coordinator = self.client.find_coordinator(&self.identity.group).await?;
+            let identity = MemberIdentity {
+                coordinator: self.client.find_coordinator(&self.identity.group).await?,
+                ..self.identity.clone()
+            };
             self.client
-                .commit_offsets(
-                    &MemberIdentity {
-                        coordinator,
-                        ..self.identity.clone()
-                    },
-                    &offsets,
-                    &OffsetMetadata::new(),
-                )
+                .commit_offsets(&identity, &offsets, &OffsetMetadata::new())
                 .await
         })
         .await
     }
 
-    /// Leaves the group. Errors are ignored, since the coordinator also drops a member that is silent.
+    /// Leaves the group. Errors are ignored, since the coordinator also drops a member that is
+    /// silent.
     pub async fn leave(self) {
         let request = LeaveGroupRequest::default()
             .with_group_id(self.identity.group)
@@ -261,7 +276,8 @@ impl GroupMembership {
     }
 }
 
-/// Sends a heartbeat and commits changed offsets each second until one fails; sets `rebalance` when one begins.
+/// Sends a heartbeat and commits changed offsets each second until one fails; sets `rebalance` when
+/// one begins.
 async fn send_heartbeats(
     client: MessagingClient,
     identity: MemberIdentity,
@@ -279,11 +295,13 @@ async fn send_heartbeats(
             .send_to_broker(identity.coordinator, &request, i16::MAX)
             .await?;
         if response.error_code == ResponseError::RebalanceInProgress.code() {
-            // Heartbeats go on, since a slow sink may need longer than a session to deliver its messages.
+            // Heartbeats go on, since a slow sink may need longer than a session to deliver its
+            // messages.
             rebalance.request();
             continue;
         }
         check_group_error(&identity.group, response.error_code)?;
+
         let offsets = delivered.borrow().clone();
         if offsets != committed {
             client

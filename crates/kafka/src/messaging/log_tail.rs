@@ -87,7 +87,10 @@ impl LeaderLog<'_> {
             if let Some(producer) = batch.transactional_producer {
                 let ranges = committed.get(&producer).map_or(&[][..], Vec::as_slice);
                 let next = ranges.partition_point(|range| range.end <= batch.first_offset);
-                if (ranges.get(next)).is_none_or(|range| !range.contains(&batch.first_offset)) {
+                if !ranges
+                    .get(next)
+                    .is_some_and(|range| range.contains(&batch.first_offset))
+                {
                     return ControlFlow::Continue(());
                 }
             }
@@ -111,8 +114,11 @@ impl LeaderLog<'_> {
         let mut next = offsets.start;
         while next < offsets.end {
             let wanted = PartitionOffsets::from([(id.clone(), next)]);
-            let fetching = (self.client).fetch(self.broker, &wanted, FETCH_BYTES, isolation_level);
-            let data = fetching.await?.remove(id).unwrap_or_default();
+            let mut fetched = self
+                .client
+                .fetch(self.broker, &wanted, FETCH_BYTES, isolation_level)
+                .await?;
+            let data = fetched.remove(id).unwrap_or_default();
             check_error_code(id.to_string(), data.error_code, None)?;
             if isolation_level == READ_COMMITTED && next >= data.last_stable_offset {
                 return Ok(());
@@ -127,7 +133,9 @@ impl LeaderLog<'_> {
                 && let Some(mut batch) = reader.read_batch().map_err(|why| undecodable(&why))?
             {
                 next = next.max(batch.next_offset);
-                (batch.messages).retain(|message| offsets.contains(&message.offset));
+                batch
+                    .messages
+                    .retain(|message| offsets.contains(&message.offset));
                 if visit(batch).is_break() {
                     return Ok(());
                 }
@@ -196,7 +204,8 @@ impl MessagingClient {
         ends
     }
 
-    /// Fetches up to `bytes` of each partition from its offset on, without waiting for new messages.
+    /// Fetches up to `bytes` of each partition from its offset on, without waiting for new
+    /// messages.
     async fn fetch(
         &self,
         broker: i32,

@@ -1,7 +1,7 @@
-//! A producer, a consumer and the administration of consumer groups, on top of the thin client.
+//! Uses Kafka as its clients do: a producer, a consumer, single messages, and consumer groups.
 //!
-//! librdkafka opens its own sockets, so it can't use SSH tunnels; this client works wherever sdtd reaches the hosts.
-//! See `docs/design/live-cluster.md`.
+//! librdkafka opens its own sockets, so it can't use SSH tunnels. This code works wherever sdtd
+//! reaches the hosts. See `docs/design/live-cluster.md`.
 
 pub(crate) mod client;
 pub(crate) mod consumer;
@@ -44,13 +44,13 @@ use crate::topics::topic_list::build_topic_info;
 use client::{MessagingClient, retry_temporary_errors};
 use log_tail::LeaderLog;
 
-/// How long a request may take while a benchmark's topic is created. A broker with little CPU needs over 10 s.
+/// How long a request may take while a benchmark's topic is created. A broker with little CPU needs
+/// over 10 s.
 const TOPIC_CREATION: Duration = Duration::from_secs(60);
 /// How long to wait for a broker that is taking over groups from another.
 const COORDINATOR_LOAD: Duration = Duration::from_secs(3);
 
 impl Messaging for KafkaDriver {
-    /// Lists the brokers of the request's service, including leaving ones, without contacting them.
     fn list_brokers(&self, request: DriverRequest<'_>) -> Vec<BrokerAddress> {
         let instances = request.view.members.iter().chain(&request.view.leaving);
         instances
@@ -59,7 +59,6 @@ impl Messaging for KafkaDriver {
             .collect()
     }
 
-    /// Creates a client that reaches these brokers through `dialer`. It connects when it is first used.
     fn create_client(
         &self,
         dialer: Arc<dyn Dialer>,
@@ -81,24 +80,22 @@ fn broker_address(instance: &InstanceView) -> Option<BrokerAddress> {
 
 #[async_trait]
 impl MessageClient for MessagingClient {
-    /// Lists all topics with their partitions but without settings, as the first broker that answers knows them.
     async fn list_topics(&self) -> Result<Vec<TopicInfo>, Problem> {
         let metadata = self.fetch_metadata(None).await?;
         Ok(metadata.topics.iter().map(topic_without_settings).collect())
     }
 
-    /// Asks one broker for all topics, their sizes on its disks, its groups, and the offsets of partitions it leads.
     async fn sample_broker(&self, broker: i32) -> Result<BrokerSample, Problem> {
-        let metadata = ClusterMetadata::from(
-            self.send_to_broker(broker, &metadata_request(None), i16::MAX)
-                .await?,
-        );
+        let request = metadata_request(None);
+        let metadata =
+            ClusterMetadata::from(self.send_to_broker(broker, &request, i16::MAX).await?);
         let led: Vec<TopicPartition> = metadata
             .partitions()
             .filter(|(_, partition)| partition.leader == Some(broker))
             .map(|(topic, partition)| TopicPartition::new(topic, partition.index))
             .collect();
         let topics: Vec<TopicInfo> = metadata.topics.iter().map(topic_without_settings).collect();
+
         let groups = retry_temporary_errors("describe the groups", COORDINATOR_LOAD, || {
             self.describe_groups(broker)
         })
@@ -117,7 +114,6 @@ impl MessageClient for MessagingClient {
         })
     }
 
-    /// Asks one broker for the offset of a position in each partition. Leaves out partitions that it does not lead.
     async fn find_offsets(
         &self,
         broker: i32,
@@ -127,7 +123,6 @@ impl MessageClient for MessagingClient {
         Ok(self.resolve_position(broker, partitions, position).await?)
     }
 
-    /// Sets committed offsets of a consumer group. The coordinator refuses that while the group has members.
     async fn reset_group(
         &self,
         group: &str,
@@ -138,12 +133,10 @@ impl MessageClient for MessagingClient {
         Ok(self.commit_offsets(&identity, offsets, metadata).await?)
     }
 
-    /// Deletes a consumer group with its offsets. The coordinator refuses that while the group has members.
     async fn delete_group(&self, group: &str) -> Result<(), Problem> {
         Ok(self.admin_client().await?.delete_group(group).await?)
     }
 
-    /// Writes all messages of `input` once and in order, and calls `on_acknowledged` with those that are replicated.
     async fn produce(
         &self,
         options: &ProducerOptions,
@@ -156,7 +149,6 @@ impl MessageClient for MessagingClient {
             .await
     }
 
-    /// Passes messages to `sink` until the end of the topic (unless following), a stop request, or the sink has enough.
     async fn consume(
         &self,
         options: &ConsumerOptions,
@@ -173,23 +165,23 @@ impl MessageClient for MessagingClient {
         sink: &mut dyn MessageSink,
     ) -> Result<(), Problem> {
         let metadata = self.fetch_metadata(Some(&[&partition.topic])).await?;
-        let found = metadata
+        let leader = metadata
             .partitions()
-            .find(|(_, one)| one.index == partition.partition);
+            .find(|(_, listed)| listed.index == partition.partition)
+            .and_then(|(_, listed)| listed.leader);
+        let Some(broker) = leader else {
+            let cause = format!("{partition} has no leader");
+            return Err(Problem::new(ErrorCode::PartitionUnavailable, cause));
+        };
+
         let log = LeaderLog {
             client: &self.with_own_connections(timeout),
-            broker: found.and_then(|(_, one)| one.leader).ok_or_else(|| {
-                Problem::new(
-                    ErrorCode::PartitionUnavailable,
-                    format!("{partition} has no leader"),
-                )
-            })?,
+            broker,
             partition,
         };
         Ok(log.read_committed_messages(&offsets, sink).await?)
     }
 
-    /// Creates a topic whose messages expire, and waits until its partitions have leaders.
     async fn create_temporary_topic(&self, topic: &TemporaryTopic) -> Result<(), Problem> {
         let replicas = topic.assignment.first().map_or(1, Vec::len);
         let settings = [
@@ -207,6 +199,7 @@ impl MessageClient for MessagingClient {
             config: settings.map(|(key, value)| (key.to_owned(), value)).into(),
             ..NewTopic::default()
         };
+
         let client = self.admin_client().await?.with_timeout(TOPIC_CREATION);
         client.create_topics(&[new_topic]).await?;
         Ok(client
@@ -214,15 +207,12 @@ impl MessageClient for MessagingClient {
             .await?)
     }
 
-    /// Deletes a topic with its messages. It is no error if the topic does not exist.
     async fn delete_topic(&self, name: &str) -> Result<(), Problem> {
-        Ok(ignore_unknown_topic(
-            self.admin_client().await?.delete_topics(&[name]).await,
-        )?)
+        let deleted = self.admin_client().await?.delete_topics(&[name]).await;
+        Ok(ignore_unknown_topic(deleted)?)
     }
 }
 
-/// Converts a topic's metadata to the form that users see, with an empty list of settings.
 fn topic_without_settings(topic: &TopicMetadata) -> TopicInfo {
     build_topic_info(topic, &Default::default())
 }

@@ -25,7 +25,8 @@ const LIST_OFFSETS_VERSION: i16 = 7;
 const MOST_COUNTED: i64 = 10_000;
 
 impl MessagingClient {
-    /// Asks a broker for the offset of a position in each of these partitions it leads, clamped to the stored range.
+    /// Asks a broker for the offset of a position in each of these partitions it leads, clamped to
+    /// the stored range.
     pub async fn resolve_position(
         &self,
         broker: i32,
@@ -37,6 +38,7 @@ impl MessagingClient {
             LogPosition::End => return self.list_offsets(broker, partitions, LATEST).await,
             _ => PartitionOffsets::new(),
         };
+
         // The ends come first: a message that arrives between the two requests must not be skipped.
         let mut client = self.clone();
         if matches!(position, LogPosition::Offset(_)) {
@@ -48,6 +50,7 @@ impl MessagingClient {
             LogPosition::Time(time) => self.list_offsets(broker, partitions, time.max(0)).await?,
             _ => PartitionOffsets::new(),
         };
+
         for (partition, range) in ranges {
             let wanted = match (position, by_time.get(&partition)) {
                 (LogPosition::Offset(offset), _) => offset,
@@ -74,7 +77,8 @@ impl MessagingClient {
         Ok(offsets)
     }
 
-    /// Asks a broker for the range from earliest to end offset of each of these partitions that it leads.
+    /// Asks a broker for the range from earliest to end offset of each of these partitions that it
+    /// leads.
     pub async fn fetch_offset_ranges(
         &self,
         broker: i32,
@@ -88,7 +92,8 @@ impl MessagingClient {
         Ok(ranges.collect())
     }
 
-    /// Asks a broker for the first offsets at or after a timestamp (-1 if none), and leaves out refused partitions.
+    /// Asks a broker for the first offsets at or after a timestamp (-1 if none), and leaves out
+    /// refused partitions.
     async fn list_offsets(
         &self,
         broker: i32,
@@ -110,21 +115,17 @@ impl MessagingClient {
                     .with_partitions(wanted.collect()),
             );
         }
-        let mut offsets = PartitionOffsets::new();
-        for topic in self
+        let response = self
             .send_to_broker(broker, &request, LIST_OFFSETS_VERSION)
-            .await?
-            .topics
-        {
-            for found in topic
-                .partitions
-                .iter()
-                .filter(|found| found.error_code == 0)
-            {
-                offsets.insert(
-                    TopicPartition::new(&topic.name, found.partition_index),
-                    found.offset,
-                );
+            .await?;
+
+        let mut offsets = PartitionOffsets::new();
+        for topic in response.topics {
+            for found in &topic.partitions {
+                if found.error_code == 0 {
+                    let id = TopicPartition::new(&topic.name, found.partition_index);
+                    offsets.insert(id, found.offset);
+                }
             }
         }
         Ok(offsets)

@@ -22,7 +22,8 @@ pub(super) struct PartitionLeaders {
 }
 
 impl PartitionLeaders {
-    /// Fetches the leaders of a topic and starts the task that refreshes them; fails if it is refused or stays unknown.
+    /// Fetches the leaders of a topic and starts the task that refreshes them; fails if it is
+    /// refused or stays unknown.
     pub async fn watch(client: &MessagingClient, topic: &str) -> Result<Self> {
         let first = retry_temporary_errors("fetch the leaders", REFRESH_INTERVAL, || {
             fetch_leaders(client, topic)
@@ -30,18 +31,14 @@ impl PartitionLeaders {
         .await?;
         let (sender, leaders) = watch::channel(first);
         let refresh = Arc::new(Notify::new());
-        let (client, topic, requested) = (client.clone(), topic.to_owned(), Arc::clone(&refresh));
+
         let mut task = JoinSet::new();
-        task.spawn(async move {
-            loop {
-                let _ = tokio::time::timeout(REFRESH_INTERVAL, requested.notified()).await;
-                match fetch_leaders(&client, &topic).await {
-                    Ok(leaders) => _ = sender.send_replace(leaders),
-                    Err(error) => debug!(%topic, %error, "could not refresh the leaders"),
-                }
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
-        });
+        task.spawn(refresh_leaders(
+            client.clone(),
+            topic.to_owned(),
+            Arc::clone(&refresh),
+            sender,
+        ));
         Ok(Self {
             leaders,
             refresh,
@@ -68,7 +65,24 @@ impl PartitionLeaders {
     }
 }
 
-/// Fetches each partition's leader (`None` if it has none) in index order; fails if the topic is unknown or refused.
+async fn refresh_leaders(
+    client: MessagingClient,
+    topic: String,
+    requested: Arc<Notify>,
+    sender: watch::Sender<Vec<Option<i32>>>,
+) {
+    loop {
+        // Either a request or the end of the interval is a reason to fetch them.
+        let _ = tokio::time::timeout(REFRESH_INTERVAL, requested.notified()).await;
+        match fetch_leaders(&client, &topic).await {
+            Ok(leaders) => _ = sender.send_replace(leaders),
+            Err(error) => debug!(%topic, %error, "could not refresh the leaders"),
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+/// Fetches each partition's leader (`None` if it has none) in index order; fails if the topic is
+/// unknown or refused.
 async fn fetch_leaders(client: &MessagingClient, topic: &str) -> Result<Vec<Option<i32>>> {
     let metadata = client.fetch_metadata(Some(&[topic])).await?;
     let leaders: Vec<_> = metadata

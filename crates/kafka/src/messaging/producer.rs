@@ -1,7 +1,8 @@
 //! An idempotent producer with `acks=all` (KIP-98).
 //!
 //! 1. Messages wait in a queue for each partition; input is taken only while the queues are small.
-//! 2. Each broker has at most one request in flight, with one batch for each partition that it leads.
+//! 2. Each broker has at most one request in flight, with one batch for each partition that it
+//!    leads.
 //! 3. A batch is sent unchanged until it is acknowledged, so that brokers recognize a duplicate.
 //! 4. The producer fails when a partition has accepted nothing for the time limit.
 
@@ -27,12 +28,14 @@ use crate::error::{BrokerError, BrokerRefusal, Result, check_error_code};
 
 /// The bytes in all queues above which no input is taken.
 const QUEUE_LIMIT: usize = 4 << 20;
-/// The same while batches are acknowledged within [`QUICK_ACKNOWLEDGEMENT`], so that all brokers get full ones.
+/// The same while batches are acknowledged within [`QUICK_ACKNOWLEDGEMENT`], so that all brokers
+/// get full ones.
 const QUICK_QUEUE_LIMIT: usize = 16 << 20;
 const QUICK_ACKNOWLEDGEMENT: Duration = Duration::from_millis(200);
 /// The largest batch of several messages. Brokers accept 1 MiB by default.
 const BATCH_LIMIT: usize = 1_000_000;
-/// The bytes of messages without a key that go to one partition before the next has its turn (KIP-794).
+/// The bytes of messages without a key that go to one partition before the next has its turn
+/// (KIP-794).
 const STICKY_BYTES: usize = 16 << 10;
 /// The last version of `InitProducerId` that all supported brokers consider stable.
 const INIT_VERSION: i16 = 4;
@@ -56,11 +59,17 @@ struct PartitionQueue {
 }
 
 impl PartitionQueue {
-    /// Moves waiting messages into a new batch, up to `limit` bytes but at least one. Keeps an existing batch.
+    fn batch_size(&self) -> usize {
+        self.batch.iter().map(estimate_encoded_size).sum()
+    }
+
+    /// Moves waiting messages into a new batch, up to `limit` bytes but at least one. Keeps an
+    /// existing batch.
     fn form_batch(&mut self, limit: usize) {
         if !self.batch.is_empty() || self.waiting.is_empty() {
             return;
         }
+
         let mut bytes = 0;
         let fitting = self.waiting.iter().take_while(|message| {
             bytes += estimate_encoded_size(message);
@@ -72,7 +81,7 @@ impl PartitionQueue {
     }
 }
 
-/// An idempotent producer that batches messages and writes them to one topic's partitions, exactly once and in order.
+/// Writes messages to the partitions of one topic, exactly once and in order.
 pub(crate) struct TopicProducer<'a> {
     options: &'a ProducerOptions,
     client: MessagingClient,
@@ -82,7 +91,8 @@ pub(crate) struct TopicProducer<'a> {
     queues: BTreeMap<i32, PartitionQueue>,
     queued_bytes: usize,
     queue_limit: usize,
-    /// The size of new batches. It grows while acknowledgements are quick, so that a slow tunnel does not time out.
+    /// The size of new batches. It grows while acknowledgements are quick, so that a slow tunnel
+    /// does not time out.
     batch_limit: usize,
     /// The size to which batches may grow; less after the topic has refused one.
     max_batch_limit: usize,
@@ -127,7 +137,8 @@ impl<'a> TopicProducer<'a> {
         self
     }
 
-    /// Writes messages until `input` is closed and all are acknowledged; fails on a lasting refusal or a timeout.
+    /// Writes messages until `input` is closed and all are acknowledged; fails on a lasting refusal
+    /// or a timeout.
     pub async fn run(
         mut self,
         mut input: mpsc::Receiver<Vec<QueuedMessage>>,
@@ -136,18 +147,26 @@ impl<'a> TopicProducer<'a> {
         let mut is_input_open = true;
         while is_input_open || self.queued_bytes > 0 {
             self.send_batches()?;
+
+            let has_room = self.queued_bytes < self.queue_limit;
             let result = tokio::select! {
                 biased;
-                Some(Ok((broker, response))) = self.requests.join_next() => self.handle_response(broker, &response, on_acknowledged),
-                messages = input.recv(), if is_input_open && self.queued_bytes < self.queue_limit => {
+                Some(Ok((broker, response))) = self.requests.join_next() => {
+                    self.handle_response(broker, &response, on_acknowledged)
+                }
+                messages = input.recv(), if is_input_open && has_room => {
                     is_input_open = messages.is_some();
-                    messages.into_iter().flatten().for_each(|message| self.enqueue_message(message));
+                    for message in messages.into_iter().flatten() {
+                        self.enqueue_message(message);
+                    }
                     Ok(())
                 }
                 () = tokio::time::sleep(RETRY_PAUSE) => Ok(()),
             };
+
             if result.is_err() {
-                // The caller reports how many messages were written, so the other responses still count.
+                // The caller reports how many messages were written, so the other responses still
+                // count.
                 while let Some(Ok((broker, response))) = self.requests.join_next().await {
                     if let Err(problem) = self.handle_response(broker, &response, on_acknowledged) {
                         debug!(broker, error = %problem.cause, "another request failed as well");
@@ -160,7 +179,8 @@ impl<'a> TopicProducer<'a> {
         Ok(())
     }
 
-    /// Adds a message to the queue of its partition: the given one, that of its key, or the sticky one.
+    /// Adds a message to the queue of its partition: the given one, that of its key, or the sticky
+    /// one.
     fn enqueue_message(&mut self, message: QueuedMessage) {
         let size = estimate_encoded_size(&message);
         let partition = match (message.partition, &message.content.key) {
@@ -176,7 +196,8 @@ impl<'a> TopicProducer<'a> {
             .push_back(message);
     }
 
-    /// Returns the partition for a message without a key, and moves on to the next one with a leader after 16 KiB.
+    /// Returns the partition for a message without a key, and moves on to the next one with a
+    /// leader after 16 KiB.
     fn choose_sticky_partition(&mut self, message_size: usize) -> i32 {
         if self.sticky_bytes >= STICKY_BYTES {
             let count = self.leaders.partition_count();
@@ -197,6 +218,7 @@ impl<'a> TopicProducer<'a> {
             .values()
             .filter_map(|queue| queue.sent_to)
             .collect();
+
         let mut batches: BTreeMap<i32, Vec<(i32, Bytes)>> = BTreeMap::new();
         for (partition, queue) in &mut self.queues {
             let leader = self.leaders.leader_of(*partition);
@@ -207,11 +229,13 @@ impl<'a> TopicProducer<'a> {
             if queue.batch.is_empty() {
                 continue;
             }
+
             let Some(leader) = leader else {
                 queue.last_error = Some("it has no leader".to_owned());
                 self.leaders.request_refresh();
                 continue;
             };
+
             let identity = BatchIdentity {
                 sequence: queue.sequence,
                 ..self.identity
@@ -243,8 +267,8 @@ impl<'a> TopicProducer<'a> {
         Ok(())
     }
 
-    /// Reports accepted batches, keeps the others for a retry, and adapts the size limits; fails on a lasting refusal.
-    /// A batch that is too large is split.
+    /// Reports the accepted batches of a response, and keeps the others for a retry. Fails on a
+    /// lasting refusal, but only after all batches are handled.
     fn handle_response(
         &mut self,
         broker: i32,
@@ -265,63 +289,89 @@ impl<'a> TopicProducer<'a> {
         if !response.as_ref().is_ok_and(is_fully_accepted) {
             self.leaders.request_refresh();
         }
+
         let mut result = Ok(());
         let topics = response.iter().flat_map(|response| &response.responses);
         for answer in topics.flat_map(|topic| &topic.partition_responses) {
-            let queue = self.queues.entry(answer.index).or_default();
-            let size: usize = queue.batch.iter().map(estimate_encoded_size).sum();
             let refusal = BrokerRefusal::from_code(
                 format!("broker {broker}"),
                 answer.error_code,
                 answer.error_message.as_deref(),
             );
-            let Some(refusal) =
-                refusal.filter(|refusal| refusal.code != ResponseError::DuplicateSequenceNumber)
-            else {
-                let has_offset = answer.error_code == 0 && answer.base_offset >= 0;
-                on_acknowledged(&queue.batch, has_offset.then_some(answer.base_offset));
-                self.queued_bytes -= size;
-                queue.sequence = queue.sequence.wrapping_add(queue.batch.len() as i32) & i32::MAX;
-                queue.batch.clear();
-                let took = queue
-                    .formed_at
-                    .take()
-                    .map_or(Duration::ZERO, |formed_at| formed_at.elapsed());
-                self.queue_limit = if took < QUICK_ACKNOWLEDGEMENT {
-                    QUICK_QUEUE_LIMIT.min(self.queue_limit + size)
-                } else {
-                    QUEUE_LIMIT.max(self.queue_limit / 2)
-                };
-                self.batch_limit = if took < self.request_timeout / 5 {
-                    self.batch_limit.max(size * 2)
-                } else {
-                    STICKY_BYTES.max(size / 2)
-                };
-                continue;
-            };
-            let is_too_large = matches!(
-                refusal.code,
-                ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge
-            );
-            if is_too_large && queue.batch.len() > 1 {
-                self.max_batch_limit = size / 2;
-                queue
-                    .batch
-                    .drain(..)
-                    .rev()
-                    .for_each(|message| queue.waiting.push_front(message));
-            } else if is_too_large {
-                result = Err(message_too_large(&self.options.topic, size));
-            } else if refusal.code.is_retriable() {
-                queue.last_error = Some(refusal.to_string());
-            } else {
-                result = Err(BrokerError::Refused(vec![refusal]).into());
+            // A duplicate was stored by an earlier attempt, whose response was lost.
+            match refusal.filter(|refusal| refusal.code != ResponseError::DuplicateSequenceNumber) {
+                None => {
+                    let has_offset = answer.error_code == 0 && answer.base_offset >= 0;
+                    let first_offset = has_offset.then_some(answer.base_offset);
+                    self.complete_batch(answer.index, first_offset, on_acknowledged);
+                }
+                Some(refusal) => {
+                    if let Err(problem) = self.handle_refusal(answer.index, refusal) {
+                        result = Err(problem);
+                    }
+                }
             }
         }
         result
     }
 
-    /// Fails if a batch has waited longer than the time limit, and names the partitions with their last errors.
+    /// Reports a partition's batch as acknowledged, and adapts the size limits to how long it
+    /// took.
+    fn complete_batch(
+        &mut self,
+        partition: i32,
+        first_offset: Option<i64>,
+        on_acknowledged: &mut BatchHandler<'_>,
+    ) {
+        let queue = self.queues.entry(partition).or_default();
+        on_acknowledged(&queue.batch, first_offset);
+
+        let size = queue.batch_size();
+        self.queued_bytes -= size;
+        queue.sequence = queue.sequence.wrapping_add(queue.batch.len() as i32) & i32::MAX;
+        queue.batch.clear();
+
+        let took = queue
+            .formed_at
+            .take()
+            .map_or(Duration::ZERO, |formed_at| formed_at.elapsed());
+        self.queue_limit = if took < QUICK_ACKNOWLEDGEMENT {
+            QUICK_QUEUE_LIMIT.min(self.queue_limit + size)
+        } else {
+            QUEUE_LIMIT.max(self.queue_limit / 2)
+        };
+        self.batch_limit = if took < self.request_timeout / 5 {
+            self.batch_limit.max(size * 2)
+        } else {
+            STICKY_BYTES.max(size / 2)
+        };
+    }
+
+    /// Keeps a refused batch for a retry, or splits it if it is too large. Fails if neither
+    /// helps.
+    fn handle_refusal(&mut self, partition: i32, refusal: BrokerRefusal) -> Result<(), Problem> {
+        let queue = self.queues.entry(partition).or_default();
+        let is_too_large = matches!(
+            refusal.code,
+            ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge
+        );
+
+        if is_too_large && queue.batch.len() > 1 {
+            self.max_batch_limit = queue.batch_size() / 2;
+            while let Some(message) = queue.batch.pop() {
+                queue.waiting.push_front(message);
+            }
+            Ok(())
+        } else if is_too_large {
+            Err(message_too_large(&self.options.topic, queue.batch_size()))
+        } else if refusal.code.is_retriable() {
+            queue.last_error = Some(refusal.to_string());
+            Ok(())
+        } else {
+            Err(BrokerError::Refused(vec![refusal]).into())
+        }
+    }
+
     fn fail_if_stalled(&self) -> Result<(), Problem> {
         let ProducerOptions { topic, timeout, .. } = self.options;
         let oldest = self
@@ -332,6 +382,7 @@ impl<'a> TopicProducer<'a> {
         if oldest.is_none_or(|formed_at| formed_at.elapsed() < *timeout) {
             return Ok(());
         }
+
         let errors = self.queues.iter().filter_map(|(partition, queue)| {
             Some(format!(
                 "{topic}-{partition}: {}",
@@ -342,11 +393,13 @@ impl<'a> TopicProducer<'a> {
             "messages were not acknowledged within {} s",
             timeout.as_secs(),
         );
-        Err(Problem::new(ErrorCode::PartitionUnavailable, cause).with_log(errors.take(10).collect()).with_help("`sdtd status` shows which brokers are down; unacknowledged messages may or may not be stored"))
+        let help = "`sdtd status` shows which brokers are down; unacknowledged messages may or may not be stored";
+        Err(Problem::new(ErrorCode::PartitionUnavailable, cause)
+            .with_log(errors.take(10).collect())
+            .with_help(help))
     }
 }
 
-/// Whether a broker accepted all batches of a request.
 fn is_fully_accepted(response: &ProduceResponse) -> bool {
     let mut partitions = response
         .responses
@@ -355,7 +408,6 @@ fn is_fully_accepted(response: &ProduceResponse) -> bool {
     partitions.all(|partition| partition.error_code == 0)
 }
 
-/// Asks a broker for a new producer ID, and returns it with its epoch and sequence number 0.
 async fn request_producer_id(client: &MessagingClient, broker: i32) -> Result<BatchIdentity> {
     let request = InitProducerIdRequest::default().with_transactional_id(None);
     let response = client
@@ -378,7 +430,6 @@ fn partition_of_key(key: &[u8], partition_count: i32) -> i32 {
     (murmur2::murmur2(key, murmur2::KAFKA_SEED).cast_signed() & i32::MAX) % partition_count
 }
 
-/// Returns the problem of a message that is larger than its topic allows, with the command that raises the limit.
 fn message_too_large(topic: &str, size: usize) -> Problem {
     let limit = (size + 1024).next_power_of_two();
     Problem::new(

@@ -27,7 +27,8 @@ const DECOMPRESSED_LIMIT: u64 = 128 << 20;
 /// The beginning of Snappy data as Java clients write them: in blocks, each after its length.
 const SNAPPY_BLOCKS_HEADER: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 
-/// The producer ID, epoch and first sequence number by which a broker recognizes a batch that it has already.
+/// The producer ID, epoch and first sequence number by which a broker recognizes a batch that it
+/// has already.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BatchIdentity {
     pub producer_id: i64,
@@ -112,7 +113,6 @@ pub(super) fn estimate_encoded_size(message: &QueuedMessage) -> usize {
         + headers.sum::<usize>()
 }
 
-/// Appends `records` to `batch` as an LZ4 frame.
 fn compress_lz4(records: &[u8], batch: &mut BytesMut) -> Result<()> {
     let mut encoder = FrameEncoder::with_frame_info(
         FrameInfo::new().block_size(BlockSize::Max64KB),
@@ -136,13 +136,13 @@ fn decompress(records: &mut Bytes, compression: Compression) -> Result<Bytes> {
         Compression::Lz4 => Box::new(FrameDecoder::new(&records[..])),
         Compression::Zstd => Box::new(ruzstd::decoding::StreamingDecoder::new(&records[..])?),
     };
+
     let mut plain = Vec::new();
     let length = reader.take(DECOMPRESSED_LIMIT).read_to_end(&mut plain)?;
     check_decompressed_size(length as u64)?;
     Ok(plain.into())
 }
 
-/// Fails if the decompressed records of a batch have 128 MiB or more.
 fn check_decompressed_size(bytes: u64) -> Result<()> {
     ensure!(
         bytes < DECOMPRESSED_LIMIT,
@@ -197,7 +197,8 @@ impl TransactionMarker {
     }
 }
 
-/// Decodes the fetched records of a partition batch by batch, and hides aborted transactions and their markers.
+/// Decodes the fetched records of a partition batch by batch, and hides aborted transactions and
+/// their markers.
 pub(super) struct BatchReader {
     partition: i32,
     records: Bytes,
@@ -227,7 +228,8 @@ impl BatchReader {
         )
     }
 
-    /// Decodes the next batch without aborted messages and transaction markers; `None` if no complete batch is left.
+    /// Decodes the next batch without aborted messages and transaction markers; `None` if no
+    /// complete batch is left.
     pub fn read_batch(&mut self) -> Result<Option<DecodedBatch>> {
         let Some(batch) = take_complete_batch(&mut self.records)? else {
             return Ok(None);
@@ -237,6 +239,7 @@ impl BatchReader {
             .context("they have a format from before Kafka 0.11")?;
         let next_offset =
             header.min_offset + i64::from((&batch[LAST_OFFSET_DELTA_AT..]).get_i32()) + 1;
+
         let begun = self
             .aborted
             .extract_if(.., |transaction| transaction.first_offset < next_offset);

@@ -16,33 +16,35 @@ use sdtd_plan_model::service_change::{
 
 use crate::config::{AlterMode, ConfigAlteration, ConfigResource, MIN_ISR};
 use crate::members::{REGISTERED, client_of_service};
-use crate::metadata::PartitionMetadata;
+use crate::metadata::{PartitionMetadata, TopicMetadata};
 use crate::reassign::{OngoingReassignment, ReplicaMove};
 use crate::{BrokerError, KafkaClient, Result};
 
-use super::observation::{PendingPartition, copied_bytes, observe_moves};
+use super::observation::{PartitionsObservation, PendingPartition, copied_bytes, observe_moves};
 use super::planning::plan_placement;
 use super::throttle;
 
 /// How long moves may make no progress: no partition complete, no replica in sync, no byte copied.
-/// Four times `replica.lag.time.max.ms`.
+/// It is four times `replica.lag.time.max.ms`.
 const STUCK: Duration = Duration::from_secs(120);
 /// How long to retry the request that starts moves.
 const BEGUN: Duration = Duration::from_secs(60);
 /// How long to wait for leaders to change, and for canceled moves to end.
 const SETTLED: Duration = Duration::from_secs(60);
-/// The first and the longest pause between two checks of moves. Replicas in sync stay throttled for as long.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
-/// How often brokers are asked how many bytes they have: the answer lists all replicas on their disks.
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+/// The longest pause between two checks of moves. Replicas in sync stay throttled for as long.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// How often brokers are asked how many bytes they have. The answer lists all replicas on their
+/// disks.
 const BYTES: Duration = Duration::from_secs(5);
 
-/// Moves replicas, cancels moves, changes throttles or min ISR, restores leaders or unregisters a broker, and waits.
-/// If moves fail or stall, their throttle stays.
-/// Safe to repeat: an interrupted change is continued.
+/// Applies a change of replicas, and waits until it is complete. It is safe to repeat: an
+/// interrupted change is continued.
 ///
 /// # Errors
-/// When the cluster refuses the change, or moves make no progress any more: the partitions are named. Their throttle
-/// stays, since the cluster continues the moves. Applying the change again, or canceling it, removes the throttle.
+/// The cluster's refusal, or [`BrokerError::NotYet`] with the partitions whose moves make no
+/// progress. Their throttle then stays, since the cluster continues the moves. Applying the change
+/// again, or canceling it, removes the throttle.
 pub async fn apply_change(client: &KafkaClient, change: &ReplicaChange) -> Result<()> {
     match change {
         ReplicaChange::Move(batch) => move_batch(client, batch).await,
@@ -66,10 +68,7 @@ pub async fn apply_change(client: &KafkaClient, change: &ReplicaChange) -> Resul
     }
 }
 
-/// Waits until all partitions of the cluster are in sync, elects their preferred leaders, and waits until they lead.
-///
-/// # Errors
-/// When the cluster refuses, or partitions are not in sync or not led by their first replica in time.
+/// Waits until all partitions of the cluster are in sync, and gives each its preferred leader.
 pub async fn restore_all_preferred_leaders(client: &KafkaClient) -> Result<()> {
     let metadata = client.fetch_metadata().await?;
     let mut all: BTreeMap<String, Vec<i32>> = BTreeMap::new();
@@ -83,10 +82,8 @@ pub async fn restore_all_preferred_leaders(client: &KafkaClient) -> Result<()> {
     restore_preferred_leaders(client, &all).await
 }
 
-/// Plans and applies the changes that give a topic `to` replicas, and waits until they are complete.
-///
-/// # Errors
-/// When the cluster refuses, or there is an obstacle, such as too few brokers.
+/// Plans and applies the changes that give a topic `to` replicas, and waits until they are
+/// complete.
 pub async fn change_replication(
     driver_request: DriverRequest<'_>,
     topic: &str,
@@ -104,14 +101,9 @@ pub async fn change_replication(
     Ok(())
 }
 
-/// Sets the throttle, moves a batch's replicas, waits until they are in sync, and on success removes the throttle.
-/// If the moves are complete already, it only removes the throttle.
 async fn move_batch(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
-    if !observe_moves(client, &batch.moves)
-        .await?
-        .pending
-        .is_empty()
-    {
+    let seen = observe_moves(client, &batch.moves).await?;
+    if !seen.pending.is_empty() {
         wait_for_targets(client, batch).await?;
         if let Some(throttle) = &batch.throttle {
             set_throttle_with_retries(client, throttle).await?;
@@ -119,14 +111,19 @@ async fn move_batch(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
         start_moves(client, batch).await?;
         wait_for_moves(client, batch).await?;
     }
+
+    // Also if nothing was left to move: an interrupted run may have left the throttle behind.
     match &batch.throttle {
         Some(throttle) => remove_throttle_with_retries(client, throttle).await,
         None => Ok(()),
     }
 }
 
-/// Requests the moves that have not started, until all have. Fails if somebody has changed the replicas.
-/// A busy controller may answer too late: what it started shows in the next look, and the rest is requested again.
+/// Requests the moves that have not started, until all have. Fails if somebody has changed the
+/// replicas.
+///
+/// A busy controller may answer too late. What it started shows in the next look, and the rest is
+/// requested again.
 async fn start_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     // How the last observation differed from the state that the plan assumed.
     let changed = Mutex::new(None);
@@ -134,6 +131,7 @@ async fn start_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
         Some(why) => format!("somebody else changed the partitions to move: {why}"),
         None => "some moves have not begun".to_owned(),
     };
+
     let start_missing_moves = || async {
         let seen = observe_moves(client, &batch.moves).await?;
         let unstarted_moves = || seen.pending.iter().filter(|p| !p.is_started());
@@ -142,15 +140,16 @@ async fn start_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
         if strange.is_some() {
             return Ok(None);
         }
+
         let moves: Vec<ReplicaMove> = unstarted_moves().map(|p| planned_move(p.moved)).collect();
         client.alter_reassignments(&moves).await.map(Some)
     };
+
     client
         .poll_until_found(BEGUN, describe_timeout, start_missing_moves)
         .await
 }
 
-/// Returns the request that starts this move.
 fn planned_move(moved: &MovedPartition) -> ReplicaMove {
     ReplicaMove {
         topic: moved.topic.clone(),
@@ -159,7 +158,6 @@ fn planned_move(moved: &MovedPartition) -> ReplicaMove {
     }
 }
 
-/// Locks a mutex, also after a panic in another thread.
 fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -188,149 +186,186 @@ async fn remove_throttle_with_retries(
         .await
 }
 
-/// Waits for up to a minute until all brokers that will have replicas are registered.
 async fn wait_for_targets(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
     let describe_timeout = || "some brokers that get replicas are not registered".to_owned();
-    let check_registered = || async {
-        let metadata = client.fetch_metadata_of(&[]).await?;
-        let mut targets = batch.moves.iter().flat_map(|m| &m.to);
-        Ok(targets
-            .all(|id| metadata.broker(*id).is_some())
-            .then_some(()))
-    };
     client
-        .poll_until_found(REGISTERED, describe_timeout, check_registered)
+        .poll_until_found(REGISTERED, describe_timeout, || async {
+            let metadata = client.fetch_metadata_of(&[]).await?;
+            let mut targets = batch.moves.iter().flat_map(|moved| &moved.to);
+            let has_all = targets.all(|id| metadata.broker(*id).is_some());
+            Ok(has_all.then_some(()))
+        })
         .await
 }
 
-/// Waits until all moves are complete, removing the throttle of replicas in sync. Fails after 2 min of standstill.
+/// Waits until all moves are complete, however long that takes, unless they stand still for
+/// [`STUCK`].
 async fn wait_for_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
-    let (mut pause, longest) = PAUSES;
-    let (mut mark, mut bytes, mut why) = ((0, 0), 0, String::new());
-    let (mut last, mut asked) = (Instant::now(), Instant::now());
-    let mut slow = batch.throttle.clone().unwrap_or_default();
-    while last.elapsed() < STUCK {
+    let mut throttled = batch.throttle.clone().unwrap_or_default();
+    let mut progress = MoveProgress::start();
+    let mut pause = FIRST_PAUSE;
+    let mut why = String::new();
+
+    while progress.changed_at.elapsed() < STUCK {
         match observe_moves(client, &batch.moves).await {
             Ok(seen) if seen.pending.is_empty() => return Ok(()),
             Ok(seen) => {
-                // After a temporary error the next round tries again; the rest of the throttle is removed at the end.
+                // After a temporary error the next round tries again. The rest of the throttle is
+                // removed at the end.
                 let behind = seen.replicas_behind();
-                match throttle::unthrottle_in_sync_replicas(client, &mut slow, &behind).await {
-                    Err(error) if error.is_retriable() => {
-                        debug!(%error, "could not lift a throttle")
-                    }
+                match throttle::unthrottle_in_sync_replicas(client, &mut throttled, &behind).await {
+                    Err(error) if error.is_retriable() => debug!(%error, "could not unthrottle"),
                     result => result?,
                 }
+
                 why = seen.describe_pending();
-                let mut goes_on = seen.progress_mark() != mark;
-                mark = seen.progress_mark();
-                if asked.elapsed() >= BYTES {
-                    let have = copied_bytes(client, &seen.pending).await;
-                    goes_on |= have != bytes;
-                    (bytes, asked) = (have, Instant::now());
-                }
-                if goes_on {
-                    last = Instant::now();
-                }
+                progress.update(client, &seen).await;
             }
             Err(error) if error.is_retriable() => {
                 debug!(%error, "could not observe the moves");
                 why = error.to_string();
             }
-            Err(e) => return Err(e),
+            Err(error) => return Err(error),
         }
+
         sleep(pause).await;
-        pause = longest.min(pause * 3 / 2);
+        pause = LONGEST_PAUSE.min(pause * 3 / 2);
     }
+
     Err(BrokerError::NotYet {
         what: format!("the moves make no progress: {why}"),
         after: STUCK,
     })
 }
 
-/// Waits until these partitions are in sync, makes the first replica of each its leader, and waits for that.
+/// What was last seen of some moves, and when that last changed.
+struct MoveProgress {
+    mark: (usize, usize),
+    bytes: u64,
+    bytes_asked_at: Instant,
+    changed_at: Instant,
+}
+
+impl MoveProgress {
+    fn start() -> Self {
+        Self {
+            mark: (0, 0),
+            bytes: 0,
+            bytes_asked_at: Instant::now(),
+            changed_at: Instant::now(),
+        }
+    }
+
+    async fn update(&mut self, client: &KafkaClient, seen: &PartitionsObservation<'_>) {
+        let mut has_changed = seen.progress_mark() != self.mark;
+        self.mark = seen.progress_mark();
+
+        if self.bytes_asked_at.elapsed() >= BYTES {
+            let bytes = copied_bytes(client, &seen.pending).await;
+            has_changed |= bytes != self.bytes;
+            self.bytes = bytes;
+            self.bytes_asked_at = Instant::now();
+        }
+
+        if has_changed {
+            self.changed_at = Instant::now();
+        }
+    }
+}
+
 async fn restore_preferred_leaders(
     client: &KafkaClient,
     partitions: &BTreeMap<String, Vec<i32>>,
 ) -> Result<()> {
-    let topics: Vec<&str> = partitions.keys().map(String::as_str).collect();
-    let check_all_partitions = |good: fn(&PartitionMetadata) -> bool| {
-        let topics = &topics;
-        move || async move {
-            let metadata = client.fetch_metadata_of(topics).await?;
-            let is_selected = |(topic, p): &(&str, &PartitionMetadata)| {
-                partitions
-                    .get(*topic)
-                    .is_some_and(|all| all.contains(&p.index))
-            };
-            let mut selected = metadata.partitions().filter(is_selected);
-            let all_good = selected.all(|(_, p)| good(p));
-            drop(selected);
-            Ok(all_good.then_some(metadata.topics))
-        }
-    };
     let describe_timeout = || "some moved partitions are not in sync".to_owned();
-    let there = client
-        .poll_until_found(
-            STUCK,
-            describe_timeout,
-            check_all_partitions(PartitionMetadata::is_healthy),
-        )
+    let topics = client
+        .poll_until_found(STUCK, describe_timeout, || {
+            fetch_topics_if_all(client, partitions, PartitionMetadata::is_healthy)
+        })
         .await?;
-    let has_preferred_leader = |p: &PartitionMetadata| p.leader == p.replicas.first().copied();
+
     // A topic that was deleted meanwhile has no leaders.
-    let mut partitions = partitions.clone();
-    partitions.retain(|name, _| there.iter().any(|t| t.name == *name && t.error == 0));
+    let mut existing = partitions.clone();
+    existing.retain(|name, _| topics.iter().any(|t| t.name == *name && t.error == 0));
     let describe_timeout = || "some moved partitions do not have their preferred leader".to_owned();
-    let try_to_elect = || async {
-        match client.elect_preferred_leaders(Some(&partitions)).await {
-            Err(e) if e.is_refused_only_with(&[ResponseError::PreferredLeaderNotAvailable]) => {
-                Ok(None)
+    client
+        .poll_until_found(SETTLED, describe_timeout, || async {
+            match client.elect_preferred_leaders(Some(&existing)).await {
+                Err(e) if e.is_refused_only_with(&[ResponseError::PreferredLeaderNotAvailable]) => {
+                    Ok(None)
+                }
+                other => other.map(Some),
             }
-            other => other.map(Some),
-        }
-    };
-    client
-        .poll_until_found(SETTLED, describe_timeout, try_to_elect)
+        })
         .await?;
+
     client
-        .poll_until_found(
-            SETTLED,
-            describe_timeout,
-            check_all_partitions(has_preferred_leader),
-        )
-        .await
-        .map(|_| ())
+        .poll_until_found(SETTLED, describe_timeout, || {
+            fetch_topics_if_all(client, partitions, has_preferred_leader)
+        })
+        .await?;
+    Ok(())
 }
 
-/// Cancels the ongoing moves of these partitions, waits until they have ended, and removes their throttle.
+/// Fetches the topics of these partitions; `None` if `condition` does not hold for one of the
+/// partitions.
+async fn fetch_topics_if_all(
+    client: &KafkaClient,
+    partitions: &BTreeMap<String, Vec<i32>>,
+    condition: fn(&PartitionMetadata) -> bool,
+) -> Result<Option<Vec<TopicMetadata>>> {
+    let topics: Vec<&str> = partitions.keys().map(String::as_str).collect();
+    let metadata = client.fetch_metadata_of(&topics).await?;
+
+    let holds_for_all = metadata
+        .partitions()
+        .filter(|(topic, partition)| is_listed(partitions, topic, partition.index))
+        .all(|(_, partition)| condition(partition));
+    Ok(holds_for_all.then_some(metadata.topics))
+}
+
+fn has_preferred_leader(partition: &PartitionMetadata) -> bool {
+    partition.leader == partition.replicas.first().copied()
+}
+
+fn is_listed(partitions: &BTreeMap<String, Vec<i32>>, topic: &str, index: i32) -> bool {
+    partitions
+        .get(topic)
+        .is_some_and(|indexes| indexes.contains(&index))
+}
+
 async fn cancel_moves(
     client: &KafkaClient,
     partitions: &BTreeMap<String, Vec<i32>>,
     throttle: &ReplicationThrottle,
 ) -> Result<()> {
-    let is_selected =
-        |topic: &str, index: i32| partitions.get(topic).is_some_and(|p| p.contains(&index));
-    let under_way = || async {
-        let mut all = client.list_reassignments().await?;
-        all.retain(|r| is_selected(&r.topic, r.partition));
-        Ok::<_, BrokerError>(all)
-    };
-    let to_cancellation = |r: OngoingReassignment| ReplicaMove {
-        topic: r.topic,
-        partition: r.partition,
-        replicas: None,
-    };
-    let moves: Vec<ReplicaMove> = under_way()
+    let cancellations: Vec<ReplicaMove> = list_reassignments_of(client, partitions)
         .await?
         .into_iter()
-        .map(to_cancellation)
+        .map(|moving| ReplicaMove {
+            topic: moving.topic,
+            partition: moving.partition,
+            replicas: None,
+        })
         .collect();
-    client.alter_reassignments(&moves).await?;
+    client.alter_reassignments(&cancellations).await?;
+
     let describe_timeout = || "the canceled moves still run".to_owned();
-    let check_moves_ended = || async { Ok(under_way().await?.is_empty().then_some(())) };
     client
-        .poll_until_found(SETTLED, describe_timeout, check_moves_ended)
+        .poll_until_found(SETTLED, describe_timeout, || async {
+            let under_way = list_reassignments_of(client, partitions).await?;
+            Ok(under_way.is_empty().then_some(()))
+        })
         .await?;
+
     remove_throttle_with_retries(client, throttle).await
+}
+
+async fn list_reassignments_of(
+    client: &KafkaClient,
+    partitions: &BTreeMap<String, Vec<i32>>,
+) -> Result<Vec<OngoingReassignment>> {
+    let mut all = client.list_reassignments().await?;
+    all.retain(|moving| is_listed(partitions, &moving.topic, moving.partition));
+    Ok(all)
 }

@@ -8,12 +8,14 @@ use super::throttle::throttle_for_moves;
 
 /// How many bytes one batch copies at most, unless a single partition is larger.
 const BATCH_BYTES: u64 = 1 << 30;
-/// How many partitions a batch has at most. With more than 1,000 partitions, batches are larger: there are about 50.
+/// How many partitions a batch has at most. With more than 1,000 partitions, batches are larger:
+/// there are about 50.
 const BATCH: usize = 20;
 /// How many partitions a batch has at most if it copies nothing.
 const BATCH_ORDER: usize = 500;
 
-/// Creates a batch of moves, with a throttle if there is a throttle rate and the moves copy anything.
+/// Creates a batch of moves, with a throttle if there is a throttle rate and the moves copy
+/// anything.
 pub(super) fn create_batch(moves: Vec<MovedPartition>, throttle_rate: Option<u64>) -> MoveBatch {
     let throttle = throttle_rate.map(|rate| throttle_for_moves(rate, &moves));
     MoveBatch {
@@ -22,20 +24,23 @@ pub(super) fn create_batch(moves: Vec<MovedPartition>, throttle_rate: Option<u64
     }
 }
 
-/// Splits moves into batches of limited bytes and count, throttled if given a rate; those copying nothing come last.
+/// Splits moves into batches of limited bytes and count, throttled if given a rate; those copying
+/// nothing come last.
 pub(super) fn split_into_batches(
     moves: Vec<MovedPartition>,
     throttle_rate: Option<u64>,
 ) -> Vec<MoveBatch> {
-    let few = BATCH.max(moves.len().div_ceil(50));
+    let most_partitions = BATCH.max(moves.len().div_ceil(50));
     let (copied, order): (Vec<MovedPartition>, Vec<MovedPartition>) = moves
         .into_iter()
         .partition(|m| m.added_brokers().count() > 0);
+
     let mut batches = Vec::new();
-    let (mut batch, mut bytes) = (Vec::new(), 0_u64);
+    let mut batch = Vec::new();
+    let mut bytes = 0_u64;
     for moved in copied {
         let more = bytes.saturating_add(moved.copied_bytes());
-        if batch.len() >= few || !batch.is_empty() && more > BATCH_BYTES {
+        if batch.len() >= most_partitions || !batch.is_empty() && more > BATCH_BYTES {
             batches.push(create_batch(std::mem::take(&mut batch), throttle_rate));
             bytes = 0;
         }
@@ -45,6 +50,7 @@ pub(super) fn split_into_batches(
     if !batch.is_empty() {
         batches.push(create_batch(batch, throttle_rate));
     }
+
     let chunks = order.chunks(BATCH_ORDER);
     batches.extend(chunks.map(|chunk| create_batch(chunk.to_vec(), None)));
     batches

@@ -9,7 +9,8 @@ use sdtd_plan_model::{ResourceChange, ServiceChange};
 use crate::members::NAMED;
 use crate::reassign::OngoingReassignment;
 
-/// Returns the replicas that a partition will have after these changes; `None` if they do not move it.
+/// Returns the replicas that a partition will have after these changes; `None` if they do not move
+/// it.
 pub fn planned_replicas(changes: &[&ResourceChange], topic: &str, index: i32) -> Option<Vec<i32>> {
     let batches = changes.iter().filter_map(|change| match &change.change {
         ServiceChange::Replicas(ReplicaChange::Move(batch)) => Some(&batch.moves),
@@ -26,25 +27,21 @@ pub fn foreign_reassignments_problem(
     foreign: &[&OngoingReassignment],
     why: &str,
 ) -> Option<Problem> {
-    let partition_name = |r: &&OngoingReassignment| {
-        let join_ids = |ids: &[i32]| {
-            ids.iter()
-                .map(i32::to_string)
-                .collect::<Vec<_>>()
-                .join(", ")
-        };
+    if foreign.is_empty() {
+        return None;
+    }
+
+    let names = foreign.iter().map(|moving| {
+        let brokers: Vec<String> = moving.adding.iter().map(i32::to_string).collect();
         format!(
             "{}-{} (to broker {})",
-            r.topic,
-            r.partition,
-            join_ids(&r.adding)
+            moving.topic,
+            moving.partition,
+            brokers.join(", ")
         )
-    };
-    let named = join_first(foreign.iter().map(partition_name), NAMED, "; ");
-    (!foreign.is_empty()).then(|| {
-        Problem::new(ErrorCode::ForeignMoves, format!(
-            "somebody else is moving replicas now, and {why}: {named}"
-        ))
-        .with_help("wait for the end, or cancel these moves with the tool that began them (`kafka-reassign-partitions.sh --list` and `--cancel`); then run the same command again")
-    })
+    });
+    let named = join_first(names, NAMED, "; ");
+    let cause = format!("somebody else is moving replicas now, and {why}: {named}");
+    let help = "wait for the end, or cancel these moves with the tool that began them (`kafka-reassign-partitions.sh --list` and `--cancel`); then run the same command again";
+    Some(Problem::new(ErrorCode::ForeignMoves, cause).with_help(help))
 }

@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use sdtd_plan_model::service_change::{ReplicaChange, ReplicationThrottle};
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
-/// Returns the change that removes all replication throttles of an interrupted run's changes; `None` if they have none.
+/// Returns the change that removes all replication throttles of an interrupted run's changes;
+/// `None` if they have none.
 pub(super) fn throttle_removal(interrupted: &[ResourceChange]) -> Option<ReplicaChange> {
     let throttle = joint_throttle(interrupted);
     (!throttle.is_empty()).then_some(ReplicaChange::RemoveThrottle(throttle))
 }
 
-/// Returns the change that cancels an interrupted run's moves and removes its throttles; `None` if it had no moves.
+/// Returns the change that cancels an interrupted run's moves and removes its throttles; `None` if
+/// it had no moves.
 pub(super) fn cancellation(interrupted: &[ResourceChange]) -> Option<ReplicaChange> {
     let mut partitions: BTreeMap<String, Vec<i32>> = BTreeMap::new();
     for change in replica_changes(interrupted) {
@@ -34,6 +36,7 @@ pub(super) fn cancellation(interrupted: &[ResourceChange]) -> Option<ReplicaChan
             _ => {}
         }
     }
+
     for indexes in partitions.values_mut() {
         indexes.sort_unstable();
         indexes.dedup();
@@ -65,7 +68,6 @@ fn joint_throttle(interrupted: &[ResourceChange]) -> ReplicationThrottle {
     joint
 }
 
-/// Returns those of the changes that concern replicas.
 fn replica_changes(changes: &[ResourceChange]) -> impl Iterator<Item = &ReplicaChange> {
     changes.iter().filter_map(|change| match &change.change {
         ServiceChange::Replicas(change) => Some(change),

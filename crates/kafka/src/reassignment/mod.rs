@@ -1,10 +1,11 @@
 //! Plans and applies moves of replicas between running brokers.
 //!
-//! `planning.rs` asks the cluster, lets [`assign_replicas`](super::assignment::assign_replicas) decide, and answers
-//! with changes: batches of a few partitions, then one that puts leaders back. [`apply_change`] makes one: it limits
-//! the speed where that is wanted (KIP-73), starts the moves (KIP-455), waits until every replica is in sync, and
-//! removes the limits. Each change is self-contained data. Applying it again does nothing if it is complete, and
-//! continues it otherwise.
+//! 1. `planning.rs` asks the cluster, and lets `assign_replicas` decide. It answers with changes:
+//!    batches of a few partitions, then one that puts the leaders back.
+//! 2. [`apply_change`] makes one change. It limits the speed where that is wanted (KIP-73), starts
+//!    the moves (KIP-455), waits until every replica is in sync, and removes the limits.
+//! 3. Each change is self-contained data. Applying it again does nothing if it is complete, and
+//!    continues it otherwise.
 
 mod apply;
 mod batches;
@@ -36,7 +37,6 @@ pub use throttle::{FETCHING, RATES, SENDING};
 
 #[async_trait]
 impl ReplicaPlacement for KafkaDriver {
-    /// Asks the cluster, and plans the replica moves, min ISR changes and elections for a goal; empty if it is met.
     async fn plan_replica_moves(
         &self,
         request: DriverRequest<'_>,
@@ -49,7 +49,6 @@ impl ReplicaPlacement for KafkaDriver {
         Ok(changes.collect())
     }
 
-    /// Plans the throttle, copying and leader elections for brokers that start empty; fails if a disk is too small.
     async fn plan_refill(
         &self,
         request: DriverRequest<'_>,
@@ -58,7 +57,6 @@ impl ReplicaPlacement for KafkaDriver {
         refill::plan_refill(request, goal).await
     }
 
-    /// Returns the change that removes the throttles left by these interrupted changes; `None` if they set none.
     fn plan_throttle_removal(
         &self,
         request: DriverRequest<'_>,
@@ -68,7 +66,6 @@ impl ReplicaPlacement for KafkaDriver {
         Some(replica_change(request, change))
     }
 
-    /// Returns the change that cancels these changes' unfinished moves and throttles; `None` if they move nothing.
     fn plan_cancellation(
         &self,
         request: DriverRequest<'_>,
@@ -78,7 +75,6 @@ impl ReplicaPlacement for KafkaDriver {
         Some(replica_change(request, change))
     }
 
-    /// Returns the change that removes a stopped broker from the cluster's registry; `None` if it is no broker.
     fn plan_unregistration(
         &self,
         request: DriverRequest<'_>,

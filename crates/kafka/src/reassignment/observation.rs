@@ -50,8 +50,8 @@ impl PendingPartition<'_> {
         }
     }
 
-    /// Whether the partition still has as many replicas as before the planned move, or has as many as after it.
-    /// Otherwise the plan is outdated, and would remove replicas.
+    /// Whether the partition still has as many replicas as before the planned move, or has as many
+    /// as after it. Otherwise the plan is outdated, and would remove replicas.
     pub(super) fn is_as_planned(&self) -> bool {
         let now = &self.state.partition.replicas;
         let now = self
@@ -66,6 +66,7 @@ impl PendingPartition<'_> {
         let Some(r) = &self.under_way else {
             return self.state.to_string();
         };
+
         let late: Vec<String> = r
             .adding
             .iter()
@@ -101,21 +102,25 @@ impl OngoingReassignment {
         self.replicas_without(&self.adding)
     }
 
-    /// Returns the partition's present replicas except those on these brokers.
     fn replicas_without(&self, ids: &[i32]) -> Vec<i32> {
-        let stays = |id: &i32| !ids.contains(id);
-        self.replicas.iter().copied().filter(stays).collect()
+        self.replicas
+            .iter()
+            .copied()
+            .filter(|id| !ids.contains(id))
+            .collect()
     }
 }
 
 impl PartitionsObservation<'_> {
-    /// Returns (the number of pending partitions, their total of in-sync replicas); a change in either means progress.
+    /// Returns (the number of pending partitions, their total of in-sync replicas); a change in
+    /// either means progress.
     pub(super) fn progress_mark(&self) -> (usize, usize) {
-        let in_sync = |p: &PendingPartition<'_>| p.state.partition.isr.len();
-        (self.pending.len(), self.pending.iter().map(in_sync).sum())
+        let in_sync = self.pending.iter().map(|p| p.state.partition.isr.len());
+        (self.pending.len(), in_sync.sum())
     }
 
-    /// Returns the newly added replicas that are not in sync yet, by topic, as throttle entries `PARTITION:BROKER`.
+    /// Returns the newly added replicas that are not in sync yet, by topic, as throttle entries
+    /// `PARTITION:BROKER`.
     pub(super) fn replicas_behind(&self) -> ThrottledReplicas {
         let mut all = ThrottledReplicas::new();
         for one in &self.pending {
@@ -152,8 +157,8 @@ pub(super) fn reassignments_by_key(
     under_way.iter().map(|r| (r.partition_key(), r)).collect()
 }
 
-/// Asks the cluster which moved partitions are still moving, not on their target replicas, or not yet healthy.
-/// Partitions of deleted topics count as complete.
+/// Asks the cluster which moved partitions are still moving, not on their target replicas, or not
+/// yet healthy. Partitions of deleted topics count as complete.
 pub(super) async fn observe_moves<'a>(
     client: &KafkaClient,
     moves: &'a [MovedPartition],
@@ -162,29 +167,34 @@ pub(super) async fn observe_moves<'a>(
     let topics: Vec<&str> = topics.into_iter().collect();
     let metadata = client.fetch_metadata_of(&topics).await?;
     let under_way = client.list_reassignments().await?;
-    let (now, under_way) = (
-        partitions_by_key(&metadata),
-        reassignments_by_key(&under_way),
-    );
-    let to_pending_partition = |moved: &'a MovedPartition| {
+    let now = partitions_by_key(&metadata);
+    let under_way = reassignments_by_key(&under_way);
+
+    let mut pending = Vec::new();
+    for moved in moves {
         let place = (moved.topic.as_str(), moved.index);
-        let (partition, under_way) = (*now.get(&place)?, under_way.get(&place).copied());
-        let done = under_way.is_none() && partition.replicas == moved.to && partition.is_healthy();
-        (!done).then(|| PendingPartition {
+        let Some(&partition) = now.get(&place) else {
+            continue;
+        };
+        let under_way = under_way.get(&place).copied();
+        if under_way.is_none() && partition.replicas == moved.to && partition.is_healthy() {
+            continue;
+        }
+
+        pending.push(PendingPartition {
             moved,
             state: PartitionState {
                 topic: moved.topic.clone(),
                 partition: partition.clone(),
             },
             under_way: under_way.cloned(),
-        })
-    };
-    Ok(PartitionsObservation {
-        pending: moves.iter().filter_map(to_pending_partition).collect(),
-    })
+        });
+    }
+    Ok(PartitionsObservation { pending })
 }
 
-/// Asks brokers for the size of the new replicas on their disks, and returns the total; silent ones count as 0.
+/// Asks brokers for the size of the new replicas on their disks, and returns the total; silent ones
+/// count as 0.
 pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -> u64 {
     let mut wanted: BTreeMap<i32, BTreeSet<PartitionKey<'_>>> = BTreeMap::new();
     for p in pending {
@@ -193,6 +203,7 @@ pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartiti
             places.insert((p.moved.topic.as_str(), p.moved.index));
         }
     }
+
     let brokers: Vec<i32> = wanted.keys().copied().collect();
     let dirs = brokers.iter().map(|id| client.describe_log_dirs(*id));
     let mut sum = 0;
@@ -208,7 +219,8 @@ pub(super) async fn copied_bytes(client: &KafkaClient, pending: &[PendingPartiti
     sum
 }
 
-/// Fetches how many partitions and bytes of a move are done and left; `None` for other changes or without an answer.
+/// Fetches how many partitions and bytes of a move are done and left; `None` for other changes or
+/// without an answer.
 pub async fn fetch_move_progress(
     client: &KafkaClient,
     change: &ReplicaChange,
@@ -220,6 +232,7 @@ pub async fn fetch_move_progress(
         .await
         .inspect_err(|error| debug!(%error, "could not fetch the progress of the moves"))
         .ok()?;
+
     let done = batch.moves.len().saturating_sub(seen.pending.len());
     let pending: u64 = seen.pending.iter().map(|p| p.moved.copied_bytes()).sum();
     let total = batch.copied_bytes();
@@ -230,6 +243,7 @@ pub async fn fetch_move_progress(
         format_bytes(total - pending + here),
         format_bytes(total)
     );
+
     let left = missing_bytes(client, &seen.pending).await;
     let slow = left
         .filter(|left| *left > 0)
@@ -241,14 +255,15 @@ pub async fn fetch_move_progress(
     })
 }
 
-/// Fetches how many bytes the new replicas lack compared with their leaders; `None` if a broker does not answer.
-/// This need not reach 0, since producers write more.
+/// Fetches how many bytes the new replicas lack compared with their leaders; `None` if a broker
+/// does not answer. This need not reach 0, since producers write more.
 async fn missing_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -> Option<u64> {
     let mut asked: BTreeSet<i32> = pending
         .iter()
         .flat_map(|p| p.moved.added_brokers())
         .collect();
     asked.extend(pending.iter().filter_map(|p| p.state.partition.leader));
+
     let mut have: BTreeMap<(i32, &str, i32), u64> = BTreeMap::new();
     let dirs = asked.iter().map(|id| client.describe_log_dirs(*id));
     let answers: Vec<_> = join_all(dirs).await;
@@ -262,18 +277,22 @@ async fn missing_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -
             *have.entry(place).or_default() += replica.size;
         }
     }
+
     let size_on = |broker: i32, p: &PendingPartition<'_>| {
         let place = (broker, p.moved.topic.as_str(), p.moved.index);
         have.get(&place).copied().unwrap_or(0)
     };
-    let bytes_left = |p: &PendingPartition<'_>| {
-        let isr = &p.state.partition.isr;
-        let all = p.state.partition.leader.map_or(0, |id| size_on(id, p));
-        let late = p.moved.added_brokers().filter(|id| !isr.contains(id));
-        late.map(|id| all.saturating_sub(size_on(id, p)))
-            .sum::<u64>()
-    };
-    Some(pending.iter().map(bytes_left).sum())
+    let mut missing = 0;
+    for one in pending {
+        let partition = &one.state.partition;
+        let whole = partition.leader.map_or(0, |id| size_on(id, one));
+        for id in one.moved.added_brokers() {
+            if !partition.isr.contains(&id) {
+                missing += whole.saturating_sub(size_on(id, one));
+            }
+        }
+    }
+    Some(missing)
 }
 
 /// Returns the warning that replicas do not catch up with the producers, with what to do about it.

@@ -9,7 +9,6 @@ use tracing::debug;
 use sdtd_driver::{DriverRequest, ProbeAnswer, ReplicaPlacementGoal};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::InstanceId;
 use sdtd_plan_model::service_change::{MovedPartition, ReplicaChange};
 use sdtd_plan_model::{InstanceView, ResourceChange};
 
@@ -19,7 +18,7 @@ use crate::assignment::{
 use crate::config::{ConfigResource, ConfigSource, FEW, MIN_ISR};
 use crate::log_dirs::LogDir;
 use crate::members::{
-    brokers_of, client_of_member, client_of_service, member_id, missing_number, node_ids,
+    brokers_of, client_of_member, client_of_service, member_id, missing_number, node_id,
 };
 use crate::metadata::{ClusterMetadata, TopicMetadata};
 use crate::reassign::OngoingReassignment;
@@ -31,10 +30,12 @@ use super::observation::{PartitionKey, partitions_by_key, reassignments_by_key};
 
 /// The topic in which brokers store transactions. It has a `min.insync.replicas` of its own.
 const TRANSACTIONS: &str = "__transaction_state";
-/// The directory of the metadata log on the disks of Kafka 3.x nodes. It is no replica of a partition.
+/// The directory of the metadata log on the disks of Kafka 3.x nodes. It is no replica of a
+/// partition.
 const METADATA_LOG: &str = "__cluster_metadata";
 
-/// How often metadata and reassignments are fetched until they agree, with `BETWEEN_LOOKS` in between.
+/// How often metadata and reassignments are fetched until they agree, with `BETWEEN_LOOKS` in
+/// between.
 const LOOKS: u32 = 30;
 const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
 
@@ -45,27 +46,23 @@ pub(super) struct KnownCluster {
     dirs: BTreeMap<i32, Vec<LogDir>>,
 }
 
-/// Asks the cluster, and plans min ISR changes, batches of moves and leader elections for a goal; fails on obstacles.
+/// Asks the cluster, and plans the changes for a goal: of `min.insync.replicas`, batches of moves,
+/// and leader elections.
 ///
 /// # Errors
-/// When the cluster does not answer, a member is unknown, or there are obstacles, such as moves by somebody else.
+/// A [`MoveObstacle`], moves by somebody else, a `min.insync.replicas` that would be too high, or a
+/// cluster that does not answer.
 pub async fn plan_placement(
     driver_request: DriverRequest<'_>,
     wanted: &ReplicaPlacementGoal,
 ) -> std::result::Result<Vec<ReplicaChange>, Problem> {
-    let is_unknown_broker =
-        |id: &&InstanceId| !brokers_of(driver_request).any(|m| m.id == **id && m.number.is_some());
-    if let Some(id) = wanted
-        .leaving
-        .iter()
-        .chain(&wanted.joining)
-        .find(is_unknown_broker)
-    {
-        return Err(Problem::new(
-            ErrorCode::InternalError,
-            format!("{id} is not a broker with a node id"),
-        ));
+    for id in wanted.leaving.iter().chain(&wanted.joining) {
+        if !brokers_of(driver_request).any(|member| member.id == *id && member.number.is_some()) {
+            let cause = format!("{id} is not a broker with a node id");
+            return Err(Problem::new(ErrorCode::InternalError, cause));
+        }
     }
+
     let client = client_of_service(driver_request);
     let known = fetch_known_cluster(&client).await?;
     if let Some(topic) = known.metadata.topics.iter().find(|t| t.error != 0) {
@@ -73,13 +70,12 @@ pub async fn plan_placement(
             "topic {}: the cluster reports error {}",
             topic.name, topic.error
         );
-        return Err(Problem::new(ErrorCode::PartitionOffline, cause).with_help(
-            MoveObstacle::Offline {
-                partitions: Vec::new(),
-            }
-            .help(),
-        ));
+        let offline = MoveObstacle::Offline {
+            partitions: Vec::new(),
+        };
+        return Err(Problem::new(ErrorCode::PartitionOffline, cause).with_help(offline.help()));
     }
+
     // Moves by other tools would be throttled, waited for and canceled as if they were ours.
     let foreign = foreign_reassignments(&known, wanted);
     if let Some(problem) =
@@ -88,18 +84,23 @@ pub async fn plan_placement(
     {
         return Err(problem);
     }
+
     let partitions = assignable_partitions(&known, wanted);
     let goal = if wanted.even {
         AssignmentGoal::Balance
     } else {
         AssignmentGoal::NecessaryMoves
     };
-    let outcome = assign_replicas(
-        &assignable_brokers(driver_request, wanted, &known),
-        &partitions,
-        goal,
-    )
-    .map_err(|obstacles| obstacles_problem(&obstacles))?;
+    let brokers = assignable_brokers(driver_request, wanted, &known);
+    let outcome = assign_replicas(&brokers, &partitions, goal)
+        .map_err(|obstacles| obstacles_problem(&obstacles))?;
+    debug!(
+        ?goal,
+        replicas = outcome.replicas,
+        bytes = outcome.bytes,
+        "assigned the replicas"
+    );
+
     let (mut before, after) =
         min_isr_changes(&client, &known.metadata, wanted, &partitions).await?;
     if wanted
@@ -108,6 +109,7 @@ pub async fn plan_placement(
     {
         before.extend(min_isr_pin_changes(&client, &known.metadata, &partitions).await?);
     }
+
     let sdtd_reassignments = known.under_way.iter().filter(|r| !foreign.contains(r));
     let moves = add_ongoing_moves(outcome.moves, sdtd_reassignments);
     let moved_partitions = partitions_by_topic(moves.iter());
@@ -133,7 +135,8 @@ impl KnownCluster {
     }
 }
 
-/// Fetches metadata and ongoing reassignments until they agree, then the disk usage of the brokers that answer.
+/// Fetches metadata and ongoing reassignments until they agree, then the disk usage of the brokers
+/// that answer.
 pub(super) async fn fetch_known_cluster(client: &KafkaClient) -> Result<KnownCluster> {
     let (metadata, under_way) = fetch_consistent_metadata(client).await?;
     // A broker that does not answer is no reason to stop: other brokers have the same partitions.
@@ -152,8 +155,8 @@ pub(super) async fn fetch_known_cluster(client: &KafkaClient) -> Result<KnownClu
     })
 }
 
-/// Fetches metadata and ongoing reassignments until they agree with each other; fails after 30 tries.
-/// Brokers learn from the controller a little later that a move is over: until then they list old and new replicas.
+/// Brokers learn a little later than the controller that a move is over. Until then they list old
+/// and new replicas, which a plan would take for the partition's real ones.
 async fn fetch_consistent_metadata(
     client: &KafkaClient,
 ) -> Result<(ClusterMetadata, Vec<OngoingReassignment>)> {
@@ -167,23 +170,24 @@ async fn fetch_consistent_metadata(
             return Ok((metadata, under_way));
         }
         debug!("the metadata and the controller's reassignments do not agree yet");
-        (were_moving, before) = (under_way, metadata);
+        were_moving = under_way;
+        before = metadata;
     }
     Err(BrokerError::Unsettled)
 }
 
-/// Whether metadata and reassignments agree: each partition is being moved, or has just its old or its new replicas.
+/// Whether metadata and reassignments agree: each partition is being moved, or has just its old or
+/// its new replicas.
 fn is_metadata_consistent(
     now: &ClusterMetadata,
     under_way: &[OngoingReassignment],
     before: &ClusterMetadata,
     were_moving: &[OngoingReassignment],
 ) -> bool {
-    let (under_way, were_moving, had) = (
-        reassignments_by_key(under_way),
-        reassignments_by_key(were_moving),
-        partitions_by_key(before),
-    );
+    let under_way = reassignments_by_key(under_way);
+    let were_moving = reassignments_by_key(were_moving);
+    let had = partitions_by_key(before);
+
     now.partitions().all(|(topic, p)| {
         let place = (topic, p.index);
         under_way.contains_key(&place)
@@ -194,28 +198,31 @@ fn is_metadata_consistent(
     })
 }
 
-/// Returns all brokers for the assignment: members, other registered ones, and dead non-members marked as leaving.
 fn assignable_brokers(
     driver_request: DriverRequest<'_>,
     wanted: &ReplicaPlacementGoal,
     known_cluster: &KnownCluster,
 ) -> Vec<AssignableBroker> {
-    let of_member = |member: &InstanceView| {
-        let id = node_ids(std::iter::once(member)).into_iter().next()?;
-        let own_rack = || known_cluster.metadata.broker(id)?.rack.clone();
-        let rack = wanted.racks.get(&member.id).cloned().or_else(own_rack);
-        Some(AssignableBroker {
+    let mut all = Vec::new();
+    for member in brokers_of(driver_request) {
+        let Some(id) = node_id(member) else {
+            continue;
+        };
+        let registered = known_cluster.metadata.broker(id);
+        let rack = wanted
+            .racks
+            .get(&member.id)
+            .or(registered.and_then(|broker| broker.rack.as_ref()));
+        let free = wanted.free.get(&member.id).copied();
+        all.push(AssignableBroker {
             id,
-            unit: Some(rack.unwrap_or_else(|| member.id.host.to_string())),
+            unit: Some(rack.cloned().unwrap_or_else(|| member.id.host.to_string())),
             leaving: wanted.leaving.contains(&member.id),
-            free: wanted
-                .free
-                .get(&member.id)
-                .copied()
-                .or_else(|| free_bytes(known_cluster, id)),
-        })
-    };
-    let mut all: Vec<AssignableBroker> = brokers_of(driver_request).filter_map(of_member).collect();
+            free: free.or_else(|| free_bytes(known_cluster, id)),
+        });
+    }
+
+    // Brokers that run without being members stay.
     for broker in &known_cluster.metadata.brokers {
         if !all.iter().any(|b| b.id == broker.id) {
             all.push(AssignableBroker {
@@ -226,11 +233,13 @@ fn assignable_brokers(
             });
         }
     }
-    let holder_ids = known_cluster
+
+    // Those that are neither members nor alive, but still have replicas, leave.
+    let holder_ids: BTreeSet<i32> = known_cluster
         .metadata
         .partitions()
-        .flat_map(|(_, p)| &p.replicas);
-    let holder_ids: BTreeSet<i32> = holder_ids.copied().collect();
+        .flat_map(|(_, partition)| partition.replicas.iter().copied())
+        .collect();
     for id in holder_ids {
         if !all.iter().any(|b| b.id == id) {
             all.push(AssignableBroker {
@@ -270,15 +279,15 @@ pub(super) fn partition_sizes(known_cluster: &KnownCluster) -> BTreeMap<Partitio
     bytes
 }
 
-/// Returns all partitions for the assignment, with size, wanted replica count, and replicas after any ongoing move.
+/// Returns all partitions for the assignment, with size, wanted replica count, and replicas after
+/// any ongoing move.
 fn assignable_partitions(
     known_cluster: &KnownCluster,
     wanted: &ReplicaPlacementGoal,
 ) -> Vec<AssignedPartition> {
-    let (bytes, under_way) = (
-        partition_sizes(known_cluster),
-        reassignments_by_key(&known_cluster.under_way),
-    );
+    let bytes = partition_sizes(known_cluster);
+    let under_way = reassignments_by_key(&known_cluster.under_way);
+
     let mut all = Vec::new();
     for topic in &known_cluster.metadata.topics {
         for p in &topic.partitions {
@@ -299,24 +308,23 @@ fn assignable_partitions(
     all
 }
 
-/// Returns the ongoing reassignments that belong neither to an interrupted run nor to a topic named in the goal.
+/// Returns the ongoing reassignments that belong neither to an interrupted run nor to a topic named
+/// in the goal.
 fn foreign_reassignments<'a>(
     known_cluster: &'a KnownCluster,
     wanted: &ReplicaPlacementGoal,
 ) -> Vec<&'a OngoingReassignment> {
     let begun: Vec<&ResourceChange> = wanted.begun.iter().collect();
-    let is_sdtd_reassignment = |r: &&OngoingReassignment| {
-        wanted.replication.contains_key(&r.topic)
-            || planned_replicas(&begun, &r.topic, r.partition).is_some()
-    };
     known_cluster
         .under_way
         .iter()
-        .filter(|r| !is_sdtd_reassignment(r))
+        .filter(|moving| !wanted.replication.contains_key(&moving.topic))
+        .filter(|moving| planned_replicas(&begun, &moving.topic, moving.partition).is_none())
         .collect()
 }
 
-/// Returns the goal's replica count for a topic, else the larger of its current one and `at_least`; `None` keeps it.
+/// Returns the goal's replica count for a topic, else the larger of its current one and `at_least`;
+/// `None` keeps it.
 fn desired_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> Option<usize> {
     let named = wanted.replication.get(&topic.name).copied();
     let named = named.or(wanted.internal.filter(|_| topic.internal));
@@ -326,7 +334,8 @@ fn desired_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> 
     Some(named.map(usize::from).or(raised)?.max(1))
 }
 
-/// Whether the goal has a minimum replica count that applies to a topic: one that is neither internal nor named in it.
+/// Whether the goal has a minimum replica count that applies to a topic: one that is neither
+/// internal nor named in it.
 fn may_raise_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> bool {
     wanted.at_least.is_some() && !topic.internal && !wanted.replication.contains_key(&topic.name)
 }
@@ -337,16 +346,17 @@ fn add_ongoing_moves<'a>(
     mut moves: Vec<MovedPartition>,
     sdtd_reassignments: impl Iterator<Item = &'a OngoingReassignment>,
 ) -> Vec<MovedPartition> {
-    for r in sdtd_reassignments {
-        let is_same_partition =
-            |m: &&mut MovedPartition| m.topic == r.topic && m.index == r.partition;
-        match moves.iter_mut().find(is_same_partition) {
-            Some(moved) => moved.from = r.original_replicas(),
+    for ongoing in sdtd_reassignments {
+        let planned = moves
+            .iter_mut()
+            .find(|moved| moved.topic == ongoing.topic && moved.index == ongoing.partition);
+        match planned {
+            Some(moved) => moved.from = ongoing.original_replicas(),
             None => moves.push(MovedPartition {
-                topic: r.topic.clone(),
-                index: r.partition,
-                from: r.original_replicas(),
-                to: r.target_replicas(),
+                topic: ongoing.topic.clone(),
+                index: ongoing.partition,
+                from: ongoing.original_replicas(),
+                to: ongoing.target_replicas(),
                 bytes: 0,
             }),
         }
@@ -364,48 +374,47 @@ pub(super) fn obstacles_problem(obstacles: &[MoveObstacle]) -> Problem {
     Problem::new(code, causes.join("; ")).with_help(help.join("; "))
 }
 
-/// Returns `min.insync.replicas` changes for (before, after) the moves; fails if a topic would shrink below its value.
+/// Returns the changes of `min.insync.replicas` to make before the moves, and those after them.
+/// Fails if a topic would have fewer replicas than its value.
 async fn min_isr_changes(
     client: &KafkaClient,
     metadata: &ClusterMetadata,
     wanted: &ReplicaPlacementGoal,
     partitions: &[AssignedPartition],
 ) -> std::result::Result<(Vec<ReplicaChange>, Vec<ReplicaChange>), Problem> {
-    let changes_replication = |t: &&TopicMetadata| {
-        let mut topic_partitions = partitions.iter().filter(|p| p.topic == t.name);
-        topic_partitions.any(|p| p.wanted != p.replicas.len())
-    };
-    let topics = metadata
-        .topics
-        .iter()
-        .filter(changes_replication)
-        .cloned()
-        .collect();
+    let topics = metadata.topics.iter().filter(|topic| {
+        partitions
+            .iter()
+            .any(|p| p.topic == topic.name && p.wanted != p.replicas.len())
+    });
     let changing = ClusterMetadata {
-        topics,
+        topics: topics.cloned().collect(),
         ..ClusterMetadata::default()
     };
-    let is_raised = |name: &str| {
-        let mut topics = changing.topics.iter();
-        topics.any(|t| t.name == name && may_raise_replication(t, wanted))
-    };
-    let (mut before, mut after) = (Vec::new(), Vec::new());
+
+    let mut before = Vec::new();
+    let mut after = Vec::new();
     if changing.topics.is_empty() {
         return Ok((before, after));
     }
+
     for (topic, now) in client.effective_min_isr(&changing).await? {
         let topic_partitions = partitions.iter().filter(|p| p.topic == topic);
         let copies = topic_partitions.map(|p| p.wanted).min().unwrap_or(1);
         let to = copies.saturating_sub(1).clamp(1, 2);
-        let min_isr_change = |to: usize| ReplicaChange::MinInSyncReplicas {
+        let change = ReplicaChange::MinInSyncReplicas {
             topic: topic.clone(),
             to: u16::try_from(to).unwrap_or(1),
         };
+        let is_raised = changing
+            .topic(&topic)
+            .is_some_and(|found| may_raise_replication(found, wanted));
+
         if topic == TRANSACTIONS && to < now {
-            before.push(min_isr_change(to));
-        } else if to > now && (topic == TRANSACTIONS || is_raised(&topic)) {
+            before.push(change);
+        } else if to > now && (topic == TRANSACTIONS || is_raised) {
             // More replicas add no safety while `min.insync.replicas` stays low.
-            after.push(min_isr_change(to));
+            after.push(change);
         } else if now > copies {
             let shrinks = partitions
                 .iter()
@@ -423,45 +432,45 @@ async fn min_isr_changes(
     Ok((before, after))
 }
 
-/// Returns changes that set `min.insync.replicas` to 1 on topics that inherit it and will have 1 or 2 replicas.
-/// The inherited value rises with the number of brokers, and writes with acks=all would fail.
+/// Returns changes that set `min.insync.replicas` to 1 on topics that inherit it and will have 1 or
+/// 2 replicas. The inherited value rises with the number of brokers, and writes with acks=all would
+/// fail.
 async fn min_isr_pin_changes(
     client: &KafkaClient,
     metadata: &ClusterMetadata,
     partitions: &[AssignedPartition],
 ) -> Result<Vec<ReplicaChange>> {
-    let copies = |topic: &str| {
-        let topic_partitions = partitions.iter().filter(|p| p.topic == topic);
-        topic_partitions.map(|p| p.wanted).min()
-    };
-    let has_few_replicas = |t: &&TopicMetadata| copies(&t.name).is_some_and(|copies| copies <= FEW);
     let few: Vec<ConfigResource> = metadata
         .topics
         .iter()
-        .filter(has_few_replicas)
-        .map(|t| ConfigResource::Topic(t.name.clone()))
+        .filter(|topic| {
+            partitions
+                .iter()
+                .any(|p| p.topic == topic.name && p.wanted <= FEW)
+        })
+        .map(|topic| ConfigResource::Topic(topic.name.clone()))
         .collect();
     if few.is_empty() {
         return Ok(Vec::new());
     }
+
     let configs = client.describe_configs(&few, &[MIN_ISR]).await?;
     let mut changes = Vec::new();
     for (resource, entries) in configs {
         let own_value = entries
             .iter()
             .any(|e| e.name == MIN_ISR && e.source == ConfigSource::Topic);
-        if let (false, ConfigResource::Topic(topic)) = (own_value, resource) {
+        if let ConfigResource::Topic(topic) = resource
+            && !own_value
+        {
             changes.push(ReplicaChange::MinInSyncReplicas { topic, to: 1 });
         }
     }
     Ok(changes)
 }
 
-/// Probes whether the broker has no replica: none assigned, none being moved to it, and none on its disks.
-/// A broker that does not run is not asked for its disks.
-///
-/// # Errors
-/// When no broker answers.
+/// Probes whether the broker has no replica: none assigned, none being moved to it, and none on its
+/// disks. A broker that does not run is not asked for its disks.
 pub async fn probe_is_empty(
     client: &KafkaClient,
     driver_request: DriverRequest<'_>,
@@ -469,6 +478,7 @@ pub async fn probe_is_empty(
     let Some(id) = member_id(driver_request) else {
         return Ok(missing_number());
     };
+
     let metadata = client.fetch_metadata().await?;
     let mut replica_counts = metadata
         .partitions()
@@ -483,6 +493,7 @@ pub async fn probe_is_empty(
             "broker {id} still has {topic}-{index}{more}"
         )));
     }
+
     let under_way = client.list_reassignments().await?;
     if let Some(r) = under_way.iter().find(|r| r.adding.contains(&id)) {
         let (topic, index) = (&r.topic, r.partition);
@@ -490,11 +501,13 @@ pub async fn probe_is_empty(
             "{topic}-{index} is being moved to broker {id}"
         )));
     }
+
     if metadata.broker(id).is_none() {
         return Ok(ProbeAnswer::Yes(Some(format!(
             "broker {id} has no replicas and is not registered"
         ))));
     }
+
     let dirs = client_of_member(driver_request)
         .describe_log_dirs(id)
         .await?;

@@ -1,4 +1,5 @@
-//! Replicas of brokers that start empty: they come back by themselves, at a limited speed where that is wanted.
+//! Replicas of brokers that start empty: they come back by themselves, at a limited speed where
+//! that is wanted.
 
 use std::collections::BTreeMap;
 
@@ -7,21 +8,21 @@ use sdtd_model::event::Problem;
 use sdtd_plan_model::service_change::{
     MoveBatch, MovedPartition, ReplicaChange, format_bytes, format_partition_count,
 };
-use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
+use sdtd_plan_model::{ResourceChange, ServiceChange};
 
 use crate::assignment::{AssignableBroker, disk_space_obstacles};
-use crate::members::{client_of_service, node_ids};
+use crate::members::{client_of_service, node_id, node_ids};
 use crate::resource_change::{replica_change, resource_change};
 
 use super::batches::{create_batch, partitions_by_topic};
 use super::observation::reassignments_by_key;
 use super::planning::{KnownCluster, fetch_known_cluster, obstacles_problem, partition_sizes};
 
-/// Plans the throttle, copying and leader elections for brokers that start empty; fails if a disk is too small.
-/// The throttle is set before the brokers start, and removed once all replicas are in sync.
+/// Plans the throttle, the copying and the leader elections for brokers that start empty. The
+/// throttle is set before they start, and removed once all replicas are in sync.
 ///
 /// # Errors
-/// When the cluster does not answer, or a broker's disk is too small for its replicas.
+/// `NoRoomForReplicas` if a broker's disk is too small, or a cluster that does not answer.
 pub async fn plan_refill(
     driver_request: DriverRequest<'_>,
     goal: RefillGoal<'_>,
@@ -32,19 +33,21 @@ pub async fn plan_refill(
     if moves.is_empty() {
         return Ok(RefillChanges::default());
     }
-    let of_member = |member: &&InstanceView| {
-        Some(AssignableBroker {
-            id: node_ids(std::iter::once(*member)).pop()?,
+
+    let mut brokers = Vec::new();
+    for member in goal.members {
+        brokers.extend(node_id(member).map(|id| AssignableBroker {
+            id,
             unit: None,
             leaving: false,
             free: goal.free.get(&member.id).copied(),
-        })
-    };
-    let brokers: Vec<AssignableBroker> = goal.members.iter().filter_map(of_member).collect();
+        }));
+    }
     let obstacles = disk_space_obstacles(&brokers, &missing_bytes_by_broker(&known, &moves));
     if !obstacles.is_empty() {
         return Err(obstacles_problem(&obstacles));
     }
+
     let restore_leaders = ReplicaChange::RestoreLeaders {
         partitions: partitions_by_topic(moves.iter()),
     };
@@ -79,12 +82,11 @@ fn missing_bytes_by_broker(
     lacking
 }
 
-/// Returns a move for each partition with a replica on these empty brokers, which copies it back from the others.
+/// Returns a move for each partition with a replica on these empty brokers, which copies it back
+/// from the others.
 fn refill_moves(known_cluster: &KnownCluster, ids: &[i32]) -> Vec<MovedPartition> {
-    let (bytes, under_way) = (
-        partition_sizes(known_cluster),
-        reassignments_by_key(&known_cluster.under_way),
-    );
+    let bytes = partition_sizes(known_cluster);
+    let under_way = reassignments_by_key(&known_cluster.under_way);
     let mut moves = Vec::new();
     for (topic, p) in known_cluster.metadata.partitions() {
         let move_of = under_way.get(&(topic, p.index));
@@ -102,7 +104,8 @@ fn refill_moves(known_cluster: &KnownCluster, ids: &[i32]) -> Vec<MovedPartition
     moves
 }
 
-/// Creates the change that waits until the empty brokers' replicas are in sync, and then removes the throttle.
+/// Creates the change that waits until the empty brokers' replicas are in sync, and then removes
+/// the throttle.
 fn refill_change(driver_request: DriverRequest<'_>, batch: MoveBatch) -> ResourceChange {
     let limit = batch.throttle.as_ref();
     let limit = limit.map_or_else(String::new, |t| {

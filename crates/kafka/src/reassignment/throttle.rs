@@ -1,8 +1,8 @@
 //! Sets and removes replication throttles for replica moves (KIP-73).
 //!
-//! A throttle has two parts: topics list the throttled replicas, and brokers have the rate. The change contains both,
-//! so a plan or journal is enough to remove exactly what a run left behind. List entries that others added stay, and
-//! so do rates with another value.
+//! A throttle has two parts: topics list the throttled replicas, and brokers have the rate. The
+//! change contains both, so a plan or journal is enough to remove exactly what a run left behind.
+//! List entries that others added stay, and so do rates with another value.
 
 use std::collections::BTreeSet;
 
@@ -31,64 +31,72 @@ pub(super) fn throttled_replica(partition: i32, broker: i32) -> String {
     format!("{partition}:{broker}")
 }
 
-/// Returns the throttle for these moves: the replicas that send or fetch data, and their brokers. Sets nothing.
+/// Returns the throttle for these moves: the replicas that send or fetch data, and their brokers.
+/// Sets nothing.
 pub(super) fn throttle_for_moves(rate: u64, moves: &[MovedPartition]) -> ReplicationThrottle {
     let mut throttle = ReplicationThrottle {
         rate,
         ..ReplicationThrottle::default()
     };
     for moved in moves.iter().filter(|m| m.added_brokers().count() > 0) {
-        let throttle_entry = |id: i32| throttled_replica(moved.index, id);
-        let topic_name_of_move = || moved.topic.clone();
-        let sending = throttle.sending.entry(topic_name_of_move()).or_default();
-        sending.extend(moved.from.iter().map(|id| throttle_entry(*id)));
-        let fetching = throttle.fetching.entry(topic_name_of_move()).or_default();
-        fetching.extend(moved.added_brokers().map(throttle_entry));
+        let sending = throttle.sending.entry(moved.topic.clone()).or_default();
+        sending.extend(
+            moved
+                .from
+                .iter()
+                .map(|id| throttled_replica(moved.index, *id)),
+        );
         throttle.brokers.extend(moved.from.iter().copied());
+
+        let fetching = throttle.fetching.entry(moved.topic.clone()).or_default();
+        fetching.extend(
+            moved
+                .added_brokers()
+                .map(|id| throttled_replica(moved.index, id)),
+        );
         throttle.brokers.extend(moved.added_brokers());
     }
     throttle
 }
 
-/// Sets the throttle's rate on its live brokers that have none, and adds its replicas to the topics' throttle lists.
-/// A rate that somebody else has set is kept. Rates come first, since a listed replica is not limited without one.
-///
-/// # Errors
-/// When a broker does not answer or refuses.
+/// Sets the throttle's rate on its live brokers, and adds its replicas to the topics' lists. A rate
+/// that somebody else has set is kept.
 pub(super) async fn set_throttle(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
 ) -> Result<()> {
+    // Rates come first, since a listed replica is not limited without one.
     let rate = throttle.rate.to_string();
     for broker in registered_brokers(client, throttle).await? {
         let changes: Vec<ConfigAlteration> = fetch_throttle_rates(client, broker)
             .await?
             .into_iter()
-            // A rate that is already set is kept.
             .filter(|(_, found)| found.is_none())
             .map(|(key, _)| ConfigAlteration::Set(key.to_owned(), rate.clone()))
             .collect();
         alter_configs_if_any(client, &ConfigResource::Broker(broker), &changes).await?;
     }
-    let add_entries = |_: &str, have: &BTreeSet<String>, ours: &BTreeSet<String>| {
+
+    update_throttle_lists(client, throttle, |_, have, ours| {
         let all: BTreeSet<String> = have.union(ours).cloned().collect();
         (all != *have).then_some(all)
-    };
-    update_throttle_lists(client, throttle, add_entries).await
+    })
+    .await
 }
 
-/// Stops throttling the new replicas that are not in `behind`, both in the cluster and in `throttle`.
-/// Writes with acks=all wait for replicas that are in sync, yet Kafka limits them whenever they lag
-/// (`RemoteLeaderEndPoint.shouldFollowerThrottle`): while others are copied they would fetch nothing for seconds.
+/// Stops throttling the new replicas that are not in `behind`, both in the cluster and in
+/// `throttle`. It is safe to repeat.
 ///
-/// # Errors
-/// When a broker does not answer or refuses. It is safe to repeat.
+/// Writes with acks=all wait for replicas that are in sync, yet Kafka limits these whenever they
+/// lag (`RemoteLeaderEndPoint.shouldFollowerThrottle`). While others are copied, they would fetch
+/// nothing for seconds.
 pub(super) async fn unthrottle_in_sync_replicas(
     client: &KafkaClient,
     throttle: &mut ReplicationThrottle,
     behind: &ThrottledReplicas,
 ) -> Result<()> {
-    let (mut caught_up, mut rest) = (ReplicationThrottle::default(), ThrottledReplicas::new());
+    let mut caught_up = ReplicationThrottle::default();
+    let mut rest = ThrottledReplicas::new();
     for (topic, all) in &throttle.fetching {
         let behind = behind.get(topic);
         let is_behind = |replica: &String| behind.is_some_and(|b| b.contains(replica));
@@ -98,29 +106,29 @@ pub(super) async fn unthrottle_in_sync_replicas(
             caught_up.fetching.insert(topic.clone(), here);
         }
     }
-    // The broker's answer may be stale: add the lagging replicas again, so that they stay throttled.
-    let without_these = |topic: &str, have: &BTreeSet<String>, ours: &BTreeSet<String>| {
-        let left = have.difference(ours).chain(&rest[topic]);
-        Some(left.cloned().collect())
-    };
-    update_throttle_lists(client, &caught_up, without_these).await?;
+
+    // The broker's answer may be stale: add the lagging replicas again, so that they stay
+    // throttled.
+    update_throttle_lists(client, &caught_up, |topic, have, ours| {
+        Some(have.difference(ours).chain(&rest[topic]).cloned().collect())
+    })
+    .await?;
     throttle.fetching = rest;
     Ok(())
 }
 
-/// Removes this throttle from the settings of its topics and live brokers; keeps throttles that others have set.
-///
-/// # Errors
-/// When a broker does not answer or refuses.
+/// Removes this throttle from the settings of its topics and live brokers. Throttles that others
+/// have set stay.
 pub(super) async fn remove_throttle(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
 ) -> Result<()> {
     // The broker's answer may be stale: write the list even if it does not show our entries.
-    let remove_entries = |_: &str, have: &BTreeSet<String>, ours: &BTreeSet<String>| {
+    update_throttle_lists(client, throttle, |_, have, ours| {
         Some(have.difference(ours).cloned().collect())
-    };
-    update_throttle_lists(client, throttle, remove_entries).await?;
+    })
+    .await?;
+
     let sdtd_rates = throttle.earlier.iter().chain([&throttle.rate]);
     let sdtd_rates: BTreeSet<String> = sdtd_rates.map(u64::to_string).collect();
     for broker in registered_brokers(client, throttle).await? {
@@ -135,8 +143,10 @@ pub(super) async fn remove_throttle(
     Ok(())
 }
 
-/// Writes what `to` returns as the throttle lists of the throttle's topics; skips deleted topics and lists with `*`.
-/// `to` gets the topic, the present list and the throttle's replicas; `None` changes nothing.
+/// Rewrites the lists of the throttle's topics. Deleted topics and lists with `*` are skipped.
+///
+/// `to` gets the topic, its present list and the throttle's replicas. It returns the new list, or
+/// `None` to change nothing.
 async fn update_throttle_lists(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
@@ -152,6 +162,7 @@ async fn update_throttle_lists(
             found => found?,
         };
         let entries = found.get(&resource).map_or(&[][..], Vec::as_slice);
+
         let mut changes = Vec::new();
         for (key, all) in [(SENDING, &throttle.sending), (FETCHING, &throttle.fetching)] {
             let Some(sdtd_replicas) = all.get(topic) else {
@@ -168,12 +179,14 @@ async fn update_throttle_lists(
                 ConfigAlteration::Set(key.to_owned(), then.join(","))
             });
         }
+
         ignore_unknown_topic(alter_configs_if_any(client, &resource, &changes).await)?;
     }
     Ok(())
 }
 
-/// Returns the throttle's brokers that are registered now. A dead one keeps its rate until it is removed later.
+/// Returns the throttle's brokers that are registered now. A dead one keeps its rate until it is
+/// removed later.
 async fn registered_brokers(
     client: &KafkaClient,
     throttle: &ReplicationThrottle,
@@ -185,7 +198,8 @@ async fn registered_brokers(
         .collect())
 }
 
-/// A broker's current throttle rate, if it is revealed, and whether it is set on that broker or for all.
+/// A broker's current throttle rate, if it is revealed, and whether it is set on that broker or for
+/// all.
 struct CurrentThrottleRate {
     /// The rate; `None` if the broker does not reveal it (before Kafka 2.6).
     value: Option<String>,
@@ -200,7 +214,8 @@ impl CurrentThrottleRate {
     }
 }
 
-/// Fetches a broker's leader and follower throttle rates, each with its key; `None` where no dynamic value is set.
+/// Fetches a broker's leader and follower throttle rates, each with its key; `None` where no
+/// dynamic value is set.
 async fn fetch_throttle_rates(
     client: &KafkaClient,
     broker: i32,
@@ -209,6 +224,7 @@ async fn fetch_throttle_rates(
     let of = std::slice::from_ref(&resource);
     let found = client.describe_configs(of, &RATES).await?;
     let entries = found.get(&resource).map_or(&[][..], Vec::as_slice);
+
     let read_rate = |key: &'static str| {
         let entry = entries
             .iter()
@@ -222,7 +238,6 @@ async fn fetch_throttle_rates(
     Ok(RATES.into_iter().map(read_rate).collect())
 }
 
-/// Changes settings of a topic or broker; sends nothing if `changes` is empty.
 async fn alter_configs_if_any(
     client: &KafkaClient,
     resource: &ConfigResource,
@@ -236,7 +251,8 @@ async fn alter_configs_if_any(
         .await
 }
 
-/// Parses the `PARTITION:BROKER` entries of the throttle setting `key`; empty unless it is set on the topic itself.
+/// Parses the `PARTITION:BROKER` entries of the throttle setting `key`; empty unless it is set on
+/// the topic itself.
 fn throttled_replicas(entries: &[ConfigEntry], key: &str) -> BTreeSet<String> {
     let is_topic_setting = |e: &&ConfigEntry| e.name == key && e.source == ConfigSource::Topic;
     let value = entries

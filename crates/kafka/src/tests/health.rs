@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::health::{
-    BrokerReadiness, assess_health, broker_readiness, endangered_partitions,
-    partitions_below_min_isr_without, partitions_only_in_sync_on, stop_blockers,
-    stop_blockers_of_unhealthy_broker, unreplicated_partitions,
+    BrokerReadiness, broker_readiness, partitions_below_min_isr_without,
+    partitions_only_in_sync_on, stop_blockers, stop_blockers_of_unhealthy_broker,
+    unreplicated_partitions,
 };
 use crate::metadata::PartitionMetadata;
 
@@ -28,101 +28,27 @@ fn offline(mut p: PartitionMetadata, ids: &[i32]) -> PartitionMetadata {
 }
 
 #[test]
-fn each_trouble_is_in_its_list() {
-    // partition, min ISR, [offline, under-replicated, below, at], missing brokers
-    let cases: &[(PartitionMetadata, usize, [bool; 4], &[i32])] = &[
-        (
-            partition(0, 1, &[1, 2, 3], &[3, 1, 2]),
-            2,
-            [false, false, false, false],
-            &[],
-        ),
-        (
-            partition(0, 1, &[1, 2, 3], &[1, 2]),
-            2,
-            [false, true, false, true],
-            &[3],
-        ),
-        (
-            partition(0, 1, &[1, 2, 3], &[1]),
-            2,
-            [false, true, true, false],
-            &[2, 3],
-        ),
+fn replicas_that_are_offline_or_behind_are_out_of_sync() {
+    let cases: &[(PartitionMetadata, &[i32])] = &[
+        (partition(0, 1, &[1, 2, 3], &[3, 1, 2]), &[]),
+        (partition(0, 1, &[1, 2, 3], &[1, 2]), &[3]),
         // Without a leader the last one stays listed.
-        (
-            partition(0, 0, &[1, 2, 3], &[1]),
-            1,
-            [true, true, true, false],
-            &[2, 3],
-        ),
-        (
-            offline(partition(0, 1, &[1, 2, 3], &[1, 2]), &[3]),
-            2,
-            [true, true, false, true],
-            &[3],
-        ),
+        (partition(0, 0, &[1, 2, 3], &[1]), &[2, 3]),
+        (offline(partition(0, 1, &[1, 2, 3], &[1, 2]), &[3]), &[3]),
         // Killed a moment ago: still in the ISR, already known to be away.
-        (
-            offline(partition(0, 1, &[1, 2, 3], &[1, 2, 3]), &[3]),
-            3,
-            [true, false, true, false],
-            &[3],
-        ),
-        // One copy, or as many as are asked for, is no alarm while all are there.
-        (
-            partition(0, 1, &[1], &[1]),
-            1,
-            [false, false, false, false],
-            &[],
-        ),
-        (
-            partition(0, 1, &[1, 2], &[1, 2]),
-            2,
-            [false, false, false, false],
-            &[],
-        ),
-        (
-            partition(0, 1, &[1], &[1]),
-            2,
-            [false, false, true, false],
-            &[],
-        ),
+        (offline(partition(0, 1, &[1, 2, 3], &[1, 2, 3]), &[3]), &[3]),
+        (partition(0, 1, &[1], &[1]), &[]),
     ];
-    for (p, min_isr, expected, missing) in cases {
-        let health = assess_health(
-            &cluster(3, &[("t", std::slice::from_ref(p))]),
-            &min(*min_isr),
-        );
-        let found = [
-            &health.offline,
-            &health.under_replicated,
-            &health.below_min_isr,
-            &health.at_min_isr,
-        ]
-        .map(|list| !list.is_empty());
-        assert_eq!(found, *expected, "{p:?}");
-        assert_eq!(
-            health.brokers_out_of_sync().into_iter().collect::<Vec<_>>(),
-            *missing,
-            "{p:?}"
-        );
-        assert_eq!(health.is_healthy(), !expected[0] && !expected[1], "{p:?}");
+    for (p, missing) in cases {
+        assert_eq!(p.out_of_sync_replicas(), *missing, "{p:?}");
+        assert_eq!(p.is_healthy(), missing.is_empty(), "{p:?}");
     }
-}
-
-#[test]
-fn topics_of_unknown_min_isr_are_not_judged_by_it() {
-    let found = cluster(3, &[("t", &[partition(0, 1, &[1, 2, 3], &[1])])]);
-    let health = assess_health(&found, &BTreeMap::new());
-    assert!(health.below_min_isr.is_empty() && health.at_min_isr.is_empty());
 }
 
 #[test]
 fn a_topic_with_an_error_is_not_whole() {
     let mut found = cluster(3, &[("t", &[])]);
     found.topics[0].error = 5;
-    assert!(!assess_health(&found, &BTreeMap::new()).is_healthy());
     assert_eq!(stop_blockers(&found, 1).len(), 1);
 }
 
@@ -184,12 +110,11 @@ fn the_gate_names_the_brokers_own_partitions_first() {
         blocked[0].to_string(),
         "b-0: in sync [1] of [1, 4], leader 1"
     );
-    assert_eq!(blocked[0].brokers_out_of_sync(), [4]);
     assert!(blocked[0].has_replica_on(4) && !blocked[1].has_replica_on(4));
 }
 
 #[test]
-fn what_a_stop_would_endanger() {
+fn partitions_with_a_single_replica_are_found() {
     let t = [
         partition(0, 1, &[1, 2, 3], &[1, 2, 3]),
         partition(1, 2, &[2, 3], &[2, 3]),
@@ -197,22 +122,6 @@ fn what_a_stop_would_endanger() {
         partition(3, 1, &[1, 2, 3], &[1, 2]),
     ];
     let found = cluster(3, &[("t", &t)]);
-    let cases: &[(usize, &[i32], &[&str])] = &[
-        (2, &[1], &["t-3"]),
-        (2, &[2], &["t-1", "t-3"]),
-        (1, &[3], &["t-2"]),
-        // Both brokers of one host.
-        (2, &[1, 2], &["t-0", "t-1", "t-3"]),
-        (1, &[1, 2], &["t-3"]),
-        (2, &[9], &[]),
-    ];
-    for (min_isr, brokers, expected) in cases {
-        assert_eq!(
-            labels(&endangered_partitions(&found, &min(*min_isr), brokers)),
-            *expected,
-            "{brokers:?}"
-        );
-    }
     assert_eq!(labels(&unreplicated_partitions(&found, 3)), ["t-2"]);
     assert_eq!(
         labels(&unreplicated_partitions(&found, 1)),

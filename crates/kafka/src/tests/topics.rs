@@ -6,7 +6,7 @@ use sdtd_plan_model::service_change::TopicSpec;
 
 use crate::config::{ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource};
 use crate::metadata::ClusterMetadata;
-use crate::topics::{TopicFinding, UnnamedSettingsPolicy, compare_topics, is_same_value};
+use crate::topics::{TopicFinding, compare_topics, is_same_value};
 
 use super::{cluster, partition};
 
@@ -48,12 +48,8 @@ fn configs(entries: &[(&str, &str, ConfigSource)]) -> ConfigsByResource {
     )])
 }
 
-fn lines(
-    spec: TopicSpec,
-    configs: &ConfigsByResource,
-    leftovers: UnnamedSettingsPolicy,
-) -> Vec<String> {
-    let findings = compare_topics(&[spec], &there(), configs, leftovers);
+fn lines(spec: TopicSpec, configs: &ConfigsByResource) -> Vec<String> {
+    let findings = compare_topics(&[spec], &there(), configs);
     let line = |finding: &TopicFinding| match finding {
         TopicFinding::Change(change) => format!("* {change}"),
         other => other.to_string(),
@@ -66,11 +62,7 @@ fn a_missing_topic_is_made() {
     let mut wanted = spec(10, 3, &[("retention.ms", "604800000")]);
     wanted.name = "velib-stations".to_owned();
     assert_eq!(
-        lines(
-            wanted,
-            &ConfigsByResource::new(),
-            UnnamedSettingsPolicy::Report
-        ),
+        lines(wanted, &ConfigsByResource::new()),
         ["* topic velib-stations: create, partitions 10, replicas 3, retention.ms=604800000"]
     );
 }
@@ -88,21 +80,18 @@ fn what_is_right_is_left_alone() {
         ),
     ]);
     let wanted = spec(2, 2, &[("retention.ms", " 01000")]);
-    assert_eq!(
-        lines(wanted, &have, UnnamedSettingsPolicy::Remove),
-        Vec::<String>::new()
-    );
+    assert_eq!(lines(wanted, &have), Vec::<String>::new());
 }
 
 #[test]
 fn partitions_grow_and_nothing_else_is_touched() {
     let none = ConfigsByResource::new();
     assert_eq!(
-        lines(spec(5, 2, &[]), &none, UnnamedSettingsPolicy::Report),
+        lines(spec(5, 2, &[]), &none),
         ["* topic velib: partitions 2 -> 5"]
     );
     assert_eq!(
-        lines(spec(1, 3, &[]), &none, UnnamedSettingsPolicy::Report),
+        lines(spec(1, 3, &[]), &none),
         [
             "topic velib: partitions 2 -> 1 is refused: the number of partitions can only grow",
             "* topic velib: replicas 2 -> 3",
@@ -121,7 +110,6 @@ fn unequal_numbers_of_copies_are_told() {
             &[spec(2, replication, &[])],
             &cluster(3, &[("velib", &p)]),
             &ConfigsByResource::new(),
-            UnnamedSettingsPolicy::Report,
         );
         assert!(
             changes[0]
@@ -150,7 +138,7 @@ fn settings_are_compared_with_value_and_source() {
         ],
     );
     assert_eq!(
-        lines(wanted, &have, UnnamedSettingsPolicy::Report),
+        lines(wanted, &have),
         [
             "* topic velib: cleanup.policy delete (the default) -> delete",
             "* topic velib: min.insync.replicas 1 (set for all brokers) -> 2",
@@ -161,17 +149,13 @@ fn settings_are_compared_with_value_and_source() {
 }
 
 #[test]
-fn what_the_inventory_does_not_name_is_told_and_only_on_demand_removed() {
+fn what_the_inventory_does_not_name_is_told_and_kept() {
     let have = configs(&[("retention.ms", "1000", ConfigSource::Topic)]);
     assert_eq!(
-        lines(spec(2, 2, &[]), &have, UnnamedSettingsPolicy::Report),
+        lines(spec(2, 2, &[]), &have),
         [
             "topic velib: retention.ms=1000 is set on the topic but not in the inventory; not changed"
         ]
-    );
-    assert_eq!(
-        lines(spec(2, 2, &[]), &have, UnnamedSettingsPolicy::Remove),
-        ["* topic velib: retention.ms 1000 -> removed"]
     );
 }
 
@@ -180,7 +164,7 @@ fn a_min_isr_for_few_copies_goes_where_there_are_more_unless_the_inventory_names
     let key = "min.insync.replicas";
     let one = configs(&[(key, "1", ConfigSource::Topic)]);
     assert_eq!(
-        lines(spec(2, 3, &[]), &one, UnnamedSettingsPolicy::Report),
+        lines(spec(2, 3, &[]), &one),
         [
             "* topic velib: replicas 2 -> 3",
             "* topic velib: min.insync.replicas 1 -> removed",
@@ -196,11 +180,7 @@ fn a_min_isr_for_few_copies_goes_where_there_are_more_unless_the_inventory_names
     ] {
         let own = [(key, "1")];
         let wanted = spec(2, copies, if named { &own } else { &[] });
-        let told = lines(
-            wanted,
-            &configs(&[(key, value, source)]),
-            UnnamedSettingsPolicy::Report,
-        );
+        let told = lines(wanted, &configs(&[(key, value, source)]));
         let removed = told.iter().any(|line| line.ends_with("removed"));
         assert!(!removed, "{copies} {value}: {told:?}");
     }

@@ -10,23 +10,18 @@ use crate::config::{AlterMode, ConfigAlteration, ConfigResource, ConfigsByResour
 use crate::error::{BrokerError, Result};
 use crate::metadata::ClusterMetadata;
 
-use super::comparison::{TopicFinding, UnnamedSettingsPolicy, compare_topics};
+use super::comparison::{TopicFinding, compare_topics};
 
 /// Fetches the existing topics and returns how the wanted ones differ from them. Changes nothing.
-///
-/// # Errors
-/// When no broker answers.
 pub(super) async fn find_differences(
     client: &KafkaClient,
     wanted: &[TopicSpec],
 ) -> Result<Vec<TopicFinding>> {
     let metadata = client.fetch_metadata().await?;
     let configs = existing_settings(client, wanted, &metadata).await?;
-    let leftovers = UnnamedSettingsPolicy::Report;
-    Ok(compare_topics(wanted, &metadata, &configs, leftovers))
+    Ok(compare_topics(wanted, &metadata, &configs))
 }
 
-/// Fetches the settings of those wanted topics that exist.
 async fn existing_settings(
     client: &KafkaClient,
     wanted: &[TopicSpec],
@@ -43,11 +38,10 @@ async fn existing_settings(
     client.describe_configs(&there, &[]).await
 }
 
-/// Applies a planned change of a topic. If a topic to create exists already, corrects that one instead.
-/// It may have been hidden when the plan was made, because its brokers did not run.
+/// Applies a planned change of a topic.
 ///
-/// # Errors
-/// When the cluster refuses it.
+/// If a topic to create exists already, that one is corrected instead. It may have been hidden when
+/// the plan was made, because its brokers did not run.
 pub async fn apply_planned_change(client: &KafkaClient, change: &TopicChange) -> Result<()> {
     match (apply_topic_change(client, change).await, change) {
         (Err(error), TopicChange::Create(spec))
@@ -59,7 +53,7 @@ pub async fn apply_planned_change(client: &KafkaClient, change: &TopicChange) ->
     }
 }
 
-/// Applies a topic change and waits until all brokers know any new partitions. Refuses a new replication factor.
+/// Applies a change, and waits until all brokers know any new partitions.
 async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Result<()> {
     match change {
         TopicChange::Create(spec) => {
@@ -76,12 +70,8 @@ async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Resul
             wait_for_topic(client, topic, *to).await
         }
         TopicChange::SetConfig { topic, key, to, .. } => {
-            alter_topic(
-                client,
-                topic,
-                ConfigAlteration::Set(key.clone(), to.clone()),
-            )
-            .await
+            let setting = ConfigAlteration::Set(key.clone(), to.clone());
+            alter_topic(client, topic, setting).await
         }
         TopicChange::RemoveConfig { topic, key, .. } => {
             alter_topic(client, topic, ConfigAlteration::Delete(key.clone())).await
@@ -91,7 +81,8 @@ async fn apply_topic_change(client: &KafkaClient, change: &TopicChange) -> Resul
     }
 }
 
-/// Creates a topic, or corrects the existing one; fails if it has too many partitions or another replication factor.
+/// Creates a topic, or corrects the existing one; fails if it has too many partitions or another
+/// replication factor.
 async fn ensure_topic(client: &KafkaClient, spec: &TopicSpec) -> Result<()> {
     for finding in find_differences(client, std::slice::from_ref(spec)).await? {
         match finding {
@@ -103,26 +94,18 @@ async fn ensure_topic(client: &KafkaClient, spec: &TopicSpec) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all brokers list the topic with this number of partitions, each with a leader.
 async fn wait_for_topic(client: &KafkaClient, topic: &str, partitions: i32) -> Result<()> {
-    client
-        .wait_for_topic(topic, usize::try_from(partitions).unwrap_or(0))
-        .await?;
-    Ok(())
+    let partitions = usize::try_from(partitions).unwrap_or(0);
+    client.wait_for_topic(topic, partitions).await
 }
 
-/// Sets or removes one setting of a topic.
 async fn alter_topic(client: &KafkaClient, topic: &str, change: ConfigAlteration) -> Result<()> {
+    let topic = ConfigResource::Topic(topic.to_owned());
     client
-        .alter_configs(
-            &ConfigResource::Topic(topic.to_owned()),
-            &[change],
-            AlterMode::Apply,
-        )
+        .alter_configs(&topic, &[change], AlterMode::Apply)
         .await
 }
 
-/// Converts the specification of a topic to the form that the client uses.
 fn new_topic(spec: &TopicSpec) -> NewTopic {
     NewTopic {
         name: spec.name.clone(),

@@ -12,17 +12,7 @@ use super::value::is_same_value;
 /// The end of the names of throttle settings, which are left to the tools that move replicas.
 const THROTTLES: &str = ".replication.throttled.replicas";
 
-/// Whether settings of a topic that the inventory does not name are reported or removed.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum UnnamedSettingsPolicy {
-    /// They are reported and kept.
-    #[default]
-    Report,
-    /// They are removed.
-    Remove,
-}
-
-/// A difference between a topic and the inventory: one to correct, one to keep, or one that can't be corrected.
+/// A difference between a topic and the inventory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TopicFinding {
     /// A difference that this change corrects.
@@ -45,7 +35,7 @@ pub enum TopicFinding {
     },
 }
 
-/// Why a topic can't be changed as the inventory wants it; the only reason is that it would lose partitions.
+/// Why a topic can't be changed as the inventory wants it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TopicChangeRefusal {
     /// The number of partitions can't be reduced.
@@ -58,7 +48,6 @@ pub enum TopicChangeRefusal {
 }
 
 impl fmt::Display for TopicFinding {
-    /// Writes the finding as a line for the user.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Change(change) => change.fmt(f),
@@ -72,7 +61,6 @@ impl fmt::Display for TopicFinding {
 }
 
 impl fmt::Display for TopicChangeRefusal {
-    /// Writes the reason for the user.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::FewerPartitions { from, to } => {
@@ -85,15 +73,14 @@ impl fmt::Display for TopicChangeRefusal {
     }
 }
 
-/// Returns the changes, refusals and unnamed settings by which the wanted topics differ from the existing ones.
-/// Changes nothing.
-/// Other topics are not looked at. A setting only counts as correct if it is set on the topic itself: an equal default
-/// may change with the brokers.
+/// Returns how the wanted topics differ from the existing ones. Other topics are not looked at.
+///
+/// A setting only counts as correct if it is set on the topic itself: an equal default may change
+/// with the brokers.
 pub fn compare_topics(
     wanted: &[TopicSpec],
     metadata: &ClusterMetadata,
     configs: &ConfigsByResource,
-    leftovers: UnnamedSettingsPolicy,
 ) -> Vec<TopicFinding> {
     let mut findings = Vec::new();
     for spec in wanted {
@@ -102,31 +89,38 @@ pub fn compare_topics(
             continue;
         };
         findings.extend(compare_partitions(spec, topic));
-        let replication = compare_replication(spec, topic);
+
         let entries = configs.get(&ConfigResource::Topic(spec.name.clone()));
         let entries = entries.map_or(&[][..], Vec::as_slice);
+        let replication = compare_replication(spec, topic);
         let min_isr = replication
             .as_ref()
             .and_then(|change| obsolete_min_isr(spec, change, entries));
         let removes_min_isr = min_isr.is_some();
-        let changes = replication.into_iter().chain(min_isr).chain(
-            spec.config
-                .iter()
-                .filter_map(|(key, value)| compare_setting(spec, entries, key, value)),
-        );
-        findings.extend(changes.map(TopicFinding::Change));
-        let unnamed = entries.iter().filter(|entry| {
-            is_unnamed_setting(spec, entry) && !(removes_min_isr && entry.name == MIN_ISR)
-        });
-        findings.extend(unnamed.map(|entry| handle_unnamed_setting(spec, entry, leftovers)));
+        findings.extend(replication.map(TopicFinding::Change));
+        findings.extend(min_isr.map(TopicFinding::Change));
+
+        for (key, value) in &spec.config {
+            findings.extend(compare_setting(spec, entries, key, value).map(TopicFinding::Change));
+        }
+
+        for entry in entries {
+            if is_unnamed_setting(spec, entry) && !(removes_min_isr && entry.name == MIN_ISR) {
+                findings.push(TopicFinding::Leftover {
+                    topic: spec.name.clone(),
+                    key: entry.name.clone(),
+                    value: entry.value.clone().unwrap_or_default(),
+                });
+            }
+        }
     }
     findings
 }
 
-/// Returns the missing partitions to add, or a refusal if there are too many; `None` if the number is right.
 fn compare_partitions(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicFinding> {
     let from = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-    let (name, to) = (spec.name.clone(), spec.partitions);
+    let name = spec.name.clone();
+    let to = spec.partitions;
     match from.cmp(&to) {
         std::cmp::Ordering::Less => Some(TopicFinding::Change(TopicChange::AddPartitions {
             topic: name,
@@ -141,7 +135,6 @@ fn compare_partitions(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicFi
     }
 }
 
-/// Returns the change of the topic's replication factor; `None` if all partitions have the right one.
 fn compare_replication(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicChange> {
     let to = u16::try_from(spec.replication).unwrap_or(0);
     let (least, most) = topic.replication_range()?;
@@ -157,8 +150,8 @@ fn compare_replication(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicC
     })
 }
 
-/// Returns the removal of a topic's own `min.insync.replicas=1`, if the topic goes from at most two replicas to more.
-/// `None` if the inventory sets it.
+/// Returns the removal of a topic's own `min.insync.replicas=1`, if the topic goes from at most two
+/// replicas to more. `None` if the inventory sets it.
 fn obsolete_min_isr(
     spec: &TopicSpec,
     replication: &TopicChange,
@@ -177,7 +170,8 @@ fn obsolete_min_isr(
     })
 }
 
-/// Returns the change that sets a value on the topic; `None` if the topic itself has that value already.
+/// Returns the change that sets a value on the topic; `None` if the topic itself has that value
+/// already.
 fn compare_setting(
     spec: &TopicSpec,
     have: &[ConfigEntry],
@@ -205,22 +199,4 @@ fn is_unnamed_setting(spec: &TopicSpec, entry: &ConfigEntry) -> bool {
     entry.source == ConfigSource::Topic
         && !spec.config.contains_key(&entry.name)
         && !entry.name.ends_with(THROTTLES)
-}
-
-/// Returns the finding for a setting that the inventory does not name: to keep it or to remove it.
-fn handle_unnamed_setting(
-    spec: &TopicSpec,
-    entry: &ConfigEntry,
-    how: UnnamedSettingsPolicy,
-) -> TopicFinding {
-    let (topic, key) = (spec.name.clone(), entry.name.clone());
-    let value = entry.value.clone().unwrap_or_default();
-    match how {
-        UnnamedSettingsPolicy::Report => TopicFinding::Leftover { topic, key, value },
-        UnnamedSettingsPolicy::Remove => TopicFinding::Change(TopicChange::RemoveConfig {
-            topic,
-            key,
-            from: value,
-        }),
-    }
 }

@@ -19,7 +19,8 @@ const RETENTION_KEYS: [(&str, i64); 3] = [
 ];
 const POLICY_KEY: &str = "log.cleanup.policy";
 
-/// Returns the settings with which a topic accepts every message, and neither changes nor deletes it.
+/// Returns the settings with which a topic accepts every message, and neither changes nor deletes
+/// it.
 ///
 /// What a topic holds need not fit its present settings. They may have changed since, and a message
 /// may only have fitted in its producer's compression.
@@ -59,6 +60,7 @@ pub(super) async fn fetch_retention(
         .brokers
         .first()
         .ok_or(BrokerError::NoBroker(Vec::new()))?;
+
     let resources = [ConfigResource::Broker(broker.id)];
     let mut keys = Vec::from(RETENTION_KEYS.map(|(key, _)| key));
     keys.push(POLICY_KEY);

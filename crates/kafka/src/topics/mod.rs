@@ -1,6 +1,7 @@
 //! Topics: listed, compared with the inventory, created, corrected and deleted.
 //!
-//! [`compare_topics`] is pure. What it finds becomes changes of a plan, and [`apply_planned_change`] makes one.
+//! [`comparison`] is pure. What it finds becomes changes of a plan, and
+//! [`apply_planned_change`] makes one.
 
 mod apply;
 mod comparison;
@@ -26,17 +27,17 @@ use super::members::client_of_service;
 use super::resource_change::resource_change;
 
 pub use apply::apply_planned_change;
-pub use comparison::{TopicChangeRefusal, TopicFinding, UnnamedSettingsPolicy, compare_topics};
+pub use comparison::TopicFinding;
+#[cfg(test)]
+pub use comparison::compare_topics;
 pub use value::is_same_value;
 
 #[async_trait]
 impl Topics for KafkaDriver {
-    /// Lists all existing topics with their settings and partitions.
     async fn list_topics(&self, request: DriverRequest<'_>) -> Result<Vec<TopicInfo>, Problem> {
         Ok(topic_list::list_topics(&client_of_service(request)).await?)
     }
 
-    /// Plans the changes that `topics` need; defers the comparison if no broker answers; fails on fewer partitions.
     async fn compare_topics(
         &self,
         request: DriverRequest<'_>,
@@ -45,7 +46,8 @@ impl Topics for KafkaDriver {
     ) -> Result<Vec<ResourceChange>, Problem> {
         let specs = topic_specs(topics);
         let findings = match apply::find_differences(&client_of_service(request), &specs).await {
-            // The brokers do not serve yet, as after an interrupted run: compare when the change is applied.
+            // The brokers do not serve yet, as after an interrupted run: compare when the change is
+            // applied.
             Err(error) if error.is_retriable() => {
                 debug!(%error, "could not compare the topics yet");
                 let ensured = specs.into_iter().map(TopicChange::Ensure);
@@ -53,7 +55,9 @@ impl Topics for KafkaDriver {
             }
             other => other.map_err(|e| Problem::new(e.code(), format!("topics: {e}")))?,
         };
-        let (mut changes, mut refused) = (Vec::new(), Vec::new());
+
+        let mut changes = Vec::new();
+        let mut refused = Vec::new();
         for finding in findings {
             match finding {
                 TopicFinding::Change(change) => changes.push(change),
@@ -69,6 +73,7 @@ impl Topics for KafkaDriver {
                 }
             }
         }
+
         if refused.is_empty() {
             return Ok(topic_changes(request, changes));
         }
@@ -78,7 +83,6 @@ impl Topics for KafkaDriver {
         )
     }
 
-    /// Lists the changes that create all these topics, without asking the cluster, which does not run yet.
     fn plan_new_topics(
         &self,
         request: DriverRequest<'_>,
@@ -101,7 +105,6 @@ impl Topics for KafkaDriver {
         Ok(loading::fetch_retention(&client_of_service(request), settings).await?)
     }
 
-    /// Deletes topics with all their messages, and waits until no broker lists them.
     async fn delete_topics(
         &self,
         request: DriverRequest<'_>,
@@ -115,24 +118,24 @@ impl Topics for KafkaDriver {
     }
 }
 
-/// Converts the inventory's topics to the form that planned changes use.
 fn topic_specs(topics: &BTreeMap<String, DesiredTopic>) -> Vec<TopicSpec> {
-    let to_topic_spec = |(name, topic): (&String, &DesiredTopic)| TopicSpec {
-        name: name.clone(),
-        partitions: topic.partitions,
-        replication: topic.replication,
-        config: topic.config.clone(),
-    };
-    topics.iter().map(to_topic_spec).collect()
+    topics
+        .iter()
+        .map(|(name, topic)| TopicSpec {
+            name: name.clone(),
+            partitions: topic.partitions,
+            replication: topic.replication,
+            config: topic.config.clone(),
+        })
+        .collect()
 }
 
-/// Converts changes of topics to changes for the plan.
 fn topic_changes(
     request: DriverRequest<'_>,
     changes: impl IntoIterator<Item = TopicChange>,
 ) -> Vec<ResourceChange> {
-    let to_resource_change = |change: TopicChange| {
-        resource_change(request, change.to_string(), ServiceChange::Topic(change))
-    };
-    changes.into_iter().map(to_resource_change).collect()
+    changes
+        .into_iter()
+        .map(|change| resource_change(request, change.to_string(), ServiceChange::Topic(change)))
+        .collect()
 }

@@ -1,7 +1,7 @@
 //! When two spellings of a setting's value mean the same.
 
-/// Whether two values of a setting mean the same to the broker, such as `TRUE` and `true`, or `1.0` and `1`.
-/// Blanks, the case of booleans, leading zeros and zeros after the point do not matter.
+/// Whether two values of a setting mean the same to the broker, such as `TRUE` and `true`, or `1.0`
+/// and `1`. Blanks, the case of booleans, leading zeros and zeros after the point do not matter.
 pub fn is_same_value(wanted: &str, have: &str) -> bool {
     let (wanted, have) = (wanted.trim(), have.trim());
     wanted == have
@@ -10,33 +10,29 @@ pub fn is_same_value(wanted: &str, have: &str) -> bool {
         || are_same_lists(wanted, have)
 }
 
-/// Whether `b` is `true` or `false`, and `a` is the same word in any letter case.
 fn are_same_booleans(a: &str, b: &str) -> bool {
     (b == "true" || b == "false") && a.eq_ignore_ascii_case(b)
 }
 
-/// Whether two texts are the same number, such as `07` and `7`, or `1.0` and `1`.
 fn are_same_numbers(a: &str, b: &str) -> bool {
-    match (a.parse::<i128>(), b.parse::<i128>()) {
-        (Ok(a), Ok(b)) => a == b,
-        _ => {
-            let parse_decimal = |s: &str| {
-                s.bytes()
-                    .all(|c| c.is_ascii_digit() || b"+-.eE".contains(&c))
-                    .then(|| s.parse::<f64>().ok())?
-            };
-            // Bits, not distance: both sides come from decimal text.
-            matches!((parse_decimal(a), parse_decimal(b)), (Some(a), Some(b)) if a.to_bits() == b.to_bits())
-        }
+    if let (Ok(a), Ok(b)) = (a.parse::<i128>(), b.parse::<i128>()) {
+        return a == b;
+    }
+    match (parse_decimal(a), parse_decimal(b)) {
+        // Bits, not distance: both sides come from decimal text.
+        (Some(a), Some(b)) => a.to_bits() == b.to_bits(),
+        _ => false,
     }
 }
 
-/// Whether two texts are the same comma-separated list, ignoring blanks around items; `false` without a comma.
+/// Unlike `f64`'s own parser, this takes no words such as `inf` or `NaN`.
+fn parse_decimal(text: &str) -> Option<f64> {
+    let is_decimal = text
+        .bytes()
+        .all(|c| c.is_ascii_digit() || b"+-.eE".contains(&c));
+    text.parse().ok().filter(|_| is_decimal)
+}
+
 fn are_same_lists(a: &str, b: &str) -> bool {
-    let split_list = |s: &str| {
-        s.split(',')
-            .map(|p| p.trim().to_owned())
-            .collect::<Vec<_>>()
-    };
-    b.contains(',') && split_list(a) == split_list(b)
+    b.contains(',') && a.split(',').map(str::trim).eq(b.split(',').map(str::trim))
 }

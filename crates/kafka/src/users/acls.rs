@@ -1,4 +1,6 @@
-//! Permissions as the brokers' access control lists (KIP-140, KIP-290). Entries that deny something are left alone.
+//! Permissions as the brokers' access control lists (KIP-140, KIP-290).
+//!
+//! Entries that deny something are neither read nor changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,7 +29,8 @@ const WRITE: i8 = 4;
 const DESCRIBE: i8 = 8;
 const ALLOW: i8 = 3;
 
-/// A Kafka ACL entry without its principal: it allows an operation on a named or prefixed resource, from a host.
+/// A Kafka ACL entry without its principal: it allows an operation on a named or prefixed resource,
+/// from a host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct AclEntry {
     resource_type: i8,
@@ -47,21 +50,18 @@ impl fmt::Display for AclEntry {
             (TRANSACTIONAL_ID, WRITE) => write!(f, "transactions"),
             (_, operation) => write!(f, "operation {operation} on"),
         }?;
-        write!(
-            f,
-            " {}{}",
-            self.name,
-            if self.pattern_type == PREFIXED {
-                "*"
-            } else {
-                ""
-            }
-        )
+
+        let wildcard = if self.pattern_type == PREFIXED {
+            "*"
+        } else {
+            ""
+        };
+        write!(f, " {}{wildcard}", self.name)
     }
 }
 
-/// Returns the ACL entries for a login's topics, groups and transactions; a name ending in `*` becomes a prefix.
-/// Reading and writing imply describing.
+/// Returns the ACL entries for a login's topics, groups and transactions; a name ending in `*`
+/// becomes a prefix. Reading and writing imply describing.
 pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntry> {
     let LoginPermissions {
         read,
@@ -69,6 +69,7 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
         groups,
         transactions,
     } = permissions;
+
     let mut entries = BTreeSet::new();
     for (patterns, resource_type, operation) in [
         (read, TOPIC, READ),
@@ -93,7 +94,8 @@ pub(super) fn wanted_entries(permissions: &LoginPermissions) -> BTreeSet<AclEntr
     entries
 }
 
-/// Returns a monitor's ACL entries: describe the cluster, all topics and groups; with `Messages`, read all topics too.
+/// Returns a monitor's ACL entries: describe the cluster, all topics and groups; with `Messages`,
+/// read all topics too.
 pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     let mut allowed = vec![
         (CLUSTER, "kafka-cluster", DESCRIBE),
@@ -103,6 +105,7 @@ pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     if access == MonitorAccess::Messages {
         allowed.push((TOPIC, "*", READ));
     }
+
     let entries = allowed
         .into_iter()
         .map(|(resource_type, name, operation)| AclEntry {
@@ -115,7 +118,7 @@ pub(super) fn monitor_entries(access: MonitorAccess) -> BTreeSet<AclEntry> {
     entries.collect()
 }
 
-/// Fetches the access control entries that allow something, by login name; entries that deny are left out.
+/// Fetches the entries that allow something, by the name of their login.
 pub(super) async fn fetch_entries(
     client: &KafkaClient,
 ) -> Result<BTreeMap<String, BTreeSet<AclEntry>>> {
@@ -133,6 +136,7 @@ pub(super) async fn fetch_entries(
         answer.error_code,
         answer.error_message.as_deref(),
     )?;
+
     let mut entries: BTreeMap<String, BTreeSet<AclEntry>> = BTreeMap::new();
     for resource in &answer.resources {
         for acl in &resource.acls {
@@ -154,8 +158,7 @@ pub(super) async fn fetch_entries(
     Ok(entries)
 }
 
-/// Adds and removes access control entries until a login has exactly `wanted`; entries that deny are left alone.
-/// It adds before it removes, so that nothing that stays allowed is ever refused.
+/// Adds and removes entries until a login has exactly `wanted`.
 pub(super) async fn set_entries(
     client: &KafkaClient,
     login: &str,
@@ -166,6 +169,8 @@ pub(super) async fn set_entries(
         .remove(login)
         .unwrap_or_default();
     let principal = to_str_bytes(&format!("User:{login}"));
+
+    // Adding comes first, so that nothing that stays allowed is ever refused.
     for entry in wanted.difference(&present) {
         let creation = AclCreation::default()
             .with_resource_type(entry.resource_type)
@@ -186,6 +191,7 @@ pub(super) async fn set_entries(
             )
         }))?;
     }
+
     for entry in present.difference(wanted) {
         let filter = DeleteAclsFilter::default()
             .with_resource_type_filter(entry.resource_type)

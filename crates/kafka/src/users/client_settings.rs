@@ -9,7 +9,8 @@ use sdtd_model::format::properties::escape_value;
 
 use super::scram::MECHANISM;
 
-/// The first lines of the settings for `kcat`. Earlier versions of librdkafka send their nonce twice.
+/// The first lines of the settings for `kcat`. Earlier versions of librdkafka send their nonce
+/// twice.
 const KCAT_HEAD: &str = "\
 # Save this as kcat.conf, then: kcat -F kcat.conf -L
 # Kafka 4 refuses any password from librdkafka before 2.6.1, which Debian 12 has; see `kcat -V`.
@@ -22,7 +23,8 @@ settings = {
 /// The first line of the settings for Java.
 const JAVA_HEAD: &str = "# Save this as client.properties, for --producer.config, --consumer.config or --command-config\n";
 
-/// Returns ready-to-use SASL/TLS configuration texts, including the password, by client: `kcat`, `java` and `python`.
+/// Returns ready-to-use SASL/TLS configuration texts, including the password, by client: `kcat`,
+/// `java` and `python`.
 pub(super) fn settings_by_client(access: &ClientAccess) -> BTreeMap<&'static str, String> {
     let ClientAccess {
         servers,
@@ -35,16 +37,20 @@ pub(super) fn settings_by_client(access: &ClientAccess) -> BTreeMap<&'static str
         ("security.protocol", "SASL_SSL"),
         ("sasl.mechanism", MECHANISM),
     ];
+
     let for_librdkafka = [
         ("sasl.username", login.as_str()),
         ("sasl.password", password),
         ("ssl.ca.location", ca_file),
     ];
-    let (mut kcat, mut python) = (KCAT_HEAD.to_owned(), PYTHON_HEAD.to_owned());
+
+    let mut kcat = KCAT_HEAD.to_owned();
+    let mut python = PYTHON_HEAD.to_owned();
     for (key, value) in common.into_iter().chain(for_librdkafka) {
         kcat += &format!("{key}={value}\n");
         python += &format!("    \"{key}\": {},\n", json!(value));
     }
+
     let jaas = format!(
         "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"{login}\" password={};",
         json!(password)
@@ -58,5 +64,6 @@ pub(super) fn settings_by_client(access: &ClientAccess) -> BTreeMap<&'static str
     for (key, value) in common.into_iter().chain(for_java) {
         java += &format!("{key}={}\n", escape_value(value));
     }
+
     BTreeMap::from([("kcat", kcat), ("java", java), ("python", python + "}\n")])
 }

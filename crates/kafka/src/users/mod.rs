@@ -1,4 +1,7 @@
 //! Logins of programs: a SCRAM password (KIP-554) and access control entries for each.
+//!
+//! Brokers do not reveal a password, so it is compared by logging in. They learn of a change one by
+//! one, so each is asked until it has it.
 
 mod acls;
 mod client_settings;
@@ -40,8 +43,6 @@ const SHA_512: i8 = 2;
 
 #[async_trait]
 impl Users for KafkaDriver {
-    /// Finds logins whose password or permissions differ, unlisted logins, and monitors with outdated permissions.
-    /// The first broker that answers is asked.
     async fn compare_logins(
         &self,
         request: DriverRequest<'_>,
@@ -50,28 +51,27 @@ impl Users for KafkaDriver {
         Ok(compare_at_brokers(request, &reachable_brokers(request), wanted).await?)
     }
 
-    /// Deletes a login's permissions and then its password, and waits until the reachable brokers know it.
-    /// Without permissions, its open connections can do nothing.
+    /// The permissions go first: without them, the login's open connections can do nothing.
     async fn delete_login(&self, request: DriverRequest<'_>, login: &str) -> Result<(), Problem> {
         let client = client_of_service(request);
         acls::set_entries(&client, login, &BTreeSet::new()).await?;
+
         if fetch_logins(&client).await?.contains(login) {
             let deletion = ScramCredentialDeletion::default()
                 .with_name(to_str_bytes(login))
                 .with_mechanism(SHA_512);
-            send_password_changes(
-                &client,
-                &AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]),
-            )
-            .await?;
+            let request =
+                AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]);
+            send_password_changes(&client, &request).await?;
         }
-        Ok(wait_for_each_broker(request, &BTreeMap::new(), |found| {
+
+        wait_for_each_broker(request, &BTreeMap::new(), |found| {
             !found.unlisted.contains(login)
         })
-        .await?)
+        .await?;
+        Ok(())
     }
 
-    /// Checks the password, and returns a client whose connections log in at the port for programs.
     async fn log_in(
         &self,
         request: DriverRequest<'_>,
@@ -85,6 +85,7 @@ impl Users for KafkaDriver {
                 "correct it in the secrets, or run `sdtd deploy` to give it to the brokers",
             ));
         }
+
         let mut brokers = self.list_brokers(request);
         for broker in &mut brokers {
             broker.port = request
@@ -96,7 +97,6 @@ impl Users for KafkaDriver {
         Ok(self.create_client(Arc::new(dialer), &brokers))
     }
 
-    /// Returns `HOST:PORT` of a broker's port for logins; `None` if the instance has no such port.
     fn login_endpoint(&self, instance: &InstanceView) -> Option<String> {
         Some(format!(
             "{}:{}",
@@ -105,13 +105,13 @@ impl Users for KafkaDriver {
         ))
     }
 
-    /// Returns ready-to-use SASL/TLS configuration texts, with the password, by client: `kcat`, `java` and `python`.
     fn client_settings(&self, access: &ClientAccess) -> BTreeMap<&'static str, String> {
         client_settings::settings_by_client(access)
     }
 }
 
-/// Gives a login its permissions and its password from the secrets, and waits until each broker has both.
+/// Gives a login its permissions and its password from the secrets, and waits until each broker has
+/// both.
 pub(super) async fn apply_login(
     request: DriverRequest<'_>,
     login: &LoginName,
@@ -120,59 +120,50 @@ pub(super) async fn apply_login(
     let client = client_of_service(request);
     let dialer =
         login_dialer(request, login).map_err(|problem| BrokerError::Unsafe(problem.cause))?;
+
     acls::set_entries(&client, login.as_str(), &acls::wanted_entries(permissions)).await?;
+
     if !is_password_accepted(&dialer, &reachable_brokers(request)).await? {
         let salt = uuid::Uuid::new_v4().into_bytes().to_vec();
+        let salted_password = salt_password(&dialer.password, &salt, ITERATIONS).to_vec();
         let upsertion = ScramCredentialUpsertion::default()
             .with_name(to_str_bytes(login.as_str()))
             .with_mechanism(SHA_512)
             .with_iterations(ITERATIONS.get().cast_signed())
-            .with_salted_password(
-                salt_password(&dialer.password, &salt, ITERATIONS)
-                    .to_vec()
-                    .into(),
-            )
+            .with_salted_password(salted_password.into())
             .with_salt(salt.into());
-        send_password_changes(
-            &client,
-            &AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]),
-        )
-        .await?;
+        let request = AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]);
+        send_password_changes(&client, &request).await?;
     }
-    wait_for_each_broker(
-        request,
-        &BTreeMap::from([(login.clone(), permissions.clone())]),
-        |found| found.changes.is_empty(),
-    )
-    .await
+
+    let wanted = BTreeMap::from([(login.clone(), permissions.clone())]);
+    wait_for_each_broker(request, &wanted, |found| found.changes.is_empty()).await
 }
 
-/// Sets the ACLs of a monitoring service's certificate user according to `access`, and waits until brokers have them.
+/// Sets the ACLs of a monitoring service's certificate user according to `access`, and waits until
+/// brokers have them.
 pub(super) async fn apply_monitor_access(
     request: DriverRequest<'_>,
     service: &ServiceName,
     access: MonitorAccess,
 ) -> Result<()> {
+    let client = client_of_service(request);
     let entries = acls::monitor_entries(access);
-    acls::set_entries(
-        &client_of_service(request),
-        &certificate_user(service),
-        &entries,
-    )
-    .await?;
+    acls::set_entries(&client, &certificate_user(service), &entries).await?;
+
     wait_for_each_broker(request, &BTreeMap::new(), |found| {
         !found.outdated_monitors.contains(service)
     })
     .await
 }
 
-/// Returns `CN=SERVICE`, the user name under which brokers know a service's instances by their certificates.
+/// Returns `CN=SERVICE`, the user name under which brokers know a service's instances by their
+/// certificates.
 fn certificate_user(service: &ServiceName) -> String {
     format!("CN={service}")
 }
 
-/// Waits until `is_done` holds for the login comparison at each reachable broker, for up to a minute each.
-/// Brokers learn of a change one by one.
+/// Waits until `is_done` holds at each reachable broker, for up to a minute each.
 async fn wait_for_each_broker(
     request: DriverRequest<'_>,
     wanted: &BTreeMap<LoginName, LoginPermissions>,
@@ -180,41 +171,34 @@ async fn wait_for_each_broker(
 ) -> Result<()> {
     let client = client_of_service(request);
     for broker in reachable_brokers(request) {
+        let describe_timeout = || format!("{} does not have the change", broker.id);
         client
-            .poll_until_found(
-                REGISTERED,
-                || format!("{} does not have the change", broker.id),
-                || async {
-                    Ok(
-                        is_done(&compare_at_brokers(request, &[broker], wanted).await?)
-                            .then_some(()),
-                    )
-                },
-            )
+            .poll_until_found(REGISTERED, describe_timeout, || async {
+                let found = compare_at_brokers(request, &[broker], wanted).await?;
+                Ok(is_done(&found).then_some(()))
+            })
             .await?;
     }
     Ok(())
 }
 
-/// Returns the brokers whose hosts are reachable.
 fn reachable_brokers(request: DriverRequest<'_>) -> Vec<&InstanceView> {
     brokers_of(request)
         .filter(|broker| request.view.is_host_reachable(broker))
         .collect()
 }
 
-/// Asks the first broker that answers which logins differ or are unlisted, and which monitors are outdated.
-/// Passwords are checked by logging in.
+/// Compares the wanted logins with those at the first of these brokers that answers.
 async fn compare_at_brokers(
     request: DriverRequest<'_>,
     brokers: &[&InstanceView],
     wanted: &BTreeMap<LoginName, LoginPermissions>,
 ) -> Result<LoginComparison> {
     let client = client_of_brokers(request, brokers.iter().copied());
-    let (mut unlisted, mut entries) = (
-        fetch_logins(&client).await?,
-        acls::fetch_entries(&client).await?,
-    );
+    // What is wanted is taken out of these two, so that the unlisted logins remain.
+    let mut unlisted = fetch_logins(&client).await?;
+    let mut entries = acls::fetch_entries(&client).await?;
+
     let mut changes = BTreeMap::new();
     for (login, permissions) in wanted {
         let mut parts = Vec::new();
@@ -223,30 +207,28 @@ async fn compare_at_brokers(
             Ok(dialer) if is_password_accepted(&dialer, brokers).await? => {}
             _ => parts.push("change its password to that in the secrets".to_owned()),
         }
-        let (present, wanted) = (
-            entries.remove(login.as_str()).unwrap_or_default(),
-            acls::wanted_entries(permissions),
-        );
-        parts.extend(
-            wanted
-                .difference(&present)
-                .map(|entry| format!("allow {entry}")),
-        );
-        parts.extend(
-            present
-                .difference(&wanted)
-                .map(|entry| format!("forbid {entry}")),
-        );
+
+        let present = entries.remove(login.as_str()).unwrap_or_default();
+        let wanted = acls::wanted_entries(permissions);
+        for entry in wanted.difference(&present) {
+            parts.push(format!("allow {entry}"));
+        }
+        for entry in present.difference(&wanted) {
+            parts.push(format!("forbid {entry}"));
+        }
+
         if !parts.is_empty() {
             changes.insert(login.clone(), parts.join(", "));
         }
     }
+
     let mut outdated_monitors = BTreeSet::new();
     for (service, access) in request.view.list_monitors() {
         if entries.remove(&certificate_user(service)) != Some(acls::monitor_entries(access)) {
             outdated_monitors.insert(service.clone());
         }
     }
+
     unlisted.extend(entries.into_keys());
     Ok(LoginComparison {
         changes,
@@ -255,7 +237,6 @@ async fn compare_at_brokers(
     })
 }
 
-/// Creates a dialer that logs in with a login's password from the secrets; fails if they have none.
 fn login_dialer(request: DriverRequest<'_>, login: &LoginName) -> Result<LoginDialer, Problem> {
     Ok(LoginDialer {
         inner: Arc::clone(request.dialer),
@@ -264,17 +245,13 @@ fn login_dialer(request: DriverRequest<'_>, login: &LoginName) -> Result<LoginDi
     })
 }
 
-/// Logs in at the first broker that answers, and returns whether it accepts the password; fails if none answers.
+/// Logs in at the first broker that answers, and returns whether it accepts the password; fails if
+/// none answers.
 async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -> Result<bool> {
     let mut failures = Vec::new();
     for broker in brokers {
-        match dialer
-            .log_in(
-                &broker.address,
-                broker.port_for_probes(SECURE).unwrap_or_default(),
-            )
-            .await
-        {
+        let port = broker.port_for_probes(SECURE).unwrap_or_default();
+        match dialer.log_in(&broker.address, port).await {
             Ok(_) => return Ok(true),
             Err(error)
                 if error.is_refused_only_with(&[ResponseError::SaslAuthenticationFailed]) =>
@@ -287,12 +264,12 @@ async fn is_password_accepted(dialer: &LoginDialer, brokers: &[&InstanceView]) -
     Err(BrokerError::NoBroker(failures))
 }
 
-/// Fetches the names of all logins that have a SCRAM-SHA-512 password.
 async fn fetch_logins(client: &KafkaClient) -> Result<BTreeSet<String>> {
     let answer = client
         .send_to_any(&DescribeUserScramCredentialsRequest::default().with_users(None))
         .await?;
     check_error_code("logins", answer.error_code, answer.error_message.as_deref())?;
+
     let usable = answer.results.iter().filter(|user| {
         user.credential_infos
             .iter()
@@ -301,7 +278,6 @@ async fn fetch_logins(client: &KafkaClient) -> Result<BTreeSet<String>> {
     Ok(usable.map(|user| user.user.to_string()).collect())
 }
 
-/// Sends the controller a request that sets or deletes passwords.
 async fn send_password_changes(
     client: &KafkaClient,
     request: &AlterUserScramCredentialsRequest,

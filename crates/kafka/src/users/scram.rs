@@ -25,7 +25,8 @@ pub(super) const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).expect("it is no
 /// The most rounds that brokers accept.
 const MOST_ITERATIONS: u32 = 16_384;
 
-/// Derives SCRAM's salted password with PBKDF2-HMAC-SHA-512; brokers get it instead of the password.
+/// Derives SCRAM's salted password with PBKDF2-HMAC-SHA-512; brokers get it instead of the
+/// password.
 pub(super) fn salt_password(password: &str, salt: &[u8], iterations: NonZeroU32) -> [u8; 64] {
     let mut salted = [0; 64];
     pbkdf2::derive(
@@ -38,7 +39,8 @@ pub(super) fn salt_password(password: &str, salt: &[u8], iterations: NonZeroU32)
     salted
 }
 
-/// A dialer that wraps another, and logs in with SCRAM-SHA-512 on each broker connection that it opens.
+/// A dialer that wraps another, and logs in with SCRAM-SHA-512 on each broker connection that it
+/// opens.
 pub(super) struct LoginDialer {
     pub inner: Arc<dyn Dialer>,
     pub login: LoginName,
@@ -46,17 +48,17 @@ pub(super) struct LoginDialer {
 }
 
 impl LoginDialer {
-    /// Connects to a broker and logs in with SCRAM; fails unless the broker also proves that it knows the password.
-    /// A wrong password is refused with `SASL_AUTHENTICATION_FAILED`.
+    /// Connects to a broker and logs in.
+    ///
+    /// # Errors
+    /// A refusal with `SASL_AUTHENTICATION_FAILED` for a wrong password, or
+    /// [`BrokerError::Malformed`] if the broker does not prove that it knows the password too.
     pub async fn log_in(&self, host: &str, port: u16) -> Result<BrokerConnection> {
         let mut connection = BrokerConnection::open(&*self.inner, host, port, REQUEST).await?;
-        let handshake = connection
-            .send(
-                &SaslHandshakeRequest::default().with_mechanism(to_str_bytes(MECHANISM)),
-                REQUEST,
-            )
-            .await?;
+        let request = SaslHandshakeRequest::default().with_mechanism(to_str_bytes(MECHANISM));
+        let handshake = connection.send(&request, REQUEST).await?;
         check_error_code(MECHANISM, handshake.error_code, None)?;
+
         let nonce = uuid::Uuid::new_v4().simple().to_string();
         let challenge = self
             .send_step(&mut connection, format!("n,,n={},r={nonce}", self.login))
@@ -73,18 +75,13 @@ impl LoginDialer {
         })
     }
 
-    /// Sends one SASL message and returns the broker's reply as text; fails if the broker answers with an error code.
     async fn send_step(
         &self,
         connection: &mut BrokerConnection,
         message: String,
     ) -> Result<String> {
-        let answer = connection
-            .send(
-                &SaslAuthenticateRequest::default().with_auth_bytes(message.into()),
-                REQUEST,
-            )
-            .await?;
+        let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
+        let answer = connection.send(&request, REQUEST).await?;
         check_error_code(
             format!("login {}", self.login),
             answer.error_code,
@@ -93,7 +90,8 @@ impl LoginDialer {
         Ok(String::from_utf8_lossy(&answer.auth_bytes).into_owned())
     }
 
-    /// Returns the client's proof and the signature that the broker must reply with; `None` for an invalid challenge.
+    /// Returns the client's proof and the signature that the broker must reply with; `None` for an
+    /// invalid challenge.
     fn answer_challenge(&self, own_nonce: &str, challenge: &str) -> Option<(String, String)> {
         let [nonce, salt, iterations] = ["r=", "s=", "i="]
             .map(|key| challenge.split(',').find_map(|part| part.strip_prefix(key)));
@@ -102,6 +100,7 @@ impl LoginDialer {
             .parse()
             .ok()
             .filter(|rounds| (ITERATIONS.get()..=MOST_ITERATIONS).contains(rounds))?;
+
         let salted = salt_password(
             &self.password,
             &BASE64.decode(salt?).ok()?,
@@ -111,6 +110,7 @@ impl LoginDialer {
             "n={},r={own_nonce},{challenge},c=biws,r={nonce}",
             self.login
         );
+
         let client_key = sign_text(&salted, "Client Key");
         let signature = sign_text(
             digest::digest(&digest::SHA512, &client_key).as_ref(),
@@ -121,6 +121,7 @@ impl LoginDialer {
             .zip(signature)
             .map(|(key, signature)| key ^ signature)
             .collect();
+
         let server_signature = sign_text(&sign_text(&salted, "Server Key"), &transcript);
         Some((
             format!("c=biws,r={nonce},p={}", BASE64.encode(proof)),
@@ -129,7 +130,6 @@ impl LoginDialer {
     }
 }
 
-/// Returns the HMAC-SHA-512 of a text.
 fn sign_text(key: &[u8], text: &str) -> Vec<u8> {
     hmac::sign(&hmac::Key::new(hmac::HMAC_SHA512, key), text.as_bytes())
         .as_ref()
@@ -138,13 +138,9 @@ fn sign_text(key: &[u8], text: &str) -> Vec<u8> {
 
 #[async_trait]
 impl Dialer for LoginDialer {
-    /// Connects to a broker, logs in with SCRAM, and returns the authenticated stream.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
-        Ok(self
-            .log_in(host, port)
-            .await
-            .map_err(io::Error::other)?
-            .into_stream())
+        let connection = self.log_in(host, port).await.map_err(io::Error::other)?;
+        Ok(connection.into_stream())
     }
 
     fn patience(&self) -> u32 {
