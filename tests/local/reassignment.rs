@@ -9,9 +9,8 @@ use std::time::Duration;
 use sdtd_driver::{
     ChangeExecutor, DriverRequest, HealthProbe, ProbeAnswer, ReplicaPlacement, ReplicaPlacementGoal,
 };
-use sdtd_kafka::config::ConfigResource;
 use sdtd_kafka::driver::KafkaDriver;
-use sdtd_kafka::{BrokerEndpoint, KafkaClient, NewTopic};
+use sdtd_kafka::{BrokerEndpoint, ConfigResource, KafkaClient, NewTopic};
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange};
 

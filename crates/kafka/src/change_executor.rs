@@ -7,12 +7,12 @@ use sdtd_model::event::Problem;
 use sdtd_plan_model::service_change::{LeaderElection, TopicChange};
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
-use super::driver::KafkaDriver;
-use super::members::{REGISTERED, brokers_of, client_of_service, node_ids};
-use super::{
-    BrokerError, Result, dynamic_config, features, reassignment, topics, unclean_election, users,
-    voters,
-};
+use crate::driver::KafkaDriver;
+use crate::kraft::{features, voters};
+use crate::members::{REGISTERED, brokers_of, client_of_service, node_ids};
+use crate::replicas::{reassignment, unclean_election};
+use crate::wire::{BrokerError, Result};
+use crate::{dynamic_config, topics, users};
 
 /// The advice after the failure of a change that can be continued.
 const AGAIN: &str = "run the same command again: it continues where it stopped";

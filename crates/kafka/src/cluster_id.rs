@@ -6,8 +6,8 @@ use sdtd_driver::{DriverRequest, ValueDiscovery};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
-use super::driver::KafkaDriver;
-use super::members::client_of_service;
+use crate::driver::KafkaDriver;
+use crate::members::client_of_service;
 
 #[async_trait]
 impl ValueDiscovery for KafkaDriver {

@@ -10,9 +10,8 @@ use tracing::debug;
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_plan_model::InstanceView;
 
-use super::exchange::MessageExchange;
-use super::members::client_endpoint;
-use super::{BrokerEndpoint, KafkaClient, Result};
+use crate::members::client_endpoint;
+use crate::wire::BrokerEndpoint;
 
 /// How long to wait for a connection.
 const DIRECT: Duration = Duration::from_millis(700);
@@ -51,40 +50,4 @@ fn accepts_connection(endpoint: &BrokerEndpoint) -> bool {
             .inspect_err(|error| debug!(%address, %error, "could not reach a broker directly"))
             .is_ok()
     })
-}
-
-/// Returns an exchange through librdkafka; `None` if a broker can't be reached directly.
-///
-/// On a cluster that has had no consumer yet, librdkafka only writes. As a reader it would ask for
-/// a group coordinator that does not exist yet.
-#[cfg(feature = "rdkafka")]
-pub async fn direct_exchange<'a>(
-    client: &'a KafkaClient,
-    brokers: impl Iterator<Item = &InstanceView>,
-) -> Result<Option<Box<dyn MessageExchange + 'a>>> {
-    if !unreachable_endpoints(brokers).await.is_empty() {
-        return Ok(None);
-    }
-
-    let write = super::rdkafka_exchange::RdkafkaExchange::new(client);
-    let had_consumers = client
-        .fetch_metadata()
-        .await?
-        .topic(super::rdkafka_exchange::OFFSETS)
-        .is_some();
-    Ok(Some(if had_consumers {
-        Box::new(write)
-    } else {
-        let read = super::OwnExchange(client);
-        Box::new(super::exchange::MixedExchange { write, read })
-    }))
-}
-
-/// Returns `None`, since this build has no librdkafka.
-#[cfg(not(feature = "rdkafka"))]
-pub async fn direct_exchange<'a>(
-    _client: &'a KafkaClient,
-    _brokers: impl Iterator<Item = &InstanceView>,
-) -> Result<Option<Box<dyn MessageExchange + 'a>>> {
-    Ok(None)
 }

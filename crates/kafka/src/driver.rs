@@ -29,17 +29,17 @@ impl ServiceDriver for KafkaDriver {
         Some(self)
     }
 
-    /// See `reassignment/mod.rs`.
+    /// See `replicas/reassignment/mod.rs`.
     fn replica_placement(&self) -> Option<&dyn ReplicaPlacement> {
         Some(self)
     }
 
-    /// See `unclean_election.rs`.
+    /// See `replicas/unclean_election.rs`.
     fn unclean_elections(&self) -> Option<&dyn UncleanElections> {
         Some(self)
     }
 
-    /// See `voters.rs`.
+    /// See `kraft/voters.rs`.
     fn voters(&self) -> Option<&dyn Voters> {
         Some(self)
     }
@@ -49,7 +49,7 @@ impl ServiceDriver for KafkaDriver {
         Some(self)
     }
 
-    /// See `features.rs`.
+    /// See `kraft/features.rs`.
     fn feature_upgrade(&self) -> Option<&dyn FeatureUpgrade> {
         Some(self)
     }
@@ -59,7 +59,7 @@ impl ServiceDriver for KafkaDriver {
         Some(self)
     }
 
-    /// See `outage.rs`.
+    /// See `replicas/outage.rs`.
     fn restart_impact(&self) -> Option<&dyn RestartImpact> {
         Some(self)
     }

@@ -6,14 +6,16 @@ use async_trait::async_trait;
 
 use sdtd_driver::{DriverRequest, HealthProbe, ProbeAnswer};
 
-use super::driver::KafkaDriver;
-use super::members::{
+use crate::admin::KafkaClient;
+use crate::driver::KafkaDriver;
+use crate::health::{gates, outside_address};
+use crate::kraft::{controllers, voters};
+use crate::members::{
     client_of_service, expected_broker_ids, is_broker, member_id, missing_number,
 };
-use super::{
-    KafkaClient, Result, controller_probes, gates, outside_address, reassignment, round_trip,
-    voters,
-};
+use crate::replicas::reassignment;
+use crate::verify::round_trip;
+use crate::wire::Result;
 
 #[async_trait]
 impl HealthProbe for KafkaDriver {
@@ -22,13 +24,13 @@ impl HealthProbe for KafkaDriver {
         let answer = match request.action {
             "controller" => probe_is_controller(&client, request).await,
             "controller-elected" => probe_has_controller(&client, request).await,
-            "quorum" => controller_probes::all_controllers_in_sync(request).await,
+            "quorum" => controllers::all_controllers_in_sync(request).await,
             // `whole` is its name in the service folders of earlier versions.
             "replication" | "whole" => gates::probe_all_in_sync(&client, request).await,
             "serves" => gates::probe_serves_clients(request).await,
             "others" => gates::probe_stop_of_unhealthy_broker(&client, request).await,
             "min-isr" | "together" => gates::probe_min_isr(&client, request).await,
-            "quorum-others" => controller_probes::can_stop_controller(request).await,
+            "quorum-others" => controllers::can_stop_controller(request).await,
             "in-sync" => gates::probe_in_sync(request).await,
             "replaceable" => gates::probe_can_reinitialize(&client, request).await,
             "follows" => voters::probe_follows_leader(request).await,
@@ -76,8 +78,8 @@ async fn active_controller(
     client: &KafkaClient,
     request: DriverRequest<'_>,
 ) -> Result<Option<i32>> {
-    if controller_probes::controllers_of(request).next().is_some() {
-        Ok(controller_probes::describe_quorum(request).await?.leader)
+    if controllers::controllers_of(request).next().is_some() {
+        Ok(controllers::describe_quorum(request).await?.leader)
     } else {
         client.active_controller().await
     }

@@ -1,64 +1,60 @@
-//! A thin client for the cluster's own wire protocol, and what is concluded from its answers.
+//! sdtd's driver for Kafka. It speaks the wire protocol of versions 2.7 to 4, with ZooKeeper or
+//! with KRaft.
 //!
-//! Everything that `sdtd` asks of a broker or tells it goes through here: metadata, topics, configuration,
-//! elections, reassignments, and a message written and read back on every broker. Connections are opened
-//! through [`Dialer`](sdtd_model::dialer::Dialer), so they work through SSH forwards, and brokers of 2.7, 3.9
-//! (both modes) and 4.x are spoken to, each at the highest version both sides know.
+//! The engine knows only [`driver::KafkaDriver`], through the traits of `sdtd-driver`:
 //!
-//! [`health`], [`assignment`], [`topics::compare_topics`] and the types of [`metadata`] are pure; the rest is requests,
-//! one function each. Nothing decides to restart anything; moves are planned by [`assignment`] and made by
-//! [`reassignment`].
+//! ```text
+//! a probe       ─▶ health_probe.rs    ─▶ yes, not yet, or broken
+//! a capability  ─▶ see driver.rs      ─▶ changes, which become part of the plan
+//! a change      ─▶ change_executor.rs ─▶ the folder that proposed it, which applies it
+//! ```
 //!
-//! What the engine can ask for is listed in [`driver`], with the file that does it. Changes are proposed by these files
-//! and come back to `change_executor.rs`, which hands each to the file that makes it.
+//! Each folder uses only those above it:
+//!
+//! | folder | contains |
+//! |---|---|
+//! | `wire` | connections and their pool, errors, the debug log of requests |
+//! | `admin` | [`KafkaClient`]: which broker is asked, and one method for each request |
+//! | `kraft` | the controllers: their health, their votes, feature levels |
+//! | `health` | the gates before and after the restart of a broker |
+//! | `replicas` | where replicas belong, moving them there, elections |
+//! | `topics` | topics as the inventory wants them |
+//! | `dynamic_config` | settings that change while a broker runs |
+//! | `users` | logins and their permissions |
+//! | `messaging` | a producer, a consumer, consumer groups |
+//! | `verify` | a message written to each broker and read back |
+//! | `drill` | a load, and the proof that it lost nothing |
+//!
+//! `members.rs` turns the engine's view of the cluster into node IDs, addresses and clients for all
+//! of them. Every change is safe to apply twice. Nothing here restarts a broker, or decides to.
+//!
+//! All exports but the driver are for tests and benchmarks.
 
 mod admin;
-pub mod assignment;
 mod change_executor;
-pub mod client;
 mod cluster_id;
-pub mod config;
-pub mod connection;
-mod controller_probes;
-mod controller_requests;
-pub mod direct_access;
-pub mod drill;
+mod direct_access;
+mod drill;
 pub mod driver;
 pub mod dynamic_config;
-mod endpoint;
-pub mod error;
-mod exchange;
-mod features;
-mod gates;
-mod groups;
-pub mod health;
+mod health;
 mod health_probe;
-pub mod log_dirs;
+mod kraft;
 mod members;
-pub mod message_probe;
 mod messaging;
-pub mod metadata;
-mod outage;
-mod outside_address;
-mod pool;
-pub mod quorum;
-#[cfg(feature = "rdkafka")]
-pub mod rdkafka_exchange;
-pub mod reassign;
-pub mod reassignment;
-mod request;
+mod replicas;
 mod resource_change;
-mod round_trip;
-pub mod topics;
-mod unclean_election;
+mod topics;
 mod users;
-mod voters;
+mod verify;
+mod wire;
 
-pub use admin::NewTopic;
-pub use client::KafkaClient;
-pub use endpoint::BrokerEndpoint;
-pub use error::{BrokerError, BrokerRefusal, Result};
-pub use exchange::{MessageExchange, OutgoingMessage, OwnExchange};
-pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata};
+pub use admin::{
+    BrokerMetadata, ClusterMetadata, ConfigEntry, ConfigResource, ConfigSource, KafkaClient,
+    NewTopic, PartitionMetadata, TopicMetadata,
+};
+pub use replicas::assignment;
+pub use wire::{BrokerEndpoint, BrokerError, BrokerRefusal};
+
 #[cfg(test)]
 mod tests;

@@ -7,7 +7,8 @@ use sdtd_driver::{DriverRequest, ProbeAnswer};
 use sdtd_model::event::Problem;
 use sdtd_plan_model::InstanceView;
 
-use super::{BrokerEndpoint, BrokerError, KafkaClient};
+use crate::admin::KafkaClient;
+use crate::wire::{BrokerEndpoint, BrokerError};
 
 /// The time limit of one request.
 pub(super) const REQUEST: Duration = Duration::from_secs(10);

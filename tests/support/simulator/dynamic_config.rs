@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use sdtd_catalog::DynamicKey;
 use sdtd_host::fake::FakeCluster;
-use sdtd_kafka::config::ConfigSource;
+use sdtd_kafka::ConfigSource;
 use sdtd_kafka::dynamic_config::{
     BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_changes,
 };

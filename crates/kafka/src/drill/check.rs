@@ -18,15 +18,16 @@ use sdtd_driver::messaging::TopicPartition;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
-use super::super::members::client_of_service;
-use super::super::messaging::single_message::LedPartition;
-use super::super::{KafkaClient, Result as Answered};
 use super::leaders::{self, ReplicasByPartition};
 use super::load::{check_reachable, choose_load_client};
 use super::load_client::LoadClient;
 use super::oracle::{self, LoadEvidence, MessageWriter, TopicReadResult};
 use super::reading::read_from_beginning;
 use super::{healed, settings};
+use crate::admin::KafkaClient;
+use crate::members::client_of_service;
+use crate::messaging::single_message::LedPartition;
+use crate::wire::Result as Answered;
 
 /// How long fetching one message may take.
 const LOOK: Duration = Duration::from_secs(10);

@@ -9,13 +9,15 @@ use tracing::debug;
 
 use sdtd_driver::DriverRequest;
 
-use super::super::config::{ConfigResource, ConfigsByResource};
-use super::super::members::expected_broker_ids;
-use super::super::reassign::OngoingReassignment;
-use super::super::reassignment::{FETCHING, RATES, SENDING};
-use super::super::{
-    ClusterMetadata, KafkaClient, Result, controller_probes, health, message_probe,
+use crate::admin::{
+    ClusterMetadata, ConfigResource, ConfigsByResource, KafkaClient, OngoingReassignment,
 };
+use crate::health::partitions;
+use crate::kraft::controllers;
+use crate::members::expected_broker_ids;
+use crate::replicas::reassignment::{FETCHING, RATES, SENDING};
+use crate::verify::message_probe;
+use crate::wire::Result;
 
 /// The pause between two checks.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -84,7 +86,7 @@ fn problems_seen_by(id: i32, view: &ClusterMetadata, expected: &[i32]) -> Vec<St
         .map(|other| format!("broker {id} reports that broker {other} is not registered"))
         .collect();
 
-    let blocked = health::stop_blockers(view, id);
+    let blocked = partitions::stop_blockers(view, id);
     if !blocked.is_empty() {
         let first: Vec<String> = blocked
             .iter()
@@ -168,15 +170,10 @@ pub async fn take_snapshot(
         }
     }
 
-    if controller_probes::controllers_of(driver_request)
-        .next()
-        .is_some()
-    {
-        let leader = controller_probes::describe_quorum(driver_request)
-            .await?
-            .leader;
+    if controllers::controllers_of(driver_request).next().is_some() {
+        let leader = controllers::describe_quorum(driver_request).await?.leader;
         state.controllers.insert(leader);
-        let quorum_health = controller_probes::all_controllers_in_sync(driver_request).await?;
+        let quorum_health = controllers::all_controllers_in_sync(driver_request).await?;
         state.quorum = quorum_health.reason().map(str::to_owned);
     } else {
         state.controllers = state.views.values().map(|view| view.controller).collect();

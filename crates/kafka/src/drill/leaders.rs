@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::super::reassign::ReplicaMove;
-use super::super::{BrokerError, ClusterMetadata, KafkaClient, Result};
+use crate::admin::{ClusterMetadata, KafkaClient, ReplicaMove};
+use crate::wire::{BrokerError, Result};
 
 /// How long to wait for another order of replicas, and for the elected leaders.
 const ELECTED: Duration = Duration::from_secs(60);

@@ -15,14 +15,15 @@ use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
-use super::super::members::{brokers_of, client_of_service};
-use super::super::{ClusterMetadata, KafkaClient, direct_access};
 use super::load_client::LoadClient;
 use super::load_clock::LoadClock;
 use super::produce::produce_messages;
 use super::reading::read_concurrently;
 use super::settings;
 use super::shared_load_state::SharedLoadState;
+use crate::admin::{ClusterMetadata, KafkaClient, TopicMetadata};
+use crate::direct_access;
+use crate::members::{brokers_of, client_of_service};
 
 /// How many replicas a new topic gets at most if the user names no number.
 const COPIES: usize = 3;
@@ -48,7 +49,7 @@ pub async fn prepare_load(
 
     let metadata = client.fetch_metadata_of(&[&load.topic]).await?;
     let topic = metadata.topic(&load.topic);
-    let replicas = topic.and_then(super::super::TopicMetadata::replication_range);
+    let replicas = topic.and_then(TopicMetadata::replication_range);
     let partitions = topic.map_or(0, |topic| topic.partitions.len());
     let least = replicas.map_or(1, |(least, _)| least);
 

@@ -6,9 +6,8 @@ use sdtd_driver::DriverRequest;
 use sdtd_driver::drill::{LoadCheck, LoadSpec, LoadTest, LoadVerdict, PreparedLoad};
 use sdtd_model::event::Problem;
 
-use crate::driver::KafkaDriver;
-
 use super::{check, load};
+use crate::driver::KafkaDriver;
 
 #[async_trait]
 impl LoadTest for KafkaDriver {

@@ -286,7 +286,7 @@ impl LoadConsumer for OwnConsumer {
 async fn ask_leader_for_offsets(
     client: &MessagingClient,
     partition: &TopicPartition,
-) -> crate::Result<Option<Range<i64>>> {
+) -> crate::wire::Result<Option<Range<i64>>> {
     let metadata = client.fetch_metadata(Some(&[&partition.topic])).await?;
     let leader = metadata
         .partitions()

@@ -25,7 +25,7 @@ use super::load_client::{
     DeliveryReporter, LoadClient, LoadConsumer, LoadProducer, PendingMessage, PollError,
     REQUEST_TIMEOUT, ReceivedMessage, SendError,
 };
-use crate::KafkaClient;
+use crate::admin::KafkaClient;
 
 /// librdkafka, with the settings that all producers and consumers of a drill share.
 pub struct RdkafkaClient {

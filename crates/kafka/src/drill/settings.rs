@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::super::config::ConfigResource;
-use super::super::{KafkaClient, NewTopic, Result};
+use crate::admin::{ConfigResource, KafkaClient, NewTopic};
+use crate::wire::Result;
 
 /// Returns the topic settings that a drill needs, with which no acknowledged message may be lost or
 /// deleted.

@@ -6,10 +6,9 @@ use std::fmt;
 use sdtd_catalog::DynamicKey;
 use sdtd_plan_model::dynamic_config::DynamicConfig;
 
-use crate::config::{ConfigAlteration, ConfigSource};
+use super::cluster::KEPT;
+use crate::admin::{ConfigAlteration, ConfigSource};
 use crate::topics::is_same_value;
-
-use super::cluster_settings::KEPT;
 
 /// A setting of a running broker.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -4,10 +4,10 @@
 //! A dynamic value overrides the broker's file permanently. So each value also goes into the file,
 //! and the dynamic one is removed once the broker has started with that file. A value stored for
 //! all brokers would hide later values of the inventory, so it is updated too
-//! ([`apply_setting_change`]).
+//! (`cluster.rs`).
 
-mod broker_config;
-mod cluster_settings;
+mod broker;
+mod cluster;
 mod judge;
 
 use std::collections::BTreeMap;
@@ -20,12 +20,12 @@ use sdtd_model::event::Problem;
 use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
-use super::driver::KafkaDriver;
-use super::members::client_of_service;
-use super::resource_change::resource_change;
+use crate::driver::KafkaDriver;
+use crate::members::client_of_service;
+use crate::resource_change::resource_change;
 
-pub use broker_config::apply_broker_config;
-pub use cluster_settings::apply_setting_change;
+pub(crate) use broker::apply_broker_config;
+pub(crate) use cluster::apply_setting_change;
 pub use judge::{BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_changes};
 
 #[async_trait]
@@ -36,7 +36,7 @@ impl DynamicConfiguration for KafkaDriver {
         wanted: &BTreeMap<String, String>,
     ) -> Result<Vec<ResourceChange>, Problem> {
         let client = client_of_service(request);
-        let changes = match cluster_settings::compare_cluster_settings(&client, wanted).await {
+        let changes = match cluster::compare_cluster_settings(&client, wanted).await {
             // The brokers run but do not serve yet: the next run compares the settings.
             Err(error) if error.is_retriable() => {
                 debug!(%error, "could not compare the cluster's settings");
@@ -57,6 +57,6 @@ impl DynamicConfiguration for KafkaDriver {
         request: DriverRequest<'_>,
         wanted: &DynamicConfig,
     ) -> Option<DynamicConfigDrift> {
-        broker_config::compare_broker_config(request, wanted).await
+        broker::compare_broker_config(request, wanted).await
     }
 }

@@ -19,13 +19,8 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::retry::Retry;
 
 use super::requests::READ_UNCOMMITTED;
-use crate::client::{KafkaClient, metadata_request};
-use crate::endpoint::BrokerEndpoint;
-use crate::error::{BrokerError, Result};
-use crate::groups::GroupOffsets;
-use crate::metadata::ClusterMetadata;
-use crate::pool::ConnectionPool;
-use crate::request::KafkaRequest;
+use crate::admin::{ClusterMetadata, GroupOffsets, KafkaClient, metadata_request};
+use crate::wire::{BrokerEndpoint, BrokerError, ConnectionPool, KafkaRequest, Result};
 
 /// The time limit of a request that a broker answers from memory.
 const QUICK_REQUEST: Duration = Duration::from_secs(5);

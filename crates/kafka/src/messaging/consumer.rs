@@ -32,7 +32,7 @@ use super::group_membership::{AssignedOffsets, GroupMembership, is_temporary};
 use super::partition_leaders::PartitionLeaders;
 use super::record_batches::BatchReader;
 use super::requests::{BY_NAME, FETCH_BYTES, READ_COMMITTED, waiting_fetch_request};
-use crate::error::{BrokerError, BrokerRefusal, Result, check_error_code};
+use crate::wire::{BrokerError, BrokerRefusal, Result, check_error_code};
 
 /// How long a broker holds back a request while it has no new messages.
 const FETCH_WAIT_MS: i32 = 200;

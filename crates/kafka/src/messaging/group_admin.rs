@@ -14,8 +14,8 @@ use tracing::debug;
 use sdtd_driver::messaging::{ConsumerGroup, GroupMember, TopicPartition};
 
 use super::client::MessagingClient;
-use crate::error::{Result, check_error_code};
-use crate::groups::{GroupOffsets, add_offset, check_group_error, group_id};
+use crate::admin::{GroupOffsets, add_offset, check_group_error, group_id};
+use crate::wire::{Result, check_error_code};
 
 /// The protocol type of consumers, and also the type of groups that use KIP-848.
 pub(super) const CONSUMER: &str = "consumer";

@@ -23,9 +23,8 @@ use sdtd_model::StopSignal;
 
 use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
 use super::group_admin::{CONSUMER, decode_assignment, decode_member_data};
-use crate::error::{BrokerError, Result};
-use crate::groups::{GroupOffsets, MemberIdentity, check_group_error};
-use crate::request::{to_str_bytes, topic_name};
+use crate::admin::{GroupOffsets, MemberIdentity, check_group_error};
+use crate::wire::{BrokerError, Result, to_str_bytes, topic_name};
 
 /// How long the coordinator keeps a member that sends no heartbeat.
 const SESSION_TIMEOUT_MS: i32 = 10_000;

@@ -17,7 +17,7 @@ use sdtd_driver::messaging::{MessageSink, PartitionOffsets, TopicPartition};
 use super::client::MessagingClient;
 use super::record_batches::{BatchReader, DecodedBatch, TransactionMarker};
 use super::requests::{BY_NAME, FETCH_BYTES, READ_COMMITTED, READ_UNCOMMITTED, fetch_topic};
-use crate::error::{BrokerError, Result, check_error_code};
+use crate::wire::{BrokerError, Result, check_error_code};
 
 /// The most offsets that are read to find the last messages.
 const LONGEST_TAIL: i64 = 200_000;

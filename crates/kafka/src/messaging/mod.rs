@@ -34,13 +34,13 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan_model::InstanceView;
 
-use crate::admin::{NewTopic, ignore_unknown_topic};
-use crate::client::metadata_request;
+use crate::admin::{
+    ClusterMetadata, GroupOffsets, MemberIdentity, NewTopic, TopicMetadata, ignore_unknown_topic,
+    metadata_request,
+};
 use crate::driver::KafkaDriver;
-use crate::groups::{GroupOffsets, MemberIdentity};
 use crate::members::CLIENT;
-use crate::metadata::{ClusterMetadata, TopicMetadata};
-use crate::topics::topic_list::build_topic_info;
+use crate::topics::list::build_topic_info;
 use client::{MessagingClient, retry_temporary_errors};
 use log_tail::LeaderLog;
 

@@ -12,8 +12,7 @@ use sdtd_driver::messaging::{LogPosition, PartitionOffsets, TopicPartition};
 use super::client::MessagingClient;
 use super::log_tail::LeaderLog;
 use super::requests::READ_UNCOMMITTED;
-use crate::error::Result;
-use crate::request::topic_name;
+use crate::wire::{Result, topic_name};
 
 /// The timestamp that asks for the offset after the newest message.
 const LATEST: i64 = -1;

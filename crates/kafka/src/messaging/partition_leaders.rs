@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tracing::debug;
 
 use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
-use crate::error::{Result, check_error_code};
+use crate::wire::{Result, check_error_code};
 
 /// How often the leaders are fetched while nothing fails.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);

@@ -24,7 +24,7 @@ use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
 use super::partition_leaders::PartitionLeaders;
 use super::record_batches::{BatchIdentity, encode_batch, estimate_encoded_size};
 use super::requests::{BY_NAME, produce_request};
-use crate::error::{BrokerError, BrokerRefusal, Result, check_error_code};
+use crate::wire::{BrokerError, BrokerRefusal, Result, check_error_code};
 
 /// The bytes in all queues above which no input is taken.
 const QUEUE_LIMIT: usize = 4 << 20;

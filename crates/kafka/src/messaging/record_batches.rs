@@ -299,8 +299,8 @@ fn take_complete_batch(records: &mut Bytes) -> Result<Option<Bytes>> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::single_message::encode_message;
     use super::*;
+    use crate::messaging::single_message::encode_message;
 
     #[test]
     fn aborted_messages_markers_and_a_cut_batch_are_hidden() {

@@ -5,7 +5,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{FetchRequest, ProduceRequest};
 
-use crate::request::topic_name;
+use crate::wire::topic_name;
 
 /// The last version of `Produce` and `Fetch` in which topics are named, not referred to by ID.
 pub(super) const BY_NAME: i16 = 12;

@@ -15,8 +15,8 @@ use sdtd_model::retry::Retry;
 
 use super::record_batches::{BatchIdentity, BatchReader, encode_batch};
 use super::requests::{BY_NAME, produce_request, waiting_fetch_request};
-use crate::client::KafkaClient;
-use crate::error::{BrokerError, Result, check_error_code};
+use crate::admin::KafkaClient;
+use crate::wire::{BrokerError, Result, check_error_code};
 
 const FETCH_BYTES: i32 = 1 << 20;
 const FETCH_WAIT_MS: i32 = 500;

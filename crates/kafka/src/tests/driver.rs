@@ -19,9 +19,8 @@ use sdtd_model::dialer::Dialer;
 use sdtd_model::id::ServiceName;
 use sdtd_plan_model::{ClusterView, InstanceView};
 
-use crate::driver::KafkaDriver;
-
 use super::fake::{Fake, offers};
+use crate::driver::KafkaDriver;
 
 pub(crate) fn service() -> ServiceName {
     "log".parse().unwrap()

@@ -12,8 +12,7 @@ use tokio::io::AsyncWriteExt;
 
 use sdtd_model::dialer::{BoxedStream, Dialer};
 
-use crate::connection::{BrokerConnection, read_frame};
-use crate::error::Result;
+use crate::wire::{BrokerConnection, Result, read_frame};
 
 pub(super) const SOON: Duration = Duration::from_millis(300);
 

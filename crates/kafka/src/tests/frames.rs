@@ -9,9 +9,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::error::BrokerError;
-
 use super::fake::{Asked, Fake, SOON, framed, offers};
+use crate::wire::BrokerError;
 
 const OFFERED: &[(ApiKey, i16)] = &[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)];
 
@@ -149,7 +148,7 @@ async fn a_stream_cut_off_anywhere_is_an_error() {
             .await
             .unwrap();
         let opened =
-            crate::connection::BrokerConnection::over_stream("b:1".to_owned(), stream, limit).await;
+            crate::wire::BrokerConnection::over_stream("b:1".to_owned(), stream, limit).await;
         assert!(matches!(opened, Err(BrokerError::Timeout { .. })), "{cut}");
     }
 }

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::health::{
-    BrokerReadiness, broker_readiness, partitions_below_min_isr_without,
+use super::{cluster, partition};
+use crate::admin::PartitionMetadata;
+use crate::health::partitions::{
+    BrokerReadiness, PartitionState, broker_readiness, partitions_below_min_isr_without,
     partitions_only_in_sync_on, stop_blockers, stop_blockers_of_unhealthy_broker,
     unreplicated_partitions,
 };
-use crate::metadata::PartitionMetadata;
 
-use super::{cluster, partition};
-
-fn labels(found: &[crate::health::PartitionState]) -> Vec<String> {
+fn labels(found: &[PartitionState]) -> Vec<String> {
     found
         .iter()
         .map(|s| format!("{}-{}", s.topic, s.partition.index))

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use sdtd_driver::ReplicaPlacement;
 use sdtd_plan_model::ResourceChange;
 
-use crate::driver::KafkaDriver;
-
 use super::moves::{Bench, FETCHING, SENDING, SENDING_RATE};
+use crate::driver::KafkaDriver;
 
 #[tokio::test(start_paused = true)]
 async fn limits_are_put_on_before_and_taken_off_after() {

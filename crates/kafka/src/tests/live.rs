@@ -19,10 +19,9 @@ use sdtd_driver::{ChangeExecutor, DriverRequest, DynamicConfiguration};
 use sdtd_model::dialer::Dialer;
 use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 
-use crate::driver::KafkaDriver;
-
 use super::driver::{call, service, view};
 use super::fake::{Asked, Fake, offers};
+use crate::driver::KafkaDriver;
 
 const IO: &str = "num.io.threads";
 

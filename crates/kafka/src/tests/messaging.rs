@@ -11,11 +11,10 @@ use sdtd_driver::messaging::{BatchCompression, Messaging, ProducerOptions, Queue
 use sdtd_model::dialer::Dialer;
 use sdtd_model::error_code::ErrorCode;
 
-use crate::driver::KafkaDriver;
-use crate::request::topic_name;
-
 use super::driver::{call, service, view};
 use super::fake::{Fake, offers};
+use crate::driver::KafkaDriver;
+use crate::wire::topic_name;
 
 #[tokio::test]
 async fn a_forbidden_topic_is_not_reported_as_unknown() {

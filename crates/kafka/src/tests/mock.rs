@@ -6,10 +6,11 @@ use std::time::Duration;
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 
+use crate::admin::KafkaClient;
 use crate::direct_access::DirectDialer;
-use crate::exchange::MixedExchange;
-use crate::rdkafka_exchange::RdkafkaExchange;
-use crate::{KafkaClient, MessageExchange, OutgoingMessage, OwnExchange, health};
+use crate::health::partitions;
+use crate::verify::exchange::{MessageExchange, MixedExchange, OutgoingMessage, OwnExchange};
+use crate::verify::rdkafka_exchange::RdkafkaExchange;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -43,7 +44,7 @@ async fn the_metadata_is_understood() {
         metadata.topic("velib").unwrap().replication_range(),
         Some((3, 3))
     );
-    assert!(health::stop_blockers(&metadata, 1).is_empty());
+    assert!(partitions::stop_blockers(&metadata, 1).is_empty());
     assert_eq!(
         client.active_controller().await.unwrap(),
         metadata.controller

@@ -18,7 +18,7 @@ mod routing;
 mod topics;
 mod unclean;
 
-use super::metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata};
+use crate::admin::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata};
 
 /// Brokers 1 to `brokers`, and one topic for each name with these partitions.
 fn cluster(brokers: i32, topics: &[(&str, &[PartitionMetadata])]) -> ClusterMetadata {

@@ -11,12 +11,11 @@ use sdtd_model::dialer::Dialer;
 use sdtd_plan_model::service_change::{ReplicaChange, ReplicationThrottle};
 use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange, ServiceChange};
 
-use crate::config::MIN_ISR;
-use crate::driver::KafkaDriver;
-use crate::resource_change::replica_change;
-
 use super::fake::Fake;
 use super::moving::{Sim, behaviour};
+use crate::admin::MIN_ISR;
+use crate::driver::KafkaDriver;
+use crate::resource_change::replica_change;
 
 pub(super) const SENDING: &str = "leader.replication.throttled.replicas";
 pub(super) const FETCHING: &str = "follower.replication.throttled.replicas";

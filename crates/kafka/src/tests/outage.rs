@@ -4,9 +4,8 @@ use sdtd_driver::{OutageImpact, PlannedStops, RestartImpact};
 use sdtd_model::event::Problem;
 use sdtd_plan_model::{InstanceView, ResourceChange};
 
-use crate::driver::KafkaDriver;
-
 use super::moves::Bench;
+use crate::driver::KafkaDriver;
 
 /// What it means that these brokers are stopped, with this planned and that begun before.
 async fn outage(

@@ -19,12 +19,14 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use crate::message_probe::{LEFTOVER_AGE, PREFIX, old_probe_topics, run_message_probe};
-use crate::messaging::single_message::{FoundMessage, encode_message, find_message};
-use crate::{BrokerEndpoint, BrokerError, KafkaClient, MessageExchange, OutgoingMessage};
-
 use super::cluster;
 use super::fake::{Asked, Fake, SOON, offers};
+use crate::admin::KafkaClient;
+use crate::messaging::single_message::{FoundMessage, encode_message, find_message};
+use crate::topics::list::PROBE_PREFIX;
+use crate::verify::exchange::{MessageExchange, OutgoingMessage};
+use crate::verify::message_probe::{LEFTOVER_AGE, old_probe_topics, run_message_probe};
+use crate::wire::{BrokerEndpoint, BrokerError};
 
 const NOW: u64 = 0x6b01_5000;
 
@@ -44,7 +46,7 @@ fn only_old_topics_of_exactly_the_probes_names_are_swept() {
     ];
     for (digits, expected) in names {
         for (prefix, ours) in [
-            (PREFIX, true),
+            (PROBE_PREFIX, true),
             ("sdtd_probe_", false),
             ("x__sdtd_probe_", false),
         ] {
@@ -178,7 +180,7 @@ fn with_codes(codes: Codes) -> (KafkaClient, Deleted) {
             ApiKey::DeleteGroups => {
                 let groups = DeleteGroupsRequest::decode(&mut asked.body.clone(), asked.version);
                 let names = groups.unwrap().groups_names;
-                assert!(names.iter().all(|name| name.starts_with(PREFIX)));
+                assert!(names.iter().all(|name| name.starts_with(PROBE_PREFIX)));
                 record.lock().unwrap().push("group");
                 asked.answer(&DeleteGroupsResponse::default())
             }
@@ -193,7 +195,7 @@ fn with_codes(codes: Codes) -> (KafkaClient, Deleted) {
                         .unwrap()
                         .topic_names
                         .iter()
-                        .all(|n| n.starts_with(PREFIX))
+                        .all(|n| n.starts_with(PROBE_PREFIX))
                 );
                 record.lock().unwrap().push("topic");
                 asked.answer(&DeleteTopicsResponse::default())

@@ -7,9 +7,8 @@ use sdtd_plan_model::move_records::{
 use sdtd_plan_model::service_change::ReplicaChange;
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
-use crate::driver::KafkaDriver;
-
 use super::moves::Bench;
+use crate::driver::KafkaDriver;
 
 /// As it was written: the replicas of three brokers raised, a run called off, and a member that starts empty.
 const RECORDED: &str = include_str!("recorded-moves-0.1.0.jsonl");

@@ -12,9 +12,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use crate::{BrokerEndpoint, BrokerError, KafkaClient, NewTopic};
-
 use super::fake::{Asked, Fake, SOON, offers};
+use crate::admin::{KafkaClient, NewTopic};
+use crate::wire::{BrokerEndpoint, BrokerError};
 
 const NOT_CONTROLLER: i16 = 41;
 

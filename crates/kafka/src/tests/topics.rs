@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 
 use sdtd_plan_model::service_change::TopicSpec;
 
-use crate::config::{ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource};
-use crate::metadata::ClusterMetadata;
-use crate::topics::{TopicFinding, compare_topics, is_same_value};
-
 use super::{cluster, partition};
+use crate::admin::{ClusterMetadata, ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource};
+use crate::topics::{TopicFinding, compare_topics, is_same_value};
 
 fn spec(partitions: i32, replication: i16, config: &[(&str, &str)]) -> TopicSpec {
     let config = config

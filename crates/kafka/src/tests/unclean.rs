@@ -2,10 +2,9 @@
 
 use sdtd_driver::LeaderlessPartition;
 
-use crate::metadata::PartitionMetadata;
-use crate::unclean_election::find_leaderless;
-
 use super::{cluster, partition};
+use crate::admin::PartitionMetadata;
+use crate::replicas::unclean_election::find_leaderless;
 
 fn look(p: PartitionMetadata, index: Option<i32>) -> Result<Vec<LeaderlessPartition>, String> {
     let mut live = cluster(3, &[("velib", &[partition(0, 1, &[1, 2], &[1]), p])]);

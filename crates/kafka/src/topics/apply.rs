@@ -4,13 +4,12 @@ use kafka_protocol::ResponseError;
 
 use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
 
-use crate::admin::NewTopic;
-use crate::client::KafkaClient;
-use crate::config::{AlterMode, ConfigAlteration, ConfigResource, ConfigsByResource};
-use crate::error::{BrokerError, Result};
-use crate::metadata::ClusterMetadata;
-
 use super::comparison::{TopicFinding, compare_topics};
+use crate::admin::{
+    AlterMode, ClusterMetadata, ConfigAlteration, ConfigResource, ConfigsByResource, KafkaClient,
+    NewTopic,
+};
+use crate::wire::{BrokerError, Result};
 
 /// Fetches the existing topics and returns how the wanted ones differ from them. Changes nothing.
 pub(super) async fn find_differences(

@@ -4,10 +4,11 @@ use std::fmt;
 
 use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
 
-use crate::config::{ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource, FEW, MIN_ISR};
-use crate::metadata::{ClusterMetadata, TopicMetadata};
-
 use super::value::is_same_value;
+use crate::admin::{
+    ClusterMetadata, ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource, FEW, MIN_ISR,
+    TopicMetadata,
+};
 
 /// The end of the names of throttle settings, which are left to the tools that move replicas.
 const THROTTLES: &str = ".replication.throttled.replicas";

@@ -5,9 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::client::KafkaClient;
-use crate::config::ConfigResource;
-use crate::error::{BrokerError, Result};
+use crate::admin::{ConfigResource, KafkaClient};
+use crate::wire::{BrokerError, Result};
 
 /// The size of a batch that no request can exceed (`socket.request.max.bytes`).
 const LARGEST_BATCH: i64 = 100 << 20;

@@ -5,8 +5,8 @@
 
 mod apply;
 mod comparison;
+pub(crate) mod list;
 mod loading;
-pub(crate) mod topic_list;
 mod value;
 
 use std::collections::BTreeMap;
@@ -22,9 +22,9 @@ use sdtd_model::{DesiredTopic, TopicKeys};
 use sdtd_plan_model::service_change::{TopicChange, TopicSpec};
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 
-use super::driver::KafkaDriver;
-use super::members::client_of_service;
-use super::resource_change::resource_change;
+use crate::driver::KafkaDriver;
+use crate::members::client_of_service;
+use crate::resource_change::resource_change;
 
 pub use apply::apply_planned_change;
 pub use comparison::TopicFinding;
@@ -35,7 +35,7 @@ pub use value::is_same_value;
 #[async_trait]
 impl Topics for KafkaDriver {
     async fn list_topics(&self, request: DriverRequest<'_>) -> Result<Vec<TopicInfo>, Problem> {
-        Ok(topic_list::list_topics(&client_of_service(request)).await?)
+        Ok(list::list_topics(&client_of_service(request)).await?)
     }
 
     async fn compare_topics(

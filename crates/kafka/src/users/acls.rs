@@ -12,9 +12,8 @@ use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAcl
 use sdtd_model::security::LoginPermissions;
 use sdtd_plan_model::service_change::MonitorAccess;
 
-use crate::client::KafkaClient;
-use crate::error::{BrokerRefusal, Result, check_error_code, check_refusals};
-use crate::request::to_str_bytes;
+use crate::admin::KafkaClient;
+use crate::wire::{BrokerRefusal, Result, check_error_code, check_refusals, to_str_bytes};
 
 // The protocol's numbers of resource types, pattern types, operations and permission types.
 const ANY: i8 = 1;

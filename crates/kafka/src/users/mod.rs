@@ -28,11 +28,12 @@ use sdtd_model::security::LoginPermissions;
 use sdtd_plan_model::InstanceView;
 use sdtd_plan_model::service_change::MonitorAccess;
 
-use crate::client::KafkaClient;
+use crate::admin::KafkaClient;
 use crate::driver::KafkaDriver;
-use crate::error::{BrokerError, BrokerRefusal, Result, check_error_code, check_refusals};
 use crate::members::{REGISTERED, brokers_of, client_of_brokers, client_of_service};
-use crate::request::to_str_bytes;
+use crate::wire::{
+    BrokerError, BrokerRefusal, Result, check_error_code, check_refusals, to_str_bytes,
+};
 
 use scram::{ITERATIONS, LoginDialer, salt_password};
 

@@ -13,10 +13,8 @@ use ring::{digest, hmac, pbkdf2};
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::id::LoginName;
 
-use crate::connection::BrokerConnection;
-use crate::error::{BrokerError, Result, check_error_code};
 use crate::members::REQUEST;
-use crate::request::to_str_bytes;
+use crate::wire::{BrokerConnection, BrokerError, Result, check_error_code, to_str_bytes};
 
 /// The name of the mechanism.
 pub(super) const MECHANISM: &str = "SCRAM-SHA-512";

@@ -14,6 +14,7 @@ use sdtd_driver::drill::{LoadSpec, LoadVerdict};
 use sdtd_driver::messaging::BrokerAddress;
 use sdtd_model::StopSignal;
 
+use crate::admin::KafkaClient;
 use crate::direct_access::DirectDialer;
 use crate::drill::load::KafkaLoad;
 use crate::drill::load_client::{LoadClient, PollError};
@@ -21,7 +22,7 @@ use crate::drill::oracle::{self, LoadEvidence};
 use crate::drill::own_client::OwnClient;
 use crate::drill::rdkafka_client::RdkafkaClient;
 use crate::drill::reading::read_from_beginning;
-use crate::{BrokerEndpoint, KafkaClient};
+use crate::wire::BrokerEndpoint;
 
 const TOPIC: &str = "drill";
 const PARTITIONS: i32 = 2;

@@ -1,9 +1,10 @@
 use std::collections::BTreeMap;
 
-use super::super::super::config::{ConfigEntry, ConfigResource, ConfigSource};
-use super::super::super::reassign::OngoingReassignment;
-use super::super::super::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata};
-use super::super::healed::{ClusterSnapshot, find_cluster_problems};
+use crate::admin::{
+    BrokerMetadata, ClusterMetadata, ConfigEntry, ConfigResource, ConfigSource,
+    OngoingReassignment, PartitionMetadata, TopicMetadata,
+};
+use crate::drill::healed::{ClusterSnapshot, find_cluster_problems};
 
 const NOW: u64 = 0x0123_5000;
 

@@ -2,9 +2,9 @@ use std::collections::BTreeMap;
 
 use sdtd_driver::drill::{LoadVerdict, TimeWindow, TopicPosition};
 
-use super::super::message::StoredMessage;
-use super::super::oracle::{LoadEvidence, MessageWriter, TopicReadResult, judge_load};
-use super::super::settings;
+use crate::drill::message::StoredMessage;
+use crate::drill::oracle::{LoadEvidence, MessageWriter, TopicReadResult, judge_load};
+use crate::drill::settings;
 use sdtd_driver::drill::record::{LoadRecord, LoadRecordEntry, LoadRecordHeader};
 
 /// A load of 30 seconds on two partitions of two copies, ten messages a second, the fault in its middle.

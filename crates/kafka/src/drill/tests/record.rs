@@ -2,7 +2,7 @@ use std::io::Write as _;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc;
 
-use super::super::message::{StoredMessage, identify_message, message_payload};
+use crate::drill::message::{StoredMessage, identify_message, message_payload};
 use sdtd_driver::drill::record::{
     LoadRecord, LoadRecordCounters, LoadRecordEntry, LoadRecordHeader, create_record_file,
     write_entries,

@@ -1,0 +1,294 @@
+//! The client for administration: which broker a request goes to, and when it is sent again.
+//!
+//! 1. The client begins with bootstrap addresses, and learns all others from the metadata.
+//! 2. A request that any broker can answer goes to one after the other, until one answers.
+//! 3. A broker that does not answer is looked up again before the next request to it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use tokio::time::{Instant, sleep};
+use tracing::debug;
+
+use sdtd_model::dialer::Dialer;
+use sdtd_security::ClientIdentity;
+
+use super::metadata::ClusterMetadata;
+use crate::wire::{BrokerEndpoint, BrokerError, ConnectionPool, KafkaRequest, Result, topic_name};
+
+/// The default time limit of one request.
+const REQUEST: Duration = Duration::from_secs(10);
+const FIRST_POLL_PAUSE: Duration = Duration::from_millis(20);
+const LONGEST_POLL_PAUSE: Duration = Duration::from_millis(250);
+
+/// What the last metadata said about where to send requests.
+#[derive(Default)]
+struct ClientState {
+    brokers: BTreeMap<i32, BrokerEndpoint>,
+    controller: Option<i32>,
+}
+
+/// A client that asks a Kafka cluster about its state, and changes it.
+pub struct KafkaClient {
+    pool: ConnectionPool,
+    bootstrap: Vec<BrokerEndpoint>,
+    identity: Option<ClientIdentity>,
+    state: Mutex<ClientState>,
+}
+
+impl KafkaClient {
+    /// Creates a client with these bootstrap brokers. It connects when the first request is sent.
+    pub fn new(dialer: Arc<dyn Dialer>, bootstrap: Vec<BrokerEndpoint>) -> Self {
+        let timeout = REQUEST * dialer.patience();
+        Self {
+            pool: ConnectionPool::new(dialer, timeout),
+            bootstrap,
+            identity: None,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Sets the time limit of a single request, which by default is 10 s times the dialer's
+    /// patience.
+    #[must_use]
+    pub fn with_timeout(mut self, limit: Duration) -> Self {
+        self.pool.set_timeout(limit);
+        self
+    }
+
+    /// Sets the certificate for [`Self::librdkafka_settings`]. The client's own connections get TLS
+    /// from its dialer.
+    #[must_use]
+    pub fn with_identity(self, identity: Option<ClientIdentity>) -> Self {
+        Self { identity, ..self }
+    }
+
+    /// Returns librdkafka's settings for this cluster. With TLS they contain the private key.
+    pub fn librdkafka_settings(&self) -> Vec<(String, String)> {
+        let bootstrap = self.bootstrap_servers();
+        let mut settings = vec![("bootstrap.servers", bootstrap.as_str())];
+        if let Some(ClientIdentity { own, trust }) = &self.identity {
+            settings.extend([
+                ("security.protocol", "ssl"),
+                ("ssl.ca.pem", trust),
+                ("ssl.certificate.pem", &own.certificate),
+                ("ssl.key.pem", &own.key),
+            ]);
+        }
+        settings
+            .into_iter()
+            .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            .collect()
+    }
+
+    /// Returns the time limit of a single request.
+    pub fn timeout(&self) -> Duration {
+        self.pool.timeout()
+    }
+
+    /// Returns the bootstrap brokers as `HOST:PORT,HOST:PORT`.
+    pub fn bootstrap_servers(&self) -> String {
+        self.bootstrap
+            .iter()
+            .map(BrokerEndpoint::to_string)
+            .collect::<Vec<_>>()
+            .join(",")
+    }
+
+    /// Fetches the metadata of the whole cluster from any broker.
+    pub async fn fetch_metadata(&self) -> Result<ClusterMetadata> {
+        self.request_metadata(None).await
+    }
+
+    /// Fetches the metadata of the brokers and of these topics only. A missing topic is listed with
+    /// an error code.
+    pub async fn fetch_metadata_of(&self, topics: &[&str]) -> Result<ClusterMetadata> {
+        self.request_metadata(Some(topics)).await
+    }
+
+    async fn request_metadata(&self, topics: Option<&[&str]>) -> Result<ClusterMetadata> {
+        let request = metadata_request(topics);
+        let metadata = ClusterMetadata::from(self.send_to_any(&request).await?);
+        self.cache_brokers_and_controller(&metadata);
+        Ok(metadata)
+    }
+
+    /// Fetches the metadata that one particular broker has, of these topics or of all.
+    pub async fn fetch_metadata_from(
+        &self,
+        broker: i32,
+        topics: Option<&[&str]>,
+    ) -> Result<ClusterMetadata> {
+        let request = metadata_request(topics);
+        Ok(self.send_to_broker(broker, &request).await?.into())
+    }
+
+    /// Sends a request that any broker can answer, trying one broker after the other until one
+    /// does.
+    ///
+    /// # Errors
+    /// [`BrokerError::NoBroker`] if none answers; [`BrokerError::Unsupported`] from the first that
+    /// does.
+    pub(crate) async fn send_to_any<R: KafkaRequest>(&self, request: &R) -> Result<R::Response> {
+        self.send_to_any_capped(request, i16::MAX).await
+    }
+
+    /// Like [`KafkaClient::send_to_any`], but uses no version of the request above `cap`.
+    pub(crate) async fn send_to_any_capped<R: KafkaRequest>(
+        &self,
+        request: &R,
+        cap: i16,
+    ) -> Result<R::Response> {
+        let mut failures = Vec::new();
+        for endpoint in self.endpoints_to_try() {
+            match self.send_to_endpoint(&endpoint, request, cap).await {
+                Err(error) if error.is_transport_error() => failures.push(error),
+                done => return done,
+            }
+        }
+        Err(BrokerError::NoBroker(failures))
+    }
+
+    /// Sends a request to a broker by its ID.
+    ///
+    /// # Errors
+    /// [`BrokerError::UnknownBroker`] if it is not registered, or a transport error.
+    pub(crate) async fn send_to_broker<R: KafkaRequest>(
+        &self,
+        broker: i32,
+        request: &R,
+    ) -> Result<R::Response> {
+        self.send_to_broker_capped(broker, request, i16::MAX).await
+    }
+
+    /// Like [`KafkaClient::send_to_broker`], but uses no version of the request above `cap`.
+    pub(crate) async fn send_to_broker_capped<R: KafkaRequest>(
+        &self,
+        broker: i32,
+        request: &R,
+        cap: i16,
+    ) -> Result<R::Response> {
+        let endpoint = match self.endpoint_of(broker) {
+            Some(endpoint) => endpoint,
+            None => {
+                self.fetch_metadata_of(&[]).await?;
+                self.endpoint_of(broker)
+                    .ok_or(BrokerError::UnknownBroker(broker))?
+            }
+        };
+
+        let sent = self.send_to_endpoint(&endpoint, request, cap).await;
+        if matches!(&sent, Err(e) if e.is_transport_error()) {
+            // It may come back at another address.
+            self.lock_state().brokers.remove(&broker);
+        }
+        sent
+    }
+
+    /// Sends a request to an address, which need not be in the metadata, as a controller's is not.
+    pub(crate) async fn send_to_endpoint<R: KafkaRequest>(
+        &self,
+        endpoint: &BrokerEndpoint,
+        request: &R,
+        cap: i16,
+    ) -> Result<R::Response> {
+        self.pool.send(endpoint, request, cap).await
+    }
+
+    /// Calls `look` until it returns `Some`, also after errors that are retriable.
+    ///
+    /// # Errors
+    /// An error that is not retriable, at once. After `limit`, the last error, or else
+    /// [`BrokerError::NotYet`] with the text of `describe_timeout`.
+    pub(crate) async fn poll_until_found<T, F>(
+        &self,
+        limit: Duration,
+        describe_timeout: impl Fn() -> String,
+        mut look: impl FnMut() -> F,
+    ) -> Result<T>
+    where
+        F: Future<Output = Result<Option<T>>>,
+    {
+        let start = Instant::now();
+        let mut pause = FIRST_POLL_PAUSE;
+        loop {
+            let seen = look().await;
+            let is_late = start.elapsed() >= limit;
+            match seen {
+                Ok(Some(found)) => return Ok(found),
+                Ok(None) if is_late => {
+                    return Err(BrokerError::NotYet {
+                        what: describe_timeout(),
+                        after: limit,
+                    });
+                }
+                Ok(None) => {}
+                Err(error) if is_late || !error.is_retriable() => return Err(error),
+                Err(error) => debug!(?pause, %error, "asking the cluster again"),
+            }
+
+            sleep(pause).await;
+            pause = LONGEST_POLL_PAUSE.min(pause * 3 / 2);
+        }
+    }
+
+    /// Addresses with an idle connection come first, then the bootstrap brokers, then all others.
+    fn endpoints_to_try(&self) -> Vec<BrokerEndpoint> {
+        let state = self.lock_state();
+        let mut endpoints: Vec<BrokerEndpoint> = Vec::new();
+        for endpoint in self.bootstrap.iter().chain(state.brokers.values()) {
+            if !endpoints.contains(endpoint) {
+                endpoints.push(endpoint.clone());
+            }
+        }
+
+        let (idle, others): (Vec<_>, Vec<_>) = endpoints
+            .into_iter()
+            .partition(|endpoint| self.pool.has_idle_connection(endpoint));
+        [idle, others].concat()
+    }
+
+    fn cache_brokers_and_controller(&self, metadata: &ClusterMetadata) {
+        let mut state = self.lock_state();
+        state.controller = metadata.controller;
+        state.brokers = metadata
+            .brokers
+            .iter()
+            .map(|b| (b.id, BrokerEndpoint::new(&b.host, b.port)))
+            .collect();
+    }
+
+    fn endpoint_of(&self, broker: i32) -> Option<BrokerEndpoint> {
+        self.lock_state().brokers.get(&broker).cloned()
+    }
+
+    /// Returns the controller that the last metadata named; `None` if it is unknown.
+    pub(crate) fn cached_controller(&self) -> Option<i32> {
+        self.lock_state().controller
+    }
+
+    /// Clears the cached controller, so that the next request to the controller looks it up again.
+    pub(crate) fn clear_cached_controller(&self) {
+        self.lock_state().controller = None;
+    }
+
+    fn lock_state(&self) -> MutexGuard<'_, ClientState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Creates a request for the metadata of these topics, or of all. It never creates missing topics.
+pub(crate) fn metadata_request(topics: Option<&[&str]>) -> MetadataRequest {
+    let topics = topics.map(|names| {
+        names
+            .iter()
+            .map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name))))
+            .collect()
+    });
+    MetadataRequest::default()
+        .with_topics(topics)
+        .with_allow_auto_topic_creation(false)
+}

@@ -1,0 +1,259 @@
+//! What must hold before a broker is stopped, and after it was started.
+//!
+//! The metadata alone prove too little: a broker that has just died is still listed as in sync. So
+//! a gate also asks the brokers on which it counts.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use tracing::debug;
+
+use sdtd_driver::{DriverRequest, ProbeAnswer};
+use sdtd_model::text_for_people::join_first;
+
+use super::partitions::{self, BrokerReadiness};
+use crate::admin::{ClusterMetadata, ConfigResource, KafkaClient};
+use crate::kraft::controllers;
+use crate::members::{
+    CLIENT, LISTED, NAMED, REQUEST, client_of_member, expected_broker_ids, is_broker, member_id,
+    missing_number, node_ids,
+};
+use crate::wire::{BrokerEndpoint, Result};
+
+/// Probes whether all expected brokers answer, and every partition has a leader and all replicas in
+/// sync.
+/// The brokers themselves are asked too, since a last in-sync replica that died stays listed.
+pub async fn probe_all_in_sync(
+    client: &KafkaClient,
+    driver_request: DriverRequest<'_>,
+) -> Result<ProbeAnswer> {
+    let metadata = client.fetch_metadata().await?;
+    if let Some(missing) = describe_missing_brokers(&metadata, driver_request) {
+        return Ok(ProbeAnswer::NotYet(missing));
+    }
+
+    let blocked = partitions::stop_blockers(&metadata, member_id(driver_request).unwrap_or(-1));
+    if let Some(why) = describe_out_of_sync(&blocked) {
+        return Ok(ProbeAnswer::NotYet(why));
+    }
+
+    if let Some(why) = first_silent_broker(client, expected_broker_ids(driver_request)).await {
+        return Ok(ProbeAnswer::NotYet(why));
+    }
+
+    Ok(ProbeAnswer::Yes(Some(format!(
+        "{} partitions in sync",
+        metadata.partitions().count()
+    ))))
+}
+
+fn describe_out_of_sync(blocked: &[partitions::StopBlocker]) -> Option<String> {
+    let named = join_first(blocked.iter().map(ToString::to_string), NAMED, "; ");
+    (!blocked.is_empty()).then(|| format!("not in sync: {named}"))
+}
+
+async fn first_silent_broker(
+    client: &KafkaClient,
+    ids: impl IntoIterator<Item = i32>,
+) -> Option<String> {
+    let asked = ids.into_iter().map(async |id| {
+        let error = client.fetch_metadata_from(id, Some(&[])).await.err()?;
+        Some(format!("broker {id} does not answer: {error}"))
+    });
+    join_all(asked).await.into_iter().flatten().next()
+}
+
+/// Probes whether the broker answers, is registered, and advertises its present address or another
+/// that leads to it.
+pub async fn probe_serves_clients(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
+    let (Some(id), Some(member)) = (member_id(driver_request), driver_request.member) else {
+        return Ok(missing_number());
+    };
+    let metadata = client_of_member(driver_request)
+        .fetch_metadata_of(&[])
+        .await?;
+    let Some(broker) = metadata.broker(id) else {
+        return Ok(ProbeAnswer::NotYet("it is not registered".to_owned()));
+    };
+
+    let advertised = BrokerEndpoint::new(&broker.host, broker.port);
+    let is_expected =
+        member.address == broker.host && member.port_for_probes(CLIENT) == Some(broker.port);
+    if is_expected || is_broker_at(driver_request, id, &advertised).await {
+        return Ok(ProbeAnswer::Yes(None));
+    }
+    Ok(ProbeAnswer::NotYet(format!(
+        "the other brokers still use its old address {advertised}"
+    )))
+}
+
+/// Asks at an address for the settings of the broker with this ID, which only that broker has.
+async fn is_broker_at(
+    driver_request: DriverRequest<'_>,
+    id: i32,
+    endpoint: &BrokerEndpoint,
+) -> bool {
+    let client = KafkaClient::new(Arc::clone(driver_request.dialer), vec![endpoint.clone()])
+        .with_timeout(REQUEST * driver_request.dialer.patience());
+    client
+        .describe_configs(&[ConfigResource::Broker(id)], &[])
+        .await
+        .inspect_err(|error| debug!(broker = id, %endpoint, %error, "it does not answer there"))
+        .is_ok()
+}
+
+/// Probes whether partitions keep `min.insync.replicas` on live brokers if this broker and those
+/// stopping with it stop. Partitions without a replica to spare do not block a broker that stops
+/// alone.
+pub async fn probe_min_isr(
+    client: &KafkaClient,
+    driver_request: DriverRequest<'_>,
+) -> Result<ProbeAnswer> {
+    let Some(id) = member_id(driver_request) else {
+        return Ok(missing_number());
+    };
+    let companion_ids = node_ids(driver_request.companions.iter().copied());
+    let metadata = client.fetch_metadata().await?;
+
+    // The replicas of a broker that just died are still listed as in sync.
+    let asked = metadata
+        .brokers
+        .iter()
+        .map(|broker| broker.id)
+        .filter(|broker| *broker != id && !companion_ids.contains(broker))
+        .map(async |broker| {
+            let answer = client.fetch_metadata_from(broker, Some(&[])).await;
+            answer
+                .inspect_err(|error| debug!(broker, %error, "a broker does not count as live"))
+                .is_ok()
+                .then_some(broker)
+        });
+    let live = join_all(asked).await.into_iter().flatten().collect();
+
+    let min_isr = client.effective_min_isr(&metadata).await?;
+    let short = partitions::partitions_below_min_isr_without(
+        &metadata,
+        &min_isr,
+        id,
+        &companion_ids,
+        &live,
+    );
+    Ok(match describe_out_of_sync(&short) {
+        Some(why) => ProbeAnswer::NotYet(format!(
+            "too few replicas would be in sync without it: {why}"
+        )),
+        None => ProbeAnswer::Yes(None),
+    })
+}
+
+/// Probes whether an unhealthy broker may stop: partitions it follows in sync are healthy, and
+/// their brokers answer.
+pub async fn probe_stop_of_unhealthy_broker(
+    client: &KafkaClient,
+    driver_request: DriverRequest<'_>,
+) -> Result<ProbeAnswer> {
+    let Some(id) = member_id(driver_request) else {
+        return Ok(missing_number());
+    };
+    let metadata = client.fetch_metadata().await?;
+
+    let (blocked, counted_on) = partitions::stop_blockers_of_unhealthy_broker(&metadata, id);
+    let why = match describe_out_of_sync(&blocked) {
+        Some(why) => Some(why),
+        None => first_silent_broker(client, counted_on).await,
+    };
+    Ok(why.map_or(ProbeAnswer::Yes(None), ProbeAnswer::NotYet))
+}
+
+fn describe_missing_brokers(
+    metadata: &ClusterMetadata,
+    driver_request: DriverRequest<'_>,
+) -> Option<String> {
+    let gone: Vec<String> = expected_broker_ids(driver_request)
+        .into_iter()
+        .filter(|id| metadata.broker(*id).is_none())
+        .map(|id| id.to_string())
+        .collect();
+    (!gone.is_empty()).then(|| format!("not registered: broker {}", gone.join(", ")))
+}
+
+/// Probes whether a member is in sync: as a broker, with all its replicas; as a controller, with
+/// the active controller.
+pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAnswer> {
+    let Some(id) = member_id(driver_request) else {
+        return Ok(missing_number());
+    };
+
+    if driver_request
+        .member
+        .is_some_and(controllers::is_controller)
+    {
+        let voter = controllers::controller_in_sync(driver_request).await?;
+        if !voter.is_yes() || !driver_request.member.is_some_and(is_broker) {
+            return Ok(voter);
+        }
+    }
+
+    // Asked of the broker itself: that it answers is part of the question.
+    let metadata = client_of_member(driver_request).fetch_metadata().await?;
+    Ok(match partitions::broker_readiness(&metadata, id) {
+        BrokerReadiness::Ready => ProbeAnswer::Yes(None),
+        BrokerReadiness::Unregistered => ProbeAnswer::NotYet("it is not registered".to_owned()),
+        BrokerReadiness::CatchingUp(behind) => {
+            let first = behind.first().map(ToString::to_string).unwrap_or_default();
+            ProbeAnswer::NotYet(format!(
+                "catching up with {} partitions: {first}",
+                behind.len()
+            ))
+        }
+    })
+}
+
+/// Probes whether a broker or controller may start empty: others have its data, and it is not
+/// listed as in sync. Otherwise it could lead although it is empty, and the others would truncate
+/// their data.
+pub async fn probe_can_reinitialize(
+    client: &KafkaClient,
+    driver_request: DriverRequest<'_>,
+) -> Result<ProbeAnswer> {
+    let Some(id) = member_id(driver_request) else {
+        return Ok(missing_number());
+    };
+
+    if driver_request
+        .member
+        .is_some_and(controllers::is_controller)
+    {
+        let voter = controllers::can_reinitialize_controller(driver_request).await?;
+        if !voter.is_yes() || !driver_request.member.is_some_and(is_broker) {
+            return Ok(voter);
+        }
+    }
+
+    let metadata = client.fetch_metadata().await?;
+    let alone = partitions::partitions_only_in_sync_on(&metadata, id);
+    if !alone.is_empty() {
+        return Ok(ProbeAnswer::Broken(format!(
+            "no other live broker is in sync with {}: broker {id} may have had the only complete replica, and starting it empty could lose data",
+            list_partitions(&alone)
+        )));
+    }
+
+    // A broker that just died is still listed as in sync, and could be elected when it comes back
+    // empty.
+    let mut listed = metadata.partitions().filter(|(_, p)| p.isr.contains(&id));
+    Ok(match listed.next() {
+        None => ProbeAnswer::Yes(None),
+        Some((topic, p)) => ProbeAnswer::NotYet(format!(
+            "broker {id} is still listed as in sync with {topic}-{}",
+            p.index
+        )),
+    })
+}
+
+fn list_partitions(partitions: &[partitions::PartitionState]) -> String {
+    let names = partitions
+        .iter()
+        .map(|state| format!("{}-{}", state.topic, state.partition.index));
+    join_first(names, LISTED, ", ")
+}

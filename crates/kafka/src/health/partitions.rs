@@ -1,0 +1,197 @@
+//! Whether the data is safe, judged from one Metadata answer. Pure.
+//!
+//! After a broker was killed its replicas stay listed as in sync for up to
+//! `replica.lag.time.max.ms` (30 s), so after an unclean stop a look that finds nothing amiss
+//! proves nothing before that time is over.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::admin::{ClusterMetadata, PartitionMetadata};
+
+/// One partition's leader and replicas, with the name of its topic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionState {
+    /// The topic.
+    pub topic: String,
+    /// The partition's leader and replicas.
+    pub partition: PartitionMetadata,
+}
+
+/// A partition whose state forbids stopping a broker now, for example because it is
+/// under-replicated.
+pub type StopBlocker = PartitionState;
+
+impl PartitionState {
+    fn of_partition(topic: &str, partition: &PartitionMetadata) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            partition: partition.clone(),
+        }
+    }
+
+    /// Whether a broker has a replica of the partition.
+    pub fn has_replica_on(&self, broker: i32) -> bool {
+        self.partition.replicas.contains(&broker)
+    }
+}
+
+impl fmt::Display for PartitionState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let p = &self.partition;
+        write!(
+            f,
+            "{}-{}: in sync {:?} of {:?}",
+            self.topic, p.index, p.isr, p.replicas
+        )?;
+        match p.leader {
+            Some(leader) => write!(f, ", leader {leader}")?,
+            None => f.write_str(", no leader")?,
+        }
+        if p.offline.is_empty() {
+            Ok(())
+        } else {
+            write!(f, ", offline {:?}", p.offline)
+        }
+    }
+}
+
+/// Returns a broker's partitions for which no other live broker is in sync: it may have the only
+/// complete replica.
+pub fn partitions_only_in_sync_on(metadata: &ClusterMetadata, broker: i32) -> Vec<PartitionState> {
+    select_partitions(metadata, |_, partition| {
+        let mut others_in_sync = partition.isr.iter().filter(|id| **id != broker);
+        partition.replicas.contains(&broker)
+            && !others_in_sync.any(|id| metadata.broker(*id).is_some())
+    })
+}
+
+/// Returns all partitions not fully in sync, which forbid stopping any broker; those on `broker`
+/// come first. Topics of which the cluster only reports an error are included.
+pub fn stop_blockers(metadata: &ClusterMetadata, broker: i32) -> Vec<StopBlocker> {
+    let mut blocked = select_partitions(metadata, |_, partition| !partition.is_healthy());
+
+    let unreadable = metadata
+        .topics
+        .iter()
+        .filter(|t| t.error != 0 && t.partitions.is_empty());
+    blocked.extend(
+        unreadable.map(|t| PartitionState::of_partition(&t.name, &PartitionMetadata::default())),
+    );
+
+    blocked.sort_by_key(|b| !b.has_replica_on(broker));
+    blocked
+}
+
+/// Looks at the partitions of which `broker` is an in-sync follower.
+///
+/// Returns those that are unhealthy, which forbid stopping it, and their other brokers, which must
+/// answer before it stops.
+pub fn stop_blockers_of_unhealthy_broker(
+    metadata: &ClusterMetadata,
+    broker: i32,
+) -> (Vec<StopBlocker>, BTreeSet<i32>) {
+    let mut followed = select_partitions(metadata, |_, partition| {
+        partition.isr.contains(&broker) && partition.leader.is_some_and(|leader| leader != broker)
+    });
+
+    let others = followed
+        .iter()
+        .flat_map(|state| state.partition.replicas.iter().copied())
+        .filter(|id| *id != broker)
+        .collect();
+    followed.retain(|state| !state.partition.is_healthy());
+    (followed, others)
+}
+
+/// Returns the partitions whose only replica is on this broker: they are unavailable while it is
+/// stopped.
+pub fn unreplicated_partitions(metadata: &ClusterMetadata, broker: i32) -> Vec<PartitionState> {
+    select_partitions(metadata, |_, partition| partition.replicas == [broker])
+}
+
+/// Returns the partitions that forbid stopping `broker` with its `companions`, since too few
+/// replicas would stay in sync. Only brokers in `live` count as in sync.
+///
+/// If it stops alone, partitions that never have more replicas than writes need are left out:
+/// waiting can't help them (Strimzi's rule). With companions, only partitions that one of them has
+/// as well are checked.
+pub fn partitions_below_min_isr_without(
+    metadata: &ClusterMetadata,
+    min_isr: &BTreeMap<String, usize>,
+    broker: i32,
+    companions: &[i32],
+    live: &BTreeSet<i32>,
+) -> Vec<StopBlocker> {
+    select_partitions(metadata, |topic, partition| {
+        if !partition.replicas.contains(&broker) {
+            return false;
+        }
+
+        let min = min_isr.get(topic).copied().unwrap_or(1).max(1);
+        let has_spare_replica = partition.replicas.len() > min;
+        let is_checked = if companions.is_empty() {
+            has_spare_replica
+        } else {
+            companions.iter().any(|id| partition.replicas.contains(id))
+        };
+        if !is_checked {
+            return false;
+        }
+
+        // Without a replica to spare, one may stop, as if it stopped alone. At least one stays.
+        let needed = if has_spare_replica {
+            min
+        } else {
+            partition.replicas.len().saturating_sub(1).clamp(1, min)
+        };
+        let staying = partition
+            .isr
+            .iter()
+            .filter(|id| **id != broker && !companions.contains(id))
+            .filter(|id| live.contains(id) && !partition.offline.contains(id));
+        staying.count() < needed || partition.leader.is_none()
+    })
+}
+
+/// The state of a broker after its start: ready, not registered, or still catching up with some
+/// partitions.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum BrokerReadiness {
+    /// It is registered, and all its replicas are in sync.
+    Ready,
+    /// It is not registered in the cluster.
+    Unregistered,
+    /// It is registered, but its replicas of these partitions are not in sync yet.
+    CatchingUp(Vec<PartitionState>),
+}
+
+/// Returns whether a broker is registered, and which of its partitions it is not in sync with yet.
+pub fn broker_readiness(metadata: &ClusterMetadata, broker: i32) -> BrokerReadiness {
+    if metadata.broker(broker).is_none() {
+        return BrokerReadiness::Unregistered;
+    }
+
+    let behind = select_partitions(metadata, |_, partition| {
+        partition.out_of_sync_replicas().contains(&broker)
+    });
+    if behind.is_empty() {
+        BrokerReadiness::Ready
+    } else {
+        BrokerReadiness::CatchingUp(behind)
+    }
+}
+
+fn select_partitions(
+    metadata: &ClusterMetadata,
+    is_selected: impl Fn(&str, &PartitionMetadata) -> bool,
+) -> Vec<PartitionState> {
+    metadata
+        .partitions()
+        .filter(|(topic, partition)| is_selected(topic, partition))
+        .map(|(topic, partition)| PartitionState::of_partition(topic, partition))
+        .collect()
+}

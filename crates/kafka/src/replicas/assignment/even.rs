@@ -1,0 +1,141 @@
+//! Balances the brokers' replica counts by moving one replica at a time from the fullest broker to
+//! the emptiest.
+
+use std::cmp::Reverse;
+
+use super::shift_edges::{ReplicaShift, ShiftEdges};
+use super::state::AssignmentState;
+
+/// How many partitions of a broker are compared to find the best to move. Of more, a sample is
+/// used.
+const SAMPLE: usize = 64;
+
+/// Moves replicas from full to empty brokers until loads are even or none can move; updates `edges`
+/// if it is given. Unless racks restrict the moves, this copies as few replicas as possible.
+pub(super) fn even_out_loads(assignment: &mut AssignmentState<'_>, edges: &mut Option<ShiftEdges>) {
+    let (least, most) = assignment.even_loads();
+    while let Some(shift) = next_shift(assignment, edges.as_ref(), least, most) {
+        match edges {
+            Some(edges) => edges.apply_shift(assignment, shift),
+            None => {
+                assignment.remove_replica(shift.partition, shift.from);
+                assignment.add_replica(shift.partition, shift.to);
+            }
+        }
+    }
+}
+
+/// Returns a replica move that brings brokers' replica counts closer to `least..=most`; `None` if
+/// none would help.
+fn next_shift(
+    assignment: &AssignmentState<'_>,
+    edges: Option<&ShiftEdges>,
+    least: usize,
+    most: usize,
+) -> Option<ReplicaShift> {
+    let sort_key = |slot: &usize| {
+        let load = assignment.load_of(*slot);
+        (Reverse(load), Reverse(assignment.bytes[*slot]), *slot)
+    };
+    let can_move =
+        |from: usize, to: usize| edges.is_none_or(|e| e.cheapest_cost(from, to).is_some());
+
+    // Nearly always the first and the last do: they are found without sorting.
+    let mut order: Vec<usize> = (0..assignment.ids.len()).collect();
+    let first = order.iter().copied().min_by_key(sort_key)?;
+    let last = order.iter().copied().max_by_key(sort_key)?;
+    let full = assignment.load_of(first);
+    let empty = assignment.load_of(last);
+    if full <= most && empty >= least {
+        return None;
+    }
+    if full >= empty + 2
+        && can_move(first, last)
+        && let Some(n) = best_shift(assignment, first, last, None)
+    {
+        return Some(ReplicaShift {
+            partition: n,
+            from: first,
+            to: last,
+        });
+    }
+
+    order.sort_by_key(sort_key);
+    for from in &order {
+        for to in order.iter().rev() {
+            let full = assignment.load_of(*from);
+            let empty = assignment.load_of(*to);
+            let helps = full > most && empty < most || full > least && empty < least;
+            if !helps || full < empty + 2 {
+                break;
+            }
+            if !can_move(*from, *to) {
+                continue;
+            }
+            if let Some(n) = best_shift(assignment, *from, *to, None) {
+                return Some(ReplicaShift {
+                    partition: n,
+                    from: *from,
+                    to: *to,
+                });
+            }
+        }
+    }
+    None
+}
+
+/// Limits the search for a partition to move: the move must have a given cost, and some partitions
+/// are excluded.
+#[derive(Clone, Copy)]
+pub(super) struct ShiftRestriction<'a> {
+    /// The cost that the move must have: the change in replicas to copy.
+    pub(super) cost: i32,
+    /// The indexes of partitions that must not be chosen.
+    pub(super) excluded: &'a [usize],
+}
+
+/// Returns the index of the best partition to move from slot `from` to slot `to`; `None` if none
+/// can be moved.
+///
+/// The cheapest move wins, then the one that spreads replicas over more racks, then the topic that
+/// is spread worst, then what evens out the bytes.
+pub(super) fn best_shift(
+    assignment: &AssignmentState<'_>,
+    from: usize,
+    to: usize,
+    restriction: Option<ShiftRestriction<'_>>,
+) -> Option<usize> {
+    let steps = assignment
+        .load_of(from)
+        .abs_diff(assignment.load_of(to))
+        .max(1) as u64;
+    let ideal = assignment.bytes[from].saturating_sub(assignment.bytes[to]) / steps;
+
+    let rank_move = |n: usize| {
+        let cost = assignment.shift_cost(n, from, to)?;
+        if restriction.is_some_and(|only| only.cost != cost || only.excluded.contains(&n)) {
+            return None;
+        }
+        let part = &assignment.parts[n];
+        let topic = &assignment.of_topic[part.topic];
+        let parted = assignment.shares_unit(n, from, Some(from))
+            && !assignment.shares_unit(n, to, Some(from));
+        let worse = i64::from(topic[to]) - i64::from(topic[from]);
+        Some((cost, !parted, worse, part.given.bytes.abs_diff(ideal), n))
+    };
+
+    let held_partitions = &assignment.held[from];
+    if restriction.is_none() && held_partitions.len() > SAMPLE {
+        let sample = held_partitions
+            .iter()
+            .step_by(held_partitions.len().div_ceil(SAMPLE));
+        if let Some((.., n)) = sample.filter_map(|n| rank_move(*n)).min() {
+            return Some(n);
+        }
+    }
+    held_partitions
+        .iter()
+        .filter_map(|n| rank_move(*n))
+        .min()
+        .map(|(.., n)| n)
+}

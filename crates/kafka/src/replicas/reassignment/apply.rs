@@ -1,0 +1,371 @@
+//! Applies changes of replica placement: moves, throttles, cancellations and leader elections.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use tokio::time::{Instant, sleep};
+use tracing::debug;
+
+use sdtd_driver::{DriverRequest, ReplicaPlacementGoal};
+use sdtd_model::event::Problem;
+use sdtd_plan_model::service_change::{
+    MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle,
+};
+
+use super::observation::{PartitionsObservation, PendingPartition, copied_bytes, observe_moves};
+use super::planning::plan_placement;
+use super::throttle;
+use crate::admin::{
+    AlterMode, ConfigAlteration, ConfigResource, KafkaClient, MIN_ISR, OngoingReassignment,
+    PartitionMetadata, ReplicaMove, TopicMetadata,
+};
+use crate::members::{REGISTERED, client_of_service};
+use crate::wire::{BrokerError, Result};
+
+/// How long moves may make no progress: no partition complete, no replica in sync, no byte copied.
+/// It is four times `replica.lag.time.max.ms`.
+const STUCK: Duration = Duration::from_secs(120);
+/// How long to retry the request that starts moves.
+const BEGUN: Duration = Duration::from_secs(60);
+/// How long to wait for leaders to change, and for canceled moves to end.
+const SETTLED: Duration = Duration::from_secs(60);
+const FIRST_PAUSE: Duration = Duration::from_millis(50);
+/// The longest pause between two checks of moves. Replicas in sync stay throttled for as long.
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+/// How often brokers are asked how many bytes they have. The answer lists all replicas on their
+/// disks.
+const BYTES: Duration = Duration::from_secs(5);
+
+/// Applies a change of replicas, and waits until it is complete. It is safe to repeat: an
+/// interrupted change is continued.
+///
+/// # Errors
+/// The cluster's refusal, or [`BrokerError::NotYet`] with the partitions whose moves make no
+/// progress. Their throttle then stays, since the cluster continues the moves. Applying the change
+/// again, or canceling it, removes the throttle.
+pub async fn apply_change(client: &KafkaClient, change: &ReplicaChange) -> Result<()> {
+    match change {
+        ReplicaChange::Move(batch) => move_batch(client, batch).await,
+        ReplicaChange::MinInSyncReplicas { topic, to } => {
+            let set = ConfigAlteration::Set(MIN_ISR.to_owned(), to.to_string());
+            let topic = ConfigResource::Topic(topic.clone());
+            client.alter_configs(&topic, &[set], AlterMode::Apply).await
+        }
+        ReplicaChange::RestoreLeaders { partitions } => {
+            restore_preferred_leaders(client, partitions).await
+        }
+        ReplicaChange::SetThrottle(throttle) => set_throttle_with_retries(client, throttle).await,
+        ReplicaChange::RemoveThrottle(throttle) => {
+            remove_throttle_with_retries(client, throttle).await
+        }
+        ReplicaChange::Cancel {
+            partitions,
+            throttle,
+        } => cancel_moves(client, partitions, throttle).await,
+        ReplicaChange::UnregisterBroker { broker } => client.unregister_broker(*broker).await,
+    }
+}
+
+/// Waits until all partitions of the cluster are in sync, and gives each its preferred leader.
+pub async fn restore_all_preferred_leaders(client: &KafkaClient) -> Result<()> {
+    let metadata = client.fetch_metadata().await?;
+    let mut all: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+    for (topic, partition) in metadata.partitions() {
+        let of_topic = all.entry(topic.to_owned()).or_default();
+        of_topic.push(partition.index);
+    }
+    if all.is_empty() {
+        return Ok(());
+    }
+    restore_preferred_leaders(client, &all).await
+}
+
+/// Plans and applies the changes that give a topic `to` replicas, and waits until they are
+/// complete.
+pub async fn change_replication(
+    driver_request: DriverRequest<'_>,
+    topic: &str,
+    to: u16,
+) -> std::result::Result<(), Problem> {
+    let replication = [(topic.to_owned(), to)].into();
+    let wanted = ReplicaPlacementGoal {
+        replication,
+        ..ReplicaPlacementGoal::default()
+    };
+    let client = client_of_service(driver_request);
+    for change in plan_placement(driver_request, &wanted).await? {
+        apply_change(&client, &change).await?;
+    }
+    Ok(())
+}
+
+async fn move_batch(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
+    let seen = observe_moves(client, &batch.moves).await?;
+    if !seen.pending.is_empty() {
+        wait_for_targets(client, batch).await?;
+        if let Some(throttle) = &batch.throttle {
+            set_throttle_with_retries(client, throttle).await?;
+        }
+        start_moves(client, batch).await?;
+        wait_for_moves(client, batch).await?;
+    }
+
+    // Also if nothing was left to move: an interrupted run may have left the throttle behind.
+    match &batch.throttle {
+        Some(throttle) => remove_throttle_with_retries(client, throttle).await,
+        None => Ok(()),
+    }
+}
+
+/// Requests the moves that have not started, until all have. Fails if somebody has changed the
+/// replicas.
+///
+/// A busy controller may answer too late. What it started shows in the next look, and the rest is
+/// requested again.
+async fn start_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
+    // How the last observation differed from the state that the plan assumed.
+    let changed = Mutex::new(None);
+    let describe_timeout = || match &*lock_ignoring_poison(&changed) {
+        Some(why) => format!("somebody else changed the partitions to move: {why}"),
+        None => "some moves have not begun".to_owned(),
+    };
+
+    let start_missing_moves = || async {
+        let seen = observe_moves(client, &batch.moves).await?;
+        let unstarted_moves = || seen.pending.iter().filter(|p| !p.is_started());
+        let strange = unstarted_moves().find(|p| !p.is_as_planned());
+        *lock_ignoring_poison(&changed) = strange.map(PendingPartition::describe_state);
+        if strange.is_some() {
+            return Ok(None);
+        }
+
+        let moves: Vec<ReplicaMove> = unstarted_moves().map(|p| planned_move(p.moved)).collect();
+        client.alter_reassignments(&moves).await.map(Some)
+    };
+
+    client
+        .poll_until_found(BEGUN, describe_timeout, start_missing_moves)
+        .await
+}
+
+fn planned_move(moved: &MovedPartition) -> ReplicaMove {
+    ReplicaMove {
+        topic: moved.topic.clone(),
+        partition: moved.index,
+        replicas: Some(moved.to.clone()),
+    }
+}
+
+fn lock_ignoring_poison<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Sets a throttle, with retries for a minute: a broker that just restarted may not answer yet.
+async fn set_throttle_with_retries(
+    client: &KafkaClient,
+    throttle: &ReplicationThrottle,
+) -> Result<()> {
+    let describe_timeout = || "some brokers did not accept the throttle".to_owned();
+    let try_to_set = || async { throttle::set_throttle(client, throttle).await.map(Some) };
+    client
+        .poll_until_found(REGISTERED, describe_timeout, try_to_set)
+        .await
+}
+
+/// Removes a throttle, with retries for a minute: a broker that just restarted may not answer yet.
+async fn remove_throttle_with_retries(
+    client: &KafkaClient,
+    throttle: &ReplicationThrottle,
+) -> Result<()> {
+    let describe_timeout = || "some brokers did not remove the throttle".to_owned();
+    let try_to_remove = || async { throttle::remove_throttle(client, throttle).await.map(Some) };
+    client
+        .poll_until_found(REGISTERED, describe_timeout, try_to_remove)
+        .await
+}
+
+async fn wait_for_targets(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
+    let describe_timeout = || "some brokers that get replicas are not registered".to_owned();
+    client
+        .poll_until_found(REGISTERED, describe_timeout, || async {
+            let metadata = client.fetch_metadata_of(&[]).await?;
+            let mut targets = batch.moves.iter().flat_map(|moved| &moved.to);
+            let has_all = targets.all(|id| metadata.broker(*id).is_some());
+            Ok(has_all.then_some(()))
+        })
+        .await
+}
+
+/// Waits until all moves are complete, however long that takes, unless they stand still for
+/// [`STUCK`].
+async fn wait_for_moves(client: &KafkaClient, batch: &MoveBatch) -> Result<()> {
+    let mut throttled = batch.throttle.clone().unwrap_or_default();
+    let mut progress = MoveProgress::start();
+    let mut pause = FIRST_PAUSE;
+    let mut why = String::new();
+
+    while progress.changed_at.elapsed() < STUCK {
+        match observe_moves(client, &batch.moves).await {
+            Ok(seen) if seen.pending.is_empty() => return Ok(()),
+            Ok(seen) => {
+                // After a temporary error the next round tries again. The rest of the throttle is
+                // removed at the end.
+                let behind = seen.replicas_behind();
+                match throttle::unthrottle_in_sync_replicas(client, &mut throttled, &behind).await {
+                    Err(error) if error.is_retriable() => debug!(%error, "could not unthrottle"),
+                    result => result?,
+                }
+
+                why = seen.describe_pending();
+                progress.update(client, &seen).await;
+            }
+            Err(error) if error.is_retriable() => {
+                debug!(%error, "could not observe the moves");
+                why = error.to_string();
+            }
+            Err(error) => return Err(error),
+        }
+
+        sleep(pause).await;
+        pause = LONGEST_PAUSE.min(pause * 3 / 2);
+    }
+
+    Err(BrokerError::NotYet {
+        what: format!("the moves make no progress: {why}"),
+        after: STUCK,
+    })
+}
+
+/// What was last seen of some moves, and when that last changed.
+struct MoveProgress {
+    mark: (usize, usize),
+    bytes: u64,
+    bytes_asked_at: Instant,
+    changed_at: Instant,
+}
+
+impl MoveProgress {
+    fn start() -> Self {
+        Self {
+            mark: (0, 0),
+            bytes: 0,
+            bytes_asked_at: Instant::now(),
+            changed_at: Instant::now(),
+        }
+    }
+
+    async fn update(&mut self, client: &KafkaClient, seen: &PartitionsObservation<'_>) {
+        let mut has_changed = seen.progress_mark() != self.mark;
+        self.mark = seen.progress_mark();
+
+        if self.bytes_asked_at.elapsed() >= BYTES {
+            let bytes = copied_bytes(client, &seen.pending).await;
+            has_changed |= bytes != self.bytes;
+            self.bytes = bytes;
+            self.bytes_asked_at = Instant::now();
+        }
+
+        if has_changed {
+            self.changed_at = Instant::now();
+        }
+    }
+}
+
+async fn restore_preferred_leaders(
+    client: &KafkaClient,
+    partitions: &BTreeMap<String, Vec<i32>>,
+) -> Result<()> {
+    let describe_timeout = || "some moved partitions are not in sync".to_owned();
+    let topics = client
+        .poll_until_found(STUCK, describe_timeout, || {
+            fetch_topics_if_all(client, partitions, PartitionMetadata::is_healthy)
+        })
+        .await?;
+
+    // A topic that was deleted meanwhile has no leaders.
+    let mut existing = partitions.clone();
+    existing.retain(|name, _| topics.iter().any(|t| t.name == *name && t.error == 0));
+    let describe_timeout = || "some moved partitions do not have their preferred leader".to_owned();
+    client
+        .poll_until_found(SETTLED, describe_timeout, || async {
+            match client.elect_preferred_leaders(Some(&existing)).await {
+                Err(e) if e.is_refused_only_with(&[ResponseError::PreferredLeaderNotAvailable]) => {
+                    Ok(None)
+                }
+                other => other.map(Some),
+            }
+        })
+        .await?;
+
+    client
+        .poll_until_found(SETTLED, describe_timeout, || {
+            fetch_topics_if_all(client, partitions, has_preferred_leader)
+        })
+        .await?;
+    Ok(())
+}
+
+/// Fetches the topics of these partitions; `None` if `condition` does not hold for one of the
+/// partitions.
+async fn fetch_topics_if_all(
+    client: &KafkaClient,
+    partitions: &BTreeMap<String, Vec<i32>>,
+    condition: fn(&PartitionMetadata) -> bool,
+) -> Result<Option<Vec<TopicMetadata>>> {
+    let topics: Vec<&str> = partitions.keys().map(String::as_str).collect();
+    let metadata = client.fetch_metadata_of(&topics).await?;
+
+    let holds_for_all = metadata
+        .partitions()
+        .filter(|(topic, partition)| is_listed(partitions, topic, partition.index))
+        .all(|(_, partition)| condition(partition));
+    Ok(holds_for_all.then_some(metadata.topics))
+}
+
+fn has_preferred_leader(partition: &PartitionMetadata) -> bool {
+    partition.leader == partition.replicas.first().copied()
+}
+
+fn is_listed(partitions: &BTreeMap<String, Vec<i32>>, topic: &str, index: i32) -> bool {
+    partitions
+        .get(topic)
+        .is_some_and(|indexes| indexes.contains(&index))
+}
+
+async fn cancel_moves(
+    client: &KafkaClient,
+    partitions: &BTreeMap<String, Vec<i32>>,
+    throttle: &ReplicationThrottle,
+) -> Result<()> {
+    let cancellations: Vec<ReplicaMove> = list_reassignments_of(client, partitions)
+        .await?
+        .into_iter()
+        .map(|moving| ReplicaMove {
+            topic: moving.topic,
+            partition: moving.partition,
+            replicas: None,
+        })
+        .collect();
+    client.alter_reassignments(&cancellations).await?;
+
+    let describe_timeout = || "the canceled moves still run".to_owned();
+    client
+        .poll_until_found(SETTLED, describe_timeout, || async {
+            let under_way = list_reassignments_of(client, partitions).await?;
+            Ok(under_way.is_empty().then_some(()))
+        })
+        .await?;
+
+    remove_throttle_with_retries(client, throttle).await
+}
+
+async fn list_reassignments_of(
+    client: &KafkaClient,
+    partitions: &BTreeMap<String, Vec<i32>>,
+) -> Result<Vec<OngoingReassignment>> {
+    let mut all = client.list_reassignments().await?;
+    all.retain(|moving| is_listed(partitions, &moving.topic, moving.partition));
+    Ok(all)
+}

@@ -1,0 +1,87 @@
+//! Plans and applies moves of replicas between running brokers.
+//!
+//! 1. `planning.rs` asks the cluster, and lets `assign_replicas` decide. It answers with changes:
+//!    batches of a few partitions, then one that puts the leaders back.
+//! 2. [`apply_change`] makes one change. It limits the speed where that is wanted (KIP-73), starts
+//!    the moves (KIP-455), waits until every replica is in sync, and removes the limits.
+//! 3. Each change is self-contained data. Applying it again does nothing if it is complete, and
+//!    continues it otherwise.
+
+mod apply;
+mod batches;
+mod foreign_moves;
+mod interrupted;
+mod observation;
+mod planning;
+mod refill;
+mod throttle;
+
+use async_trait::async_trait;
+
+use sdtd_driver::{
+    DriverRequest, RefillChanges, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal,
+};
+use sdtd_model::event::Problem;
+use sdtd_plan_model::service_change::ReplicaChange;
+use sdtd_plan_model::{InstanceView, ResourceChange};
+
+use crate::driver::KafkaDriver;
+use crate::members::is_broker;
+use crate::resource_change::replica_change;
+
+pub use apply::{apply_change, change_replication, restore_all_preferred_leaders};
+pub use foreign_moves::{foreign_reassignments_problem, planned_replicas};
+pub use observation::fetch_move_progress;
+pub use planning::probe_is_empty;
+pub use throttle::{FETCHING, RATES, SENDING};
+
+#[async_trait]
+impl ReplicaPlacement for KafkaDriver {
+    async fn plan_replica_moves(
+        &self,
+        request: DriverRequest<'_>,
+        goal: &ReplicaPlacementGoal,
+    ) -> Result<Vec<ResourceChange>, Problem> {
+        let changes = planning::plan_placement(request, goal).await?;
+        let changes = changes
+            .into_iter()
+            .map(|change| replica_change(request, change));
+        Ok(changes.collect())
+    }
+
+    async fn plan_refill(
+        &self,
+        request: DriverRequest<'_>,
+        goal: RefillGoal<'_>,
+    ) -> Result<RefillChanges, Problem> {
+        refill::plan_refill(request, goal).await
+    }
+
+    fn plan_throttle_removal(
+        &self,
+        request: DriverRequest<'_>,
+        interrupted: &[ResourceChange],
+    ) -> Option<ResourceChange> {
+        let change = interrupted::throttle_removal(interrupted)?;
+        Some(replica_change(request, change))
+    }
+
+    fn plan_cancellation(
+        &self,
+        request: DriverRequest<'_>,
+        interrupted: &[ResourceChange],
+    ) -> Option<ResourceChange> {
+        let change = interrupted::cancellation(interrupted)?;
+        Some(replica_change(request, change))
+    }
+
+    fn plan_unregistration(
+        &self,
+        request: DriverRequest<'_>,
+        member: &InstanceView,
+    ) -> Option<ResourceChange> {
+        let broker = i32::try_from(member.number?).ok()?;
+        let change = ReplicaChange::UnregisterBroker { broker };
+        is_broker(member).then(|| replica_change(request, change))
+    }
+}

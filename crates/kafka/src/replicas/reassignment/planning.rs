@@ -1,0 +1,524 @@
+//! Fetches the state of the cluster, and plans the changes that move replicas.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tracing::debug;
+
+use sdtd_driver::{DriverRequest, ProbeAnswer, ReplicaPlacementGoal};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_plan_model::service_change::{MovedPartition, ReplicaChange};
+use sdtd_plan_model::{InstanceView, ResourceChange};
+
+use super::batches::{partitions_by_topic, split_into_batches};
+use super::foreign_moves::{foreign_reassignments_problem, planned_replicas};
+use super::observation::{PartitionKey, partitions_by_key, reassignments_by_key};
+use crate::admin::{
+    ClusterMetadata, ConfigResource, ConfigSource, FEW, KafkaClient, LogDir, MIN_ISR,
+    OngoingReassignment, TopicMetadata,
+};
+use crate::members::{
+    brokers_of, client_of_member, client_of_service, member_id, missing_number, node_id,
+};
+use crate::replicas::assignment::{
+    AssignableBroker, AssignedPartition, AssignmentGoal, MoveObstacle, assign_replicas,
+};
+use crate::wire::{BrokerError, Result};
+
+/// The topic in which brokers store transactions. It has a `min.insync.replicas` of its own.
+const TRANSACTIONS: &str = "__transaction_state";
+/// The directory of the metadata log on the disks of Kafka 3.x nodes. It is no replica of a
+/// partition.
+const METADATA_LOG: &str = "__cluster_metadata";
+
+/// How often metadata and reassignments are fetched until they agree, with `BETWEEN_LOOKS` in
+/// between.
+const LOOKS: u32 = 30;
+const BETWEEN_LOOKS: Duration = Duration::from_secs(1);
+
+/// The state of a cluster that planning needs: metadata, ongoing reassignments, and disk usage.
+pub(super) struct KnownCluster {
+    pub(super) metadata: ClusterMetadata,
+    pub(super) under_way: Vec<OngoingReassignment>,
+    dirs: BTreeMap<i32, Vec<LogDir>>,
+}
+
+/// Asks the cluster, and plans the changes for a goal: of `min.insync.replicas`, batches of moves,
+/// and leader elections.
+///
+/// # Errors
+/// A [`MoveObstacle`], moves by somebody else, a `min.insync.replicas` that would be too high, or a
+/// cluster that does not answer.
+pub async fn plan_placement(
+    driver_request: DriverRequest<'_>,
+    wanted: &ReplicaPlacementGoal,
+) -> std::result::Result<Vec<ReplicaChange>, Problem> {
+    for id in wanted.leaving.iter().chain(&wanted.joining) {
+        if !brokers_of(driver_request).any(|member| member.id == *id && member.number.is_some()) {
+            let cause = format!("{id} is not a broker with a node id");
+            return Err(Problem::new(ErrorCode::InternalError, cause));
+        }
+    }
+
+    let client = client_of_service(driver_request);
+    let known = fetch_known_cluster(&client).await?;
+    if let Some(topic) = known.metadata.topics.iter().find(|t| t.error != 0) {
+        let cause = format!(
+            "topic {}: the cluster reports error {}",
+            topic.name, topic.error
+        );
+        let offline = MoveObstacle::Offline {
+            partitions: Vec::new(),
+        };
+        return Err(Problem::new(ErrorCode::PartitionOffline, cause).with_help(offline.help()));
+    }
+
+    // Moves by other tools would be throttled, waited for and canceled as if they were ours.
+    let foreign = foreign_reassignments(&known, wanted);
+    if let Some(problem) =
+        foreign_reassignments_problem(&foreign, "more moves would conflict with them")
+        && (wanted.even || !wanted.leaving.is_empty())
+    {
+        return Err(problem);
+    }
+
+    let partitions = assignable_partitions(&known, wanted);
+    let goal = if wanted.even {
+        AssignmentGoal::Balance
+    } else {
+        AssignmentGoal::NecessaryMoves
+    };
+    let brokers = assignable_brokers(driver_request, wanted, &known);
+    let outcome = assign_replicas(&brokers, &partitions, goal)
+        .map_err(|obstacles| obstacles_problem(&obstacles))?;
+    debug!(
+        ?goal,
+        replicas = outcome.replicas,
+        bytes = outcome.bytes,
+        "assigned the replicas"
+    );
+
+    let (mut before, after) =
+        min_isr_changes(&client, &known.metadata, wanted, &partitions).await?;
+    if wanted
+        .internal
+        .is_some_and(|copies| usize::from(copies) > FEW)
+    {
+        before.extend(min_isr_pin_changes(&client, &known.metadata, &partitions).await?);
+    }
+
+    let sdtd_reassignments = known.under_way.iter().filter(|r| !foreign.contains(r));
+    let moves = add_ongoing_moves(outcome.moves, sdtd_reassignments);
+    let moved_partitions = partitions_by_topic(moves.iter());
+    let batches = split_into_batches(moves, wanted.throttle)
+        .into_iter()
+        .map(ReplicaChange::Move);
+    let mut changes: Vec<ReplicaChange> = before.into_iter().chain(batches).chain(after).collect();
+    if !moved_partitions.is_empty() {
+        changes.push(ReplicaChange::RestoreLeaders {
+            partitions: moved_partitions,
+        });
+    }
+    Ok(changes)
+}
+
+impl KnownCluster {
+    /// Returns the size in bytes of a partition's replica on a broker; 0 if it has none.
+    pub(super) fn bytes_on(&self, broker: i32, place: PartitionKey<'_>) -> u64 {
+        let replicas = self.dirs.get(&broker).into_iter().flatten();
+        let replicas = replicas.flat_map(|dir| &dir.replicas);
+        let of = replicas.filter(|r| (r.topic.as_str(), r.partition) == place);
+        of.map(|r| r.size).sum()
+    }
+}
+
+/// Fetches metadata and ongoing reassignments until they agree, then the disk usage of the brokers
+/// that answer.
+pub(super) async fn fetch_known_cluster(client: &KafkaClient) -> Result<KnownCluster> {
+    let (metadata, under_way) = fetch_consistent_metadata(client).await?;
+    // A broker that does not answer is no reason to stop: other brokers have the same partitions.
+    let fetch_log_dirs = |id: i32| async move {
+        let dirs = client
+            .describe_log_dirs(id)
+            .await
+            .inspect_err(|error| debug!(broker = id, %error, "could not fetch the disk usage"));
+        (id, dirs.unwrap_or_default())
+    };
+    let dirs = join_all(metadata.brokers.iter().map(|b| fetch_log_dirs(b.id))).await;
+    Ok(KnownCluster {
+        metadata,
+        under_way,
+        dirs: dirs.into_iter().collect(),
+    })
+}
+
+/// Brokers learn a little later than the controller that a move is over. Until then they list old
+/// and new replicas, which a plan would take for the partition's real ones.
+async fn fetch_consistent_metadata(
+    client: &KafkaClient,
+) -> Result<(ClusterMetadata, Vec<OngoingReassignment>)> {
+    let mut were_moving = client.list_reassignments().await?;
+    let mut before = client.fetch_metadata().await?;
+    for _ in 0..LOOKS {
+        tokio::time::sleep(BETWEEN_LOOKS).await;
+        let metadata = client.fetch_metadata().await?;
+        let under_way = client.list_reassignments().await?;
+        if is_metadata_consistent(&metadata, &under_way, &before, &were_moving) {
+            return Ok((metadata, under_way));
+        }
+        debug!("the metadata and the controller's reassignments do not agree yet");
+        were_moving = under_way;
+        before = metadata;
+    }
+    Err(BrokerError::Unsettled)
+}
+
+/// Whether metadata and reassignments agree: each partition is being moved, or has just its old or
+/// its new replicas.
+fn is_metadata_consistent(
+    now: &ClusterMetadata,
+    under_way: &[OngoingReassignment],
+    before: &ClusterMetadata,
+    were_moving: &[OngoingReassignment],
+) -> bool {
+    let under_way = reassignments_by_key(under_way);
+    let were_moving = reassignments_by_key(were_moving);
+    let had = partitions_by_key(before);
+
+    now.partitions().all(|(topic, p)| {
+        let place = (topic, p.index);
+        under_way.contains_key(&place)
+            || match were_moving.get(&place) {
+                Some(r) => p.replicas == r.target_replicas() || p.replicas == r.original_replicas(),
+                None => had.get(&place).is_none_or(|had| had.replicas == p.replicas),
+            }
+    })
+}
+
+fn assignable_brokers(
+    driver_request: DriverRequest<'_>,
+    wanted: &ReplicaPlacementGoal,
+    known_cluster: &KnownCluster,
+) -> Vec<AssignableBroker> {
+    let mut all = Vec::new();
+    for member in brokers_of(driver_request) {
+        let Some(id) = node_id(member) else {
+            continue;
+        };
+        let registered = known_cluster.metadata.broker(id);
+        let rack = wanted
+            .racks
+            .get(&member.id)
+            .or(registered.and_then(|broker| broker.rack.as_ref()));
+        let free = wanted.free.get(&member.id).copied();
+        all.push(AssignableBroker {
+            id,
+            unit: Some(rack.cloned().unwrap_or_else(|| member.id.host.to_string())),
+            leaving: wanted.leaving.contains(&member.id),
+            free: free.or_else(|| free_bytes(known_cluster, id)),
+        });
+    }
+
+    // Brokers that run without being members stay.
+    for broker in &known_cluster.metadata.brokers {
+        if !all.iter().any(|b| b.id == broker.id) {
+            all.push(AssignableBroker {
+                id: broker.id,
+                unit: Some(broker.rack.clone().unwrap_or_else(|| broker.host.clone())),
+                leaving: false,
+                free: free_bytes(known_cluster, broker.id),
+            });
+        }
+    }
+
+    // Those that are neither members nor alive, but still have replicas, leave.
+    let holder_ids: BTreeSet<i32> = known_cluster
+        .metadata
+        .partitions()
+        .flat_map(|(_, partition)| partition.replicas.iter().copied())
+        .collect();
+    for id in holder_ids {
+        if !all.iter().any(|b| b.id == id) {
+            all.push(AssignableBroker {
+                id,
+                unit: None,
+                leaving: true,
+                free: None,
+            });
+        }
+    }
+    all
+}
+
+/// Returns the free space of a broker's disks in bytes; `None` if unknown, as before Kafka 3.3.
+fn free_bytes(known_cluster: &KnownCluster, id: i32) -> Option<u64> {
+    let dirs = known_cluster.dirs.get(&id)?;
+    let usable: Option<Vec<u64>> = dirs.iter().map(|dir| dir.usable).collect();
+    usable
+        .filter(|all| !all.is_empty())
+        .map(|all| all.iter().sum())
+}
+
+/// Returns the size in bytes of each partition's largest replica.
+pub(super) fn partition_sizes(known_cluster: &KnownCluster) -> BTreeMap<PartitionKey<'_>, u64> {
+    let mut bytes: BTreeMap<PartitionKey<'_>, u64> = BTreeMap::new();
+    for replica in known_cluster
+        .dirs
+        .values()
+        .flatten()
+        .flat_map(|dir| &dir.replicas)
+    {
+        let most = bytes
+            .entry((&replica.topic, replica.partition))
+            .or_default();
+        *most = replica.size.max(*most);
+    }
+    bytes
+}
+
+/// Returns all partitions for the assignment, with size, wanted replica count, and replicas after
+/// any ongoing move.
+fn assignable_partitions(
+    known_cluster: &KnownCluster,
+    wanted: &ReplicaPlacementGoal,
+) -> Vec<AssignedPartition> {
+    let bytes = partition_sizes(known_cluster);
+    let under_way = reassignments_by_key(&known_cluster.under_way);
+
+    let mut all = Vec::new();
+    for topic in &known_cluster.metadata.topics {
+        for p in &topic.partitions {
+            let place = (topic.name.as_str(), p.index);
+            let move_of = under_way.get(&place);
+            let replicas = move_of.map_or_else(|| p.replicas.clone(), |r| r.target_replicas());
+            all.push(AssignedPartition {
+                topic: topic.name.clone(),
+                index: p.index,
+                bytes: bytes.get(&place).copied().unwrap_or(0),
+                wanted: desired_replication(topic, wanted).unwrap_or(replicas.len()),
+                replicas,
+                offline: p.leader.is_none(),
+                under_way: move_of.is_some(),
+            });
+        }
+    }
+    all
+}
+
+/// Returns the ongoing reassignments that belong neither to an interrupted run nor to a topic named
+/// in the goal.
+fn foreign_reassignments<'a>(
+    known_cluster: &'a KnownCluster,
+    wanted: &ReplicaPlacementGoal,
+) -> Vec<&'a OngoingReassignment> {
+    let begun: Vec<&ResourceChange> = wanted.begun.iter().collect();
+    known_cluster
+        .under_way
+        .iter()
+        .filter(|moving| !wanted.replication.contains_key(&moving.topic))
+        .filter(|moving| planned_replicas(&begun, &moving.topic, moving.partition).is_none())
+        .collect()
+}
+
+/// Returns the goal's replica count for a topic, else the larger of its current one and `at_least`;
+/// `None` keeps it.
+fn desired_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> Option<usize> {
+    let named = wanted.replication.get(&topic.name).copied();
+    let named = named.or(wanted.internal.filter(|_| topic.internal));
+    let had = topic.partitions.iter().map(|p| p.replicas.len()).max();
+    let raised = had.max(wanted.at_least.map(usize::from));
+    let raised = raised.filter(|_| may_raise_replication(topic, wanted));
+    Some(named.map(usize::from).or(raised)?.max(1))
+}
+
+/// Whether the goal has a minimum replica count that applies to a topic: one that is neither
+/// internal nor named in it.
+fn may_raise_replication(topic: &TopicMetadata, wanted: &ReplicaPlacementGoal) -> bool {
+    wanted.at_least.is_some() && !topic.internal && !wanted.replication.contains_key(&topic.name)
+}
+
+/// Adds sdtd's ongoing reassignments to the moves, so that they are waited for as well.
+/// A new move of a partition that is being moved starts from its original replicas.
+fn add_ongoing_moves<'a>(
+    mut moves: Vec<MovedPartition>,
+    sdtd_reassignments: impl Iterator<Item = &'a OngoingReassignment>,
+) -> Vec<MovedPartition> {
+    for ongoing in sdtd_reassignments {
+        let planned = moves
+            .iter_mut()
+            .find(|moved| moved.topic == ongoing.topic && moved.index == ongoing.partition);
+        match planned {
+            Some(moved) => moved.from = ongoing.original_replicas(),
+            None => moves.push(MovedPartition {
+                topic: ongoing.topic.clone(),
+                index: ongoing.partition,
+                from: ongoing.original_replicas(),
+                to: ongoing.target_replicas(),
+                bytes: 0,
+            }),
+        }
+    }
+    moves
+}
+
+/// Joins all obstacles to one problem, with what to do about them.
+pub(super) fn obstacles_problem(obstacles: &[MoveObstacle]) -> Problem {
+    let causes: Vec<String> = obstacles.iter().map(MoveObstacle::to_string).collect();
+    let mut help: Vec<&str> = obstacles.iter().map(MoveObstacle::help).collect();
+    help.dedup();
+    let code = obstacles.first().map(MoveObstacle::code);
+    let code = code.unwrap_or(ErrorCode::TooFewMembersForReplicas);
+    Problem::new(code, causes.join("; ")).with_help(help.join("; "))
+}
+
+/// Returns the changes of `min.insync.replicas` to make before the moves, and those after them.
+/// Fails if a topic would have fewer replicas than its value.
+async fn min_isr_changes(
+    client: &KafkaClient,
+    metadata: &ClusterMetadata,
+    wanted: &ReplicaPlacementGoal,
+    partitions: &[AssignedPartition],
+) -> std::result::Result<(Vec<ReplicaChange>, Vec<ReplicaChange>), Problem> {
+    let topics = metadata.topics.iter().filter(|topic| {
+        partitions
+            .iter()
+            .any(|p| p.topic == topic.name && p.wanted != p.replicas.len())
+    });
+    let changing = ClusterMetadata {
+        topics: topics.cloned().collect(),
+        ..ClusterMetadata::default()
+    };
+
+    let mut before = Vec::new();
+    let mut after = Vec::new();
+    if changing.topics.is_empty() {
+        return Ok((before, after));
+    }
+
+    for (topic, now) in client.effective_min_isr(&changing).await? {
+        let topic_partitions = partitions.iter().filter(|p| p.topic == topic);
+        let copies = topic_partitions.map(|p| p.wanted).min().unwrap_or(1);
+        let to = copies.saturating_sub(1).clamp(1, 2);
+        let change = ReplicaChange::MinInSyncReplicas {
+            topic: topic.clone(),
+            to: u16::try_from(to).unwrap_or(1),
+        };
+        let is_raised = changing
+            .topic(&topic)
+            .is_some_and(|found| may_raise_replication(found, wanted));
+
+        if topic == TRANSACTIONS && to < now {
+            before.push(change);
+        } else if to > now && (topic == TRANSACTIONS || is_raised) {
+            // More replicas add no safety while `min.insync.replicas` stays low.
+            after.push(change);
+        } else if now > copies {
+            let shrinks = partitions
+                .iter()
+                .any(|p| p.topic == topic && p.replicas.len() > p.wanted);
+            if shrinks {
+                let cause = format!(
+                    "topic {topic} would have {copies} replicas, but its min.insync.replicas is {now}: writes with acks=all would fail"
+                );
+                return Err(Problem::new(ErrorCode::MinInSyncTooHigh, cause).with_help(
+                    "lower the topic's min.insync.replicas first, or keep more replicas",
+                ));
+            }
+        }
+    }
+    Ok((before, after))
+}
+
+/// Returns changes that set `min.insync.replicas` to 1 on topics that inherit it and will have 1 or
+/// 2 replicas. The inherited value rises with the number of brokers, and writes with acks=all would
+/// fail.
+async fn min_isr_pin_changes(
+    client: &KafkaClient,
+    metadata: &ClusterMetadata,
+    partitions: &[AssignedPartition],
+) -> Result<Vec<ReplicaChange>> {
+    let few: Vec<ConfigResource> = metadata
+        .topics
+        .iter()
+        .filter(|topic| {
+            partitions
+                .iter()
+                .any(|p| p.topic == topic.name && p.wanted <= FEW)
+        })
+        .map(|topic| ConfigResource::Topic(topic.name.clone()))
+        .collect();
+    if few.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let configs = client.describe_configs(&few, &[MIN_ISR]).await?;
+    let mut changes = Vec::new();
+    for (resource, entries) in configs {
+        let own_value = entries
+            .iter()
+            .any(|e| e.name == MIN_ISR && e.source == ConfigSource::Topic);
+        if let ConfigResource::Topic(topic) = resource
+            && !own_value
+        {
+            changes.push(ReplicaChange::MinInSyncReplicas { topic, to: 1 });
+        }
+    }
+    Ok(changes)
+}
+
+/// Probes whether the broker has no replica: none assigned, none being moved to it, and none on its
+/// disks. A broker that does not run is not asked for its disks.
+pub async fn probe_is_empty(
+    client: &KafkaClient,
+    driver_request: DriverRequest<'_>,
+) -> Result<ProbeAnswer> {
+    let Some(id) = member_id(driver_request) else {
+        return Ok(missing_number());
+    };
+
+    let metadata = client.fetch_metadata().await?;
+    let mut replica_counts = metadata
+        .partitions()
+        .filter(|(_, p)| p.replicas.contains(&id));
+    if let Some((topic, p)) = replica_counts.next() {
+        let more = match replica_counts.count() {
+            0 => String::new(),
+            n => format!(" and {n} more partitions"),
+        };
+        let index = p.index;
+        return Ok(ProbeAnswer::NotYet(format!(
+            "broker {id} still has {topic}-{index}{more}"
+        )));
+    }
+
+    let under_way = client.list_reassignments().await?;
+    if let Some(r) = under_way.iter().find(|r| r.adding.contains(&id)) {
+        let (topic, index) = (&r.topic, r.partition);
+        return Ok(ProbeAnswer::NotYet(format!(
+            "{topic}-{index} is being moved to broker {id}"
+        )));
+    }
+
+    if metadata.broker(id).is_none() {
+        return Ok(ProbeAnswer::Yes(Some(format!(
+            "broker {id} has no replicas and is not registered"
+        ))));
+    }
+
+    let dirs = client_of_member(driver_request)
+        .describe_log_dirs(id)
+        .await?;
+    let mut left = dirs
+        .iter()
+        .flat_map(|dir| &dir.replicas)
+        .filter(|r| r.topic != METADATA_LOG);
+    Ok(match left.next() {
+        Some(r) => ProbeAnswer::NotYet(format!(
+            "broker {id} has not deleted {}-{} from its disk yet",
+            r.topic, r.partition
+        )),
+        None => ProbeAnswer::Yes(Some(format!("broker {id} has no replicas"))),
+    })
+}

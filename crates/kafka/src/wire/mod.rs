@@ -1,0 +1,20 @@
+//! Kafka's wire protocol: connections, requests, and what can go wrong with them.
+//!
+//! Nothing here knows which broker is to be asked. Connections are opened by a `Dialer`, so they
+//! work through SSH tunnels and with TLS. Each request is sent in the highest version that both
+//! sides know.
+
+mod connection;
+mod endpoint;
+mod error;
+mod pool;
+mod request;
+
+pub use connection::BrokerConnection;
+#[cfg(test)]
+pub(crate) use connection::read_frame;
+pub use endpoint::BrokerEndpoint;
+pub use error::{BrokerError, BrokerRefusal, Result};
+pub(crate) use error::{check_error_code, check_refusals};
+pub use pool::ConnectionPool;
+pub use request::{KafkaRequest, to_str_bytes, topic_name};
