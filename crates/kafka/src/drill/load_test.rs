@@ -6,13 +6,11 @@ use sdtd_driver::DriverRequest;
 use sdtd_driver::drill::{LoadCheck, LoadSpec, LoadTest, LoadVerdict, PreparedLoad};
 use sdtd_model::event::Problem;
 
-use crate::driver::KafkaDriver;
-
 use super::{check, load};
+use crate::driver::KafkaDriver;
 
 #[async_trait]
 impl LoadTest for KafkaDriver {
-    /// Prepares a load and creates its topic if missing; fails if a broker is unreachable or the topic is unsuitable.
     async fn prepare_load(
         &self,
         request: DriverRequest<'_>,
@@ -21,7 +19,6 @@ impl LoadTest for KafkaDriver {
         load::prepare_load(request, load).await
     }
 
-    /// Waits for a healthy cluster, then reads the topic with each replica as the leader, and returns the verdict.
     async fn judge_load(
         &self,
         request: DriverRequest<'_>,

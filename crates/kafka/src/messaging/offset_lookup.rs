@@ -5,14 +5,14 @@ use std::ops::Range;
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
+use tracing::debug;
 
 use sdtd_driver::messaging::{LogPosition, PartitionOffsets, TopicPartition};
 
-use super::broker_pool::BrokerPool;
-use super::consumer::READ_UNCOMMITTED;
+use super::client::MessagingClient;
 use super::log_tail::LeaderLog;
-use crate::client::topic_name;
-use crate::error::Result;
+use super::requests::READ_UNCOMMITTED;
+use crate::wire::{Result, topic_name};
 
 /// The timestamp that asks for the offset after the newest message.
 const LATEST: i64 = -1;
@@ -23,8 +23,9 @@ const LIST_OFFSETS_VERSION: i16 = 7;
 /// The most messages that are counted back from the end, which takes reading them.
 const MOST_COUNTED: i64 = 10_000;
 
-impl BrokerPool {
-    /// Asks a broker for the offset of a position in each of these partitions it leads, clamped to the stored range.
+impl MessagingClient {
+    /// Asks a broker for the offset of a position in each of these partitions it leads, clamped to
+    /// the stored range.
     pub async fn resolve_position(
         &self,
         broker: i32,
@@ -36,29 +37,33 @@ impl BrokerPool {
             LogPosition::End => return self.list_offsets(broker, partitions, LATEST).await,
             _ => PartitionOffsets::new(),
         };
+
         // The ends come first: a message that arrives between the two requests must not be skipped.
-        let mut pool = self.clone();
+        let mut client = self.clone();
         if matches!(position, LogPosition::Offset(_)) {
             // An offset behind an open transaction exists, though it can't be read yet.
-            pool.isolation_level = READ_UNCOMMITTED;
+            client.isolation_level = READ_UNCOMMITTED;
         }
-        let ranges = pool.fetch_offset_ranges(broker, partitions).await?;
+        let ranges = client.fetch_offset_ranges(broker, partitions).await?;
         let by_time = match position {
             LogPosition::Time(time) => self.list_offsets(broker, partitions, time.max(0)).await?,
             _ => PartitionOffsets::new(),
         };
+
         for (partition, range) in ranges {
             let wanted = match (position, by_time.get(&partition)) {
                 (LogPosition::Offset(offset), _) => offset,
                 (LogPosition::BeforeEnd(count @ ..=MOST_COUNTED), _) => {
                     let log = LeaderLog {
-                        pool: self,
+                        client: self,
                         broker,
                         partition: &partition,
                     };
                     // If the messages can't be read, the consumer says why.
-                    let found = log.find_last_messages(&range, count).await;
-                    found.unwrap_or(range.end - count)
+                    log.find_last_messages(&range, count)
+                        .await
+                        .inspect_err(|error| debug!(%error, "could not count back messages"))
+                        .unwrap_or(range.end - count)
                 }
                 (LogPosition::BeforeEnd(count), _) => range.end.saturating_sub(count),
                 // No message is that new.
@@ -71,7 +76,8 @@ impl BrokerPool {
         Ok(offsets)
     }
 
-    /// Asks a broker for the range from earliest to end offset of each of these partitions that it leads.
+    /// Asks a broker for the range from earliest to end offset of each of these partitions that it
+    /// leads.
     pub async fn fetch_offset_ranges(
         &self,
         broker: i32,
@@ -85,7 +91,8 @@ impl BrokerPool {
         Ok(ranges.collect())
     }
 
-    /// Asks a broker for the first offsets at or after a timestamp (-1 if none), and leaves out refused partitions.
+    /// Asks a broker for the first offsets at or after a timestamp (-1 if none), and leaves out
+    /// refused partitions.
     async fn list_offsets(
         &self,
         broker: i32,
@@ -107,21 +114,17 @@ impl BrokerPool {
                     .with_partitions(wanted.collect()),
             );
         }
-        let mut offsets = PartitionOffsets::new();
-        for topic in self
+        let response = self
             .send_to_broker(broker, &request, LIST_OFFSETS_VERSION)
-            .await?
-            .topics
-        {
-            for found in topic
-                .partitions
-                .iter()
-                .filter(|found| found.error_code == 0)
-            {
-                offsets.insert(
-                    TopicPartition::new(&topic.name, found.partition_index),
-                    found.offset,
-                );
+            .await?;
+
+        let mut offsets = PartitionOffsets::new();
+        for topic in response.topics {
+            for found in &topic.partitions {
+                if found.error_code == 0 {
+                    let id = TopicPartition::new(&topic.name, found.partition_index);
+                    offsets.insert(id, found.offset);
+                }
             }
         }
         Ok(offsets)

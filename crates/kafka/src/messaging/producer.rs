@@ -1,38 +1,41 @@
 //! An idempotent producer with `acks=all` (KIP-98).
 //!
 //! 1. Messages wait in a queue for each partition; input is taken only while the queues are small.
-//! 2. Each broker has at most one request in flight, with one batch for each partition that it leads.
+//! 2. Each broker has at most one request in flight, with one batch for each partition that it
+//!    leads.
 //! 3. A batch is sent unchanged until it is acknowledged, so that brokers recognize a duplicate.
 //! 4. The producer fails when a partition has accepted nothing for the time limit.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceResponse};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_driver::messaging::{ProducerOptions, QueuedMessage};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
-use super::broker_pool::{BrokerPool, RETRY_PAUSE};
+use super::client::{MessagingClient, RETRY_PAUSE, retry_temporary_errors};
 use super::partition_leaders::PartitionLeaders;
 use super::record_batches::{BatchIdentity, encode_batch, estimate_encoded_size};
-use crate::client::topic_name;
-use crate::error::{BrokerError, BrokerRefusal, Result, check_refusals};
-use crate::exchange::{ACKS_ALL, BY_NAME};
+use super::requests::{BY_NAME, produce_request};
+use crate::wire::{BrokerError, BrokerRefusal, Result, check_error_code};
 
 /// The bytes in all queues above which no input is taken.
 const QUEUE_LIMIT: usize = 4 << 20;
-/// The same while batches are acknowledged within [`QUICK_ACKNOWLEDGEMENT`], so that all brokers get full ones.
+/// The same while batches are acknowledged within [`QUICK_ACKNOWLEDGEMENT`], so that all brokers
+/// get full ones.
 const QUICK_QUEUE_LIMIT: usize = 16 << 20;
 const QUICK_ACKNOWLEDGEMENT: Duration = Duration::from_millis(200);
 /// The largest batch of several messages. Brokers accept 1 MiB by default.
 const BATCH_LIMIT: usize = 1_000_000;
-/// The bytes of messages without a key that go to one partition before the next has its turn (KIP-794).
+/// The bytes of messages without a key that go to one partition before the next has its turn
+/// (KIP-794).
 const STICKY_BYTES: usize = 16 << 10;
 /// The last version of `InitProducerId` that all supported brokers consider stable.
 const INIT_VERSION: i16 = 4;
@@ -56,11 +59,17 @@ struct PartitionQueue {
 }
 
 impl PartitionQueue {
-    /// Moves waiting messages into a new batch, up to `limit` bytes but at least one. Keeps an existing batch.
+    fn batch_size(&self) -> usize {
+        self.batch.iter().map(estimate_encoded_size).sum()
+    }
+
+    /// Moves waiting messages into a new batch, up to `limit` bytes but at least one. Keeps an
+    /// existing batch.
     fn form_batch(&mut self, limit: usize) {
         if !self.batch.is_empty() || self.waiting.is_empty() {
             return;
         }
+
         let mut bytes = 0;
         let fitting = self.waiting.iter().take_while(|message| {
             bytes += estimate_encoded_size(message);
@@ -72,17 +81,18 @@ impl PartitionQueue {
     }
 }
 
-/// An idempotent producer that batches messages and writes them to one topic's partitions, exactly once and in order.
+/// Writes messages to the partitions of one topic, exactly once and in order.
 pub(crate) struct TopicProducer<'a> {
     options: &'a ProducerOptions,
-    pool: BrokerPool,
+    client: MessagingClient,
     request_timeout: Duration,
     leaders: PartitionLeaders,
     identity: BatchIdentity,
     queues: BTreeMap<i32, PartitionQueue>,
     queued_bytes: usize,
     queue_limit: usize,
-    /// The size of new batches. It grows while acknowledgements are quick, so that a slow tunnel does not time out.
+    /// The size of new batches. It grows while acknowledgements are quick, so that a slow tunnel
+    /// does not time out.
     batch_limit: usize,
     /// The size to which batches may grow; less after the topic has refused one.
     max_batch_limit: usize,
@@ -94,10 +104,10 @@ pub(crate) struct TopicProducer<'a> {
 
 impl<'a> TopicProducer<'a> {
     /// Fetches the topic's leaders and a producer ID, and returns a producer with empty queues.
-    pub async fn connect(pool: &BrokerPool, options: &'a ProducerOptions) -> Result<Self> {
-        let leaders = PartitionLeaders::watch(pool, &options.topic).await?;
-        let identity = BrokerPool::retry_temporary_errors(options.timeout, || {
-            pool.ask_any(|broker| request_producer_id(pool, broker))
+    pub async fn connect(client: &MessagingClient, options: &'a ProducerOptions) -> Result<Self> {
+        let leaders = PartitionLeaders::watch(client, &options.topic).await?;
+        let identity = retry_temporary_errors("get a producer ID", options.timeout, || {
+            client.ask_any(|broker| request_producer_id(client, broker))
         })
         .await?;
 
@@ -105,7 +115,7 @@ impl<'a> TopicProducer<'a> {
         let request_timeout = options.timeout / 3;
         Ok(Self {
             options,
-            pool: pool.with_own_connections(request_timeout),
+            client: client.with_own_connections(request_timeout),
             request_timeout,
             sticky_partition: fastrand::i32(0..leaders.partition_count()),
             sticky_bytes: STICKY_BYTES,
@@ -123,11 +133,12 @@ impl<'a> TopicProducer<'a> {
     /// Lowers the time limit of one request, after which a frozen leader is given up.
     pub fn limit_requests_to(mut self, timeout: Duration) -> Self {
         self.request_timeout = self.request_timeout.min(timeout);
-        self.pool = self.pool.with_own_connections(self.request_timeout);
+        self.client = self.client.with_own_connections(self.request_timeout);
         self
     }
 
-    /// Writes messages until `input` is closed and all are acknowledged; fails on a lasting refusal or a timeout.
+    /// Writes messages until `input` is closed and all are acknowledged; fails on a lasting refusal
+    /// or a timeout.
     pub async fn run(
         mut self,
         mut input: mpsc::Receiver<Vec<QueuedMessage>>,
@@ -136,20 +147,30 @@ impl<'a> TopicProducer<'a> {
         let mut is_input_open = true;
         while is_input_open || self.queued_bytes > 0 {
             self.send_batches()?;
+
+            let has_room = self.queued_bytes < self.queue_limit;
             let result = tokio::select! {
                 biased;
-                Some(Ok((broker, response))) = self.requests.join_next() => self.handle_response(broker, &response, on_acknowledged),
-                messages = input.recv(), if is_input_open && self.queued_bytes < self.queue_limit => {
+                Some(Ok((broker, response))) = self.requests.join_next() => {
+                    self.handle_response(broker, &response, on_acknowledged)
+                }
+                messages = input.recv(), if is_input_open && has_room => {
                     is_input_open = messages.is_some();
-                    messages.into_iter().flatten().for_each(|message| self.enqueue_message(message));
+                    for message in messages.into_iter().flatten() {
+                        self.enqueue_message(message);
+                    }
                     Ok(())
                 }
                 () = tokio::time::sleep(RETRY_PAUSE) => Ok(()),
             };
+
             if result.is_err() {
-                // The caller reports how many messages were written, so the other responses still count.
+                // The caller reports how many messages were written, so the other responses still
+                // count.
                 while let Some(Ok((broker, response))) = self.requests.join_next().await {
-                    let _ = self.handle_response(broker, &response, on_acknowledged);
+                    if let Err(problem) = self.handle_response(broker, &response, on_acknowledged) {
+                        debug!(broker, error = %problem.cause, "another request failed as well");
+                    }
                 }
                 return result;
             }
@@ -158,7 +179,8 @@ impl<'a> TopicProducer<'a> {
         Ok(())
     }
 
-    /// Adds a message to the queue of its partition: the given one, that of its key, or the sticky one.
+    /// Adds a message to the queue of its partition: the given one, that of its key, or the sticky
+    /// one.
     fn enqueue_message(&mut self, message: QueuedMessage) {
         let size = estimate_encoded_size(&message);
         let partition = match (message.partition, &message.content.key) {
@@ -174,7 +196,8 @@ impl<'a> TopicProducer<'a> {
             .push_back(message);
     }
 
-    /// Returns the partition for a message without a key, and moves on to the next one with a leader after 16 KiB.
+    /// Returns the partition for a message without a key, and moves on to the next one with a
+    /// leader after 16 KiB.
     fn choose_sticky_partition(&mut self, message_size: usize) -> i32 {
         if self.sticky_bytes >= STICKY_BYTES {
             let count = self.leaders.partition_count();
@@ -195,7 +218,8 @@ impl<'a> TopicProducer<'a> {
             .values()
             .filter_map(|queue| queue.sent_to)
             .collect();
-        let mut batches: BTreeMap<i32, Vec<PartitionProduceData>> = BTreeMap::new();
+
+        let mut batches: BTreeMap<i32, Vec<(i32, Bytes)>> = BTreeMap::new();
         for (partition, queue) in &mut self.queues {
             let leader = self.leaders.leader_of(*partition);
             if queue.sent_to.is_some() || leader.is_some_and(|leader| busy.contains(&leader)) {
@@ -205,11 +229,13 @@ impl<'a> TopicProducer<'a> {
             if queue.batch.is_empty() {
                 continue;
             }
+
             let Some(leader) = leader else {
                 queue.last_error = Some("it has no leader".to_owned());
                 self.leaders.request_refresh();
                 continue;
             };
+
             let identity = BatchIdentity {
                 sequence: queue.sequence,
                 ..self.identity
@@ -217,26 +243,22 @@ impl<'a> TopicProducer<'a> {
             let records = encode_batch(&queue.batch, identity, self.options.compression)
                 .map_err(|error| BrokerError::Exchange(error.to_string()))?;
             queue.sent_to = Some(leader);
-            batches.entry(leader).or_default().push(
-                PartitionProduceData::default()
-                    .with_index(*partition)
-                    .with_records(Some(records)),
-            );
+            batches
+                .entry(leader)
+                .or_default()
+                .push((*partition, records));
         }
+
+        // The broker gives up first, so that a slow follower is not mistaken for a dead leader.
+        let timeout_ms = self.request_timeout.mul_f32(0.8).as_millis();
+        let timeout_ms = timeout_ms.try_into().unwrap_or(i32::MAX);
         for (broker, batches) in batches {
-            let topic = TopicProduceData::default()
-                .with_name(topic_name(&self.options.topic))
-                .with_partition_data(batches);
-            // The broker gives up first, so that a slow follower is not mistaken for a dead leader.
-            let timeout_ms = self.request_timeout.mul_f32(0.8).as_millis();
-            let request = ProduceRequest::default()
-                .with_acks(ACKS_ALL)
-                .with_timeout_ms(timeout_ms.try_into().unwrap_or(i32::MAX))
-                .with_topic_data(vec![topic]);
-            let pool = self.pool.clone();
+            let request = produce_request(&self.options.topic, batches, timeout_ms);
+            let client = self.client.clone();
             self.requests.spawn(async move {
-                let response = pool.send_to_broker(broker, &request, BY_NAME).await;
+                let response = client.send_to_broker(broker, &request, BY_NAME).await;
                 if !response.as_ref().is_ok_and(is_fully_accepted) {
+                    debug!(broker, "pausing, since not all batches were accepted");
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
                 (broker, response)
@@ -245,8 +267,8 @@ impl<'a> TopicProducer<'a> {
         Ok(())
     }
 
-    /// Reports accepted batches, keeps the others for a retry, and adapts the size limits; fails on a lasting refusal.
-    /// A batch that is too large is split.
+    /// Reports the accepted batches of a response, and keeps the others for a retry. Fails on a
+    /// lasting refusal, but only after all batches are handled.
     fn handle_response(
         &mut self,
         broker: i32,
@@ -267,63 +289,89 @@ impl<'a> TopicProducer<'a> {
         if !response.as_ref().is_ok_and(is_fully_accepted) {
             self.leaders.request_refresh();
         }
+
         let mut result = Ok(());
         let topics = response.iter().flat_map(|response| &response.responses);
         for answer in topics.flat_map(|topic| &topic.partition_responses) {
-            let queue = self.queues.entry(answer.index).or_default();
-            let size: usize = queue.batch.iter().map(estimate_encoded_size).sum();
             let refusal = BrokerRefusal::from_code(
                 format!("broker {broker}"),
                 answer.error_code,
                 answer.error_message.as_deref(),
             );
-            let Some(refusal) =
-                refusal.filter(|refusal| refusal.code != ResponseError::DuplicateSequenceNumber)
-            else {
-                let has_offset = answer.error_code == 0 && answer.base_offset >= 0;
-                on_acknowledged(&queue.batch, has_offset.then_some(answer.base_offset));
-                self.queued_bytes -= size;
-                queue.sequence = queue.sequence.wrapping_add(queue.batch.len() as i32) & i32::MAX;
-                queue.batch.clear();
-                let took = queue
-                    .formed_at
-                    .take()
-                    .map_or(Duration::ZERO, |formed_at| formed_at.elapsed());
-                self.queue_limit = if took < QUICK_ACKNOWLEDGEMENT {
-                    QUICK_QUEUE_LIMIT.min(self.queue_limit + size)
-                } else {
-                    QUEUE_LIMIT.max(self.queue_limit / 2)
-                };
-                self.batch_limit = if took < self.request_timeout / 5 {
-                    self.batch_limit.max(size * 2)
-                } else {
-                    STICKY_BYTES.max(size / 2)
-                };
-                continue;
-            };
-            let is_too_large = matches!(
-                refusal.code,
-                ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge
-            );
-            if is_too_large && queue.batch.len() > 1 {
-                self.max_batch_limit = size / 2;
-                queue
-                    .batch
-                    .drain(..)
-                    .rev()
-                    .for_each(|message| queue.waiting.push_front(message));
-            } else if is_too_large {
-                result = Err(message_too_large(&self.options.topic, size));
-            } else if refusal.code.is_retriable() {
-                queue.last_error = Some(refusal.to_string());
-            } else {
-                result = Err(BrokerError::Refused(vec![refusal]).into());
+            // A duplicate was stored by an earlier attempt, whose response was lost.
+            match refusal.filter(|refusal| refusal.code != ResponseError::DuplicateSequenceNumber) {
+                None => {
+                    let has_offset = answer.error_code == 0 && answer.base_offset >= 0;
+                    let first_offset = has_offset.then_some(answer.base_offset);
+                    self.complete_batch(answer.index, first_offset, on_acknowledged);
+                }
+                Some(refusal) => {
+                    if let Err(problem) = self.handle_refusal(answer.index, refusal) {
+                        result = Err(problem);
+                    }
+                }
             }
         }
         result
     }
 
-    /// Fails if a batch has waited longer than the time limit, and names the partitions with their last errors.
+    /// Reports a partition's batch as acknowledged, and adapts the size limits to how long it
+    /// took.
+    fn complete_batch(
+        &mut self,
+        partition: i32,
+        first_offset: Option<i64>,
+        on_acknowledged: &mut BatchHandler<'_>,
+    ) {
+        let queue = self.queues.entry(partition).or_default();
+        on_acknowledged(&queue.batch, first_offset);
+
+        let size = queue.batch_size();
+        self.queued_bytes -= size;
+        queue.sequence = queue.sequence.wrapping_add(queue.batch.len() as i32) & i32::MAX;
+        queue.batch.clear();
+
+        let took = queue
+            .formed_at
+            .take()
+            .map_or(Duration::ZERO, |formed_at| formed_at.elapsed());
+        self.queue_limit = if took < QUICK_ACKNOWLEDGEMENT {
+            QUICK_QUEUE_LIMIT.min(self.queue_limit + size)
+        } else {
+            QUEUE_LIMIT.max(self.queue_limit / 2)
+        };
+        self.batch_limit = if took < self.request_timeout / 5 {
+            self.batch_limit.max(size * 2)
+        } else {
+            STICKY_BYTES.max(size / 2)
+        };
+    }
+
+    /// Keeps a refused batch for a retry, or splits it if it is too large. Fails if neither
+    /// helps.
+    fn handle_refusal(&mut self, partition: i32, refusal: BrokerRefusal) -> Result<(), Problem> {
+        let queue = self.queues.entry(partition).or_default();
+        let is_too_large = matches!(
+            refusal.code,
+            ResponseError::MessageTooLarge | ResponseError::RecordListTooLarge
+        );
+
+        if is_too_large && queue.batch.len() > 1 {
+            self.max_batch_limit = queue.batch_size() / 2;
+            while let Some(message) = queue.batch.pop() {
+                queue.waiting.push_front(message);
+            }
+            Ok(())
+        } else if is_too_large {
+            Err(message_too_large(&self.options.topic, queue.batch_size()))
+        } else if refusal.code.is_retriable() {
+            queue.last_error = Some(refusal.to_string());
+            Ok(())
+        } else {
+            Err(BrokerError::Refused(vec![refusal]).into())
+        }
+    }
+
     fn fail_if_stalled(&self) -> Result<(), Problem> {
         let ProducerOptions { topic, timeout, .. } = self.options;
         let oldest = self
@@ -334,6 +382,7 @@ impl<'a> TopicProducer<'a> {
         if oldest.is_none_or(|formed_at| formed_at.elapsed() < *timeout) {
             return Ok(());
         }
+
         let errors = self.queues.iter().filter_map(|(partition, queue)| {
             Some(format!(
                 "{topic}-{partition}: {}",
@@ -344,11 +393,13 @@ impl<'a> TopicProducer<'a> {
             "messages were not acknowledged within {} s",
             timeout.as_secs(),
         );
-        Err(Problem::new(ErrorCode::PartitionUnavailable, cause).with_log(errors.take(10).collect()).with_help("`sdtd status` shows which brokers are down; unacknowledged messages may or may not be stored"))
+        let help = "`sdtd status` shows which brokers are down; unacknowledged messages may or may not be stored";
+        Err(Problem::new(ErrorCode::PartitionUnavailable, cause)
+            .with_log(errors.take(10).collect())
+            .with_help(help))
     }
 }
 
-/// Whether a broker accepted all batches of a request.
 fn is_fully_accepted(response: &ProduceResponse) -> bool {
     let mut partitions = response
         .responses
@@ -357,15 +408,16 @@ fn is_fully_accepted(response: &ProduceResponse) -> bool {
     partitions.all(|partition| partition.error_code == 0)
 }
 
-/// Asks a broker for a new producer ID, and returns it with its epoch and sequence number 0.
-async fn request_producer_id(pool: &BrokerPool, broker: i32) -> Result<BatchIdentity> {
+async fn request_producer_id(client: &MessagingClient, broker: i32) -> Result<BatchIdentity> {
     let request = InitProducerIdRequest::default().with_transactional_id(None);
-    let response = pool.send_to_broker(broker, &request, INIT_VERSION).await?;
-    check_refusals([BrokerRefusal::from_code(
+    let response = client
+        .send_to_broker(broker, &request, INIT_VERSION)
+        .await?;
+    check_error_code(
         format!("a producer ID from broker {broker}"),
         response.error_code,
         None,
-    )])?;
+    )?;
     Ok(BatchIdentity {
         producer_id: response.producer_id.0,
         epoch: response.producer_epoch,
@@ -378,7 +430,6 @@ fn partition_of_key(key: &[u8], partition_count: i32) -> i32 {
     (murmur2::murmur2(key, murmur2::KAFKA_SEED).cast_signed() & i32::MAX) % partition_count
 }
 
-/// Returns the problem of a message that is larger than its topic allows, with the command that raises the limit.
 fn message_too_large(topic: &str, size: usize) -> Problem {
     let limit = (size + 1024).next_power_of_two();
     Problem::new(

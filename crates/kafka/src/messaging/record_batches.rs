@@ -8,17 +8,17 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::compression::{Decompressor, Snappy};
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 use kafka_protocol::records::{
-    Compression, NO_PARTITION_LEADER_EPOCH, Record, RecordBatchDecoder, RecordBatchEncoder,
-    RecordEncodeOptions, TimestampType,
+    Compression, NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_EPOCH, NO_PRODUCER_ID, Record,
+    RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 
 use sdtd_driver::messaging::{BatchCompression, QueuedMessage, StoredMessage};
 
 use super::record_codec::{read_record, write_record};
-use crate::exchange::take_complete_batch;
 
 // Places of fields in a batch's header that the library does not expose.
+const LENGTH_FIELD: std::ops::Range<usize> = 8..12;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const MAX_TIMESTAMP_AT: usize = 35;
 const RECORDS_AT: usize = 61;
@@ -27,12 +27,22 @@ const DECOMPRESSED_LIMIT: u64 = 128 << 20;
 /// The beginning of Snappy data as Java clients write them: in blocks, each after its length.
 const SNAPPY_BLOCKS_HEADER: &[u8] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
 
-/// The producer ID, epoch and first sequence number by which a broker recognizes a batch that it has already.
+/// The producer ID, epoch and first sequence number by which a broker recognizes a batch that it
+/// has already.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BatchIdentity {
     pub producer_id: i64,
     pub epoch: i16,
     pub sequence: i32,
+}
+
+impl BatchIdentity {
+    /// The identity of a batch from a producer that is not idempotent.
+    pub const NONE: Self = Self {
+        producer_id: NO_PRODUCER_ID,
+        epoch: NO_PRODUCER_EPOCH,
+        sequence: -1,
+    };
 }
 
 /// Encodes messages as one record batch.
@@ -103,7 +113,6 @@ pub(super) fn estimate_encoded_size(message: &QueuedMessage) -> usize {
         + headers.sum::<usize>()
 }
 
-/// Appends `records` to `batch` as an LZ4 frame.
 fn compress_lz4(records: &[u8], batch: &mut BytesMut) -> Result<()> {
     let mut encoder = FrameEncoder::with_frame_info(
         FrameInfo::new().block_size(BlockSize::Max64KB),
@@ -127,13 +136,13 @@ fn decompress(records: &mut Bytes, compression: Compression) -> Result<Bytes> {
         Compression::Lz4 => Box::new(FrameDecoder::new(&records[..])),
         Compression::Zstd => Box::new(ruzstd::decoding::StreamingDecoder::new(&records[..])?),
     };
+
     let mut plain = Vec::new();
     let length = reader.take(DECOMPRESSED_LIMIT).read_to_end(&mut plain)?;
     check_decompressed_size(length as u64)?;
     Ok(plain.into())
 }
 
-/// Fails if the decompressed records of a batch have 128 MiB or more.
 fn check_decompressed_size(bytes: u64) -> Result<()> {
     ensure!(
         bytes < DECOMPRESSED_LIMIT,
@@ -161,6 +170,7 @@ fn read_snappy_size(records: &[u8]) -> Result<u64> {
 /// The messages of a record batch that a consumer may see, and the offset at which it continues.
 pub(super) struct DecodedBatch {
     pub messages: Vec<StoredMessage>,
+    pub identity: BatchIdentity,
     pub first_offset: i64,
     /// It can be well after the last message, since compaction keeps a batch's range of offsets.
     pub next_offset: i64,
@@ -187,7 +197,8 @@ impl TransactionMarker {
     }
 }
 
-/// Decodes the fetched records of a partition batch by batch, and hides aborted transactions and their markers.
+/// Decodes the fetched records of a partition batch by batch, and hides aborted transactions and
+/// their markers.
 pub(super) struct BatchReader {
     partition: i32,
     records: Bytes,
@@ -217,10 +228,10 @@ impl BatchReader {
         )
     }
 
-    /// Decodes the next batch without aborted messages and transaction markers; `None` if no complete batch is left.
+    /// Decodes the next batch without aborted messages and transaction markers; `None` if no
+    /// complete batch is left.
     pub fn read_batch(&mut self) -> Result<Option<DecodedBatch>> {
-        let Some(batch) = take_complete_batch(&mut self.records).map_err(anyhow::Error::msg)?
-        else {
+        let Some(batch) = take_complete_batch(&mut self.records)? else {
             return Ok(None);
         };
         let header = RecordBatchDecoder::decode_batch_info(&mut batch.clone())?
@@ -228,6 +239,7 @@ impl BatchReader {
             .context("they have a format from before Kafka 0.11")?;
         let next_offset =
             header.min_offset + i64::from((&batch[LAST_OFFSET_DELTA_AT..]).get_i32()) + 1;
+
         let begun = self
             .aborted
             .extract_if(.., |transaction| transaction.first_offset < next_offset);
@@ -236,6 +248,11 @@ impl BatchReader {
 
         let mut decoded = DecodedBatch {
             messages: Vec::new(),
+            identity: BatchIdentity {
+                producer_id: header.producer_id,
+                epoch: header.producer_epoch,
+                sequence: header.base_sequence,
+            },
             first_offset: header.min_offset,
             next_offset,
             transactional_producer: header.transactional.then_some(header.producer_id),
@@ -268,17 +285,29 @@ impl BatchReader {
     }
 }
 
+/// Takes the first batch from `records`; `None` if it is cut off, as the last of a fetch may be.
+fn take_complete_batch(records: &mut Bytes) -> Result<Option<Bytes>> {
+    if records.len() <= LENGTH_FIELD.end {
+        return Ok(None);
+    }
+
+    let length = (&records[LENGTH_FIELD]).get_i32();
+    let rest = usize::try_from(length).with_context(|| format!("a batch of {length} bytes"))?;
+    let end = LENGTH_FIELD.end + rest;
+    Ok((end <= records.len()).then(|| records.split_to(end)))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::messaging::single_message::encode_message;
 
     #[test]
     fn aborted_messages_markers_and_a_cut_batch_are_hidden() {
-        let template =
-            RecordBatchDecoder::decode(&mut crate::exchange::record_batch(b"x").unwrap())
-                .unwrap()
-                .records
-                .remove(0);
+        let template = RecordBatchDecoder::decode(&mut encode_message(b"x").unwrap())
+            .unwrap()
+            .records
+            .remove(0);
         let mut log = BytesMut::new();
         // Producer 7 aborts its first transaction and commits its second.
         for (offset, (producer_id, control)) in (0..).zip([

@@ -9,9 +9,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::error::BrokerError;
-
 use super::fake::{Asked, Fake, SOON, framed, offers};
+use crate::wire::BrokerError;
 
 const OFFERED: &[(ApiKey, i16)] = &[(ApiKey::ApiVersions, 3), (ApiKey::Metadata, 9)];
 
@@ -36,7 +35,10 @@ async fn the_highest_common_version_is_used() {
         Some(asked.answer(&metadata()))
     });
     let mut connection = fake.connect().await.unwrap();
-    assert_eq!(connection.common_version::<MetadataRequest>(), Some(9));
+    assert_eq!(
+        connection.common_version::<MetadataRequest>(i16::MAX),
+        Some(9)
+    );
     let answer = connection
         .send(&MetadataRequest::default(), SOON)
         .await
@@ -146,7 +148,7 @@ async fn a_stream_cut_off_anywhere_is_an_error() {
             .await
             .unwrap();
         let opened =
-            crate::connection::BrokerConnection::over_stream("b:1".to_owned(), stream, limit).await;
+            crate::wire::BrokerConnection::over_stream("b:1".to_owned(), stream, limit).await;
         assert!(matches!(opened, Err(BrokerError::Timeout { .. })), "{cut}");
     }
 }

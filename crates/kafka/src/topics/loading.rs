@@ -5,9 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::client::KafkaClient;
-use crate::config::ConfigResource;
-use crate::error::{BrokerError, Result};
+use crate::admin::{ConfigResource, KafkaClient};
+use crate::wire::{BrokerError, Result};
 
 /// The size of a batch that no request can exceed (`socket.request.max.bytes`).
 const LARGEST_BATCH: i64 = 100 << 20;
@@ -19,7 +18,8 @@ const RETENTION_KEYS: [(&str, i64); 3] = [
 ];
 const POLICY_KEY: &str = "log.cleanup.policy";
 
-/// Returns the settings with which a topic accepts every message, and neither changes nor deletes it.
+/// Returns the settings with which a topic accepts every message, and neither changes nor deletes
+/// it.
 ///
 /// What a topic holds need not fit its present settings. They may have changed since, and a message
 /// may only have fitted in its producer's compression.
@@ -59,6 +59,7 @@ pub(super) async fn fetch_retention(
         .brokers
         .first()
         .ok_or(BrokerError::NoBroker(Vec::new()))?;
+
     let resources = [ConfigResource::Broker(broker.id)];
     let mut keys = Vec::from(RETENTION_KEYS.map(|(key, _)| key));
     keys.push(POLICY_KEY);
