@@ -437,6 +437,8 @@ fn renamed_options(arguments: impl Iterator<Item = String>) -> Vec<String> {
 
 /// Runs the command that was given on the command line.
 async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
+    crate::report::start_debug_log()
+        .map_err(|problem| CommandFailure::new(FailureKind::Usage, problem))?;
     let global = &cli.global;
     match &cli.command {
         Command::Init(args) => init::run_init_command(global, args),

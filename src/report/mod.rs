@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! EventSink ─ channel ─▶ report_events ─▶ Reporters ┬▶ TerminalReporter | PlainReporter | JsonReporter
-//!                                                   └▶ RunLog (<state>/runs/<run>.jsonl)
+//!                                                   ├▶ RunLog (<state>/runs/<run>.jsonl)
+//! tracing::debug! in all crates ────────────────────┴▶ debug log (<run>.debug.log; SDTD_LOG)
 //! ```
 //! An old run is shown again by `replay(&read_log(path)?, …)`. Commands that print a document and no events
 //! write it through [`Output`]. Nothing here asks, decides or talks to a host.
@@ -10,6 +11,8 @@
 mod ask;
 pub mod bench_text;
 pub mod cluster_tables;
+mod debug_log;
+mod debug_log_file;
 mod drive;
 mod error_text;
 mod event_formatter;
@@ -43,6 +46,8 @@ pub use ask::{
     ANSWERS_VARIABLE, YES_NO_HINT, ask_line, ask_secret, ask_until_valid, ask_yes, can_ask,
     can_ask_secret, can_confirm, is_answered_by_program, print_failure, print_note,
 };
+pub use debug_log::start_debug_log;
+pub use debug_log_file::debug_log_path;
 pub use drive::report_events;
 pub use error_text::{error_explanation, error_reference};
 pub use event_formatter::Verbosity;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Event, EventKind, Problem, SCHEMA};
 
+use super::debug_log::{DebugLogReporter, is_debug_log_on_terminal};
 use super::{
     JsonReporter, Output, PlainReporter, Reporter, RunLog, SecretMask, TerminalReporter,
     TerminalScreen, Verbosity,
@@ -64,9 +65,10 @@ impl Reporters {
         let out = Output::stdout(options.secrets.clone());
         let mut screen = TerminalScreen::default();
         let mut sinks: Vec<OutputSink> = Vec::new();
+        let can_redraw = Output::is_terminal() && !is_debug_log_on_terminal();
         match options.format {
             OutputFormat::Json => sinks.push(Box::new(JsonReporter::new(out))),
-            OutputFormat::Auto if Output::is_terminal() && options.level > Verbosity::Quiet => {
+            OutputFormat::Auto if can_redraw && options.level > Verbosity::Quiet => {
                 let terminal = TerminalReporter::new(out, options.level);
                 screen = terminal.terminal_screen();
                 sinks.push(Box::new(terminal));
@@ -78,6 +80,8 @@ impl Reporters {
         if let Some(state) = &options.state {
             sinks.push(Box::new(RunLog::new(state, options.secrets.clone())));
         }
+        let debug_log = DebugLogReporter::new(options.state.clone(), options.secrets.clone());
+        sinks.push(Box::new(debug_log));
         Self { sinks, screen }
     }
 

@@ -58,6 +58,7 @@ impl SecretMask {
             for part in std::iter::once(secret).chain(secret.lines()).map(str::trim) {
                 needles.push(part.to_owned());
                 needles.push(escape_json(part));
+                needles.push(escape_as_debug(part));
                 needles.push(super::style::remove_control_characters(part));
                 needles.extend(list_written_forms(part));
             }
@@ -158,6 +159,12 @@ fn escape_json(text: &str) -> String {
         .get(1..quoted.len() - 1)
         .unwrap_or_default()
         .to_owned()
+}
+
+/// Escapes a text as a field of the debug log has it, without the quotes around it.
+fn escape_as_debug(text: &str) -> String {
+    let quoted = format!("{text:?}");
+    quoted[1..quoted.len() - 1].to_owned()
 }
 
 #[cfg(test)]

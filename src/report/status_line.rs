@@ -3,8 +3,9 @@
 use std::io::Write;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressFinish};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish};
 
+use super::debug_log::is_debug_log_on_terminal;
 use super::style::remove_control_characters;
 
 /// A spinner with a text on standard error. It is hidden without a terminal, and cleared when it is dropped.
@@ -15,6 +16,9 @@ impl StatusLine {
     #[must_use]
     pub fn start() -> Self {
         let spinner = ProgressBar::new_spinner().with_finish(ProgressFinish::AndClear);
+        if is_debug_log_on_terminal() {
+            spinner.set_draw_target(ProgressDrawTarget::hidden());
+        }
         spinner.enable_steady_tick(Duration::from_millis(200));
         Self(spinner)
     }

@@ -248,6 +248,17 @@ fn add_runs(bundle: &mut SupportBundle, state: &Path, missed: &mut Vec<String>) 
             }
             Err(error) => missed.push(format!("the run {name}: {error}")),
         }
+        add_debug_log(bundle, &report::debug_log_path(log), missed);
+    }
+}
+
+fn add_debug_log(bundle: &mut SupportBundle, log: &Path, missed: &mut Vec<String>) {
+    let name = log.file_name().unwrap_or_default().to_string_lossy();
+    match std::fs::read(log) {
+        Ok(bytes) => bundle.add_text(&format!("runs/{name}"), &String::from_utf8_lossy(&bytes)),
+        // Debug logs are not kept as long as the logs of runs.
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+        Err(error) => missed.push(format!("the debug log {name}: {error}")),
     }
 }
 
@@ -272,7 +283,7 @@ fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
             "instances/",
             "the expected files of each instance, and the end of its log",
         ),
-        ("runs/", "the logs of the last runs"),
+        ("runs/", "the logs and debug logs of the last runs"),
     ]);
     for (name, what) in parts {
         let _ = writeln!(text, "{name:16}{what}");
