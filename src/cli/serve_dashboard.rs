@@ -14,9 +14,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 use sdtd_driver::messaging::MessageClient;
-use sdtd_host::{
-    CommandChannel, DirectNetwork, LocalMachine, PrivilegeMethod, RemoteHost, ShellHost,
-};
+use sdtd_host::{CommandChannel, DirectNetwork, LocalMachine, RemoteHost, ShellHost};
 use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -238,10 +236,9 @@ fn create_prober(
             true => CommandChannel::Local(LocalMachine),
             false => CommandChannel::PortsOnly(DirectNetwork::default()),
         };
-        let rights = PrivilegeMethod::No;
         hosts.insert(
             host.name.clone(),
-            RemoteHost::Shell(ShellHost { channel, rights }),
+            RemoteHost::Shell(ShellHost::new(&host.name, channel)),
         );
     }
     Prober::from_credentials(

@@ -56,6 +56,7 @@ impl Host {
     pub fn local() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let remote = RemoteHost::Shell(ShellHost {
+            name: "local".to_owned(),
             channel: CommandChannel::Local(LocalMachine),
             rights: PrivilegeMethod::No,
         });
@@ -84,6 +85,7 @@ impl Host {
         let ssh = SshConnection::connect(&options, sockets).await;
         let ssh = ssh.unwrap();
         let remote = RemoteHost::Shell(ShellHost {
+            name: options.destination.clone(),
             channel: CommandChannel::Ssh(ssh),
             rights: PrivilegeMethod::No,
         });

@@ -42,6 +42,7 @@ async fn connect(servers: &Servers, n: usize, folder: &Path) -> RemoteHost {
     };
     let ssh = SshConnection::connect(&options, sockets).await.unwrap();
     RemoteHost::Shell(ShellHost {
+        name: address(n),
         channel: CommandChannel::Ssh(ssh),
         rights: PrivilegeMethod::No,
     })

@@ -189,11 +189,12 @@ impl RelayFixture {
                 kept: self.folder.path(),
             };
             let ssh = SshConnection::connect(&options, sockets).await.unwrap();
-            let (channel, rights) = (CommandChannel::Ssh(ssh), PrivilegeMethod::Sudo);
-            hosts.insert(
-                host.clone(),
-                RemoteHost::Shell(ShellHost { channel, rights }),
-            );
+            let shell = ShellHost {
+                name: host.to_string(),
+                channel: CommandChannel::Ssh(ssh),
+                rights: PrivilegeMethod::Sudo,
+            };
+            hosts.insert(host.clone(), RemoteHost::Shell(shell));
         }
         Arc::new(hosts)
     }

@@ -254,7 +254,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use sdtd_host::{CommandChannel, LocalMachine, PrivilegeMethod, ShellHost};
+    use sdtd_host::{CommandChannel, LocalMachine, ShellHost};
 
     /// A supervisor as simple as can be: a process that does nothing, and its number.
     const CTL: &str = "#!/bin/sh\nd=${0%/*}\np=$(cat \"$d/pid\" 2>/dev/null)\ncase $1 in\n\
@@ -271,8 +271,8 @@ mod tests {
     impl Host {
         async fn new() -> Self {
             let folder = tempfile::tempdir().unwrap();
-            let (channel, rights) = (CommandChannel::Local(LocalMachine), PrivilegeMethod::No);
-            let remote = RemoteHost::Shell(ShellHost { channel, rights });
+            let channel = CommandChannel::Local(LocalMachine);
+            let remote = RemoteHost::Shell(ShellHost::new("pi1", channel));
             let host = Self { folder, remote };
             for unit in ["one", "two"] {
                 let ctl = host.folder.path().join("units").join(unit).join("ctl");

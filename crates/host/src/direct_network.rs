@@ -6,19 +6,20 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::process::Command;
+use tracing::debug;
 
 use sdtd_model::dialer::{BoxedStream, Dialer};
 
 use super::local_machine::LocalMachine;
+use super::port_tunnel::has_host_answered;
 
-/// A dialer that connects to hosts by plain TCP, without SSH, and caches each name's IP address while it answers.
+/// Connects to hosts by plain TCP. It remembers the address of a name for as long as it answers.
 #[derive(Default)]
 pub struct DirectNetwork {
     addresses: Mutex<BTreeMap<String, IpAddr>>,
 }
 
 impl DirectNetwork {
-    /// Locks the known addresses, also after a panic in another thread.
     fn lock_addresses(&self) -> MutexGuard<'_, BTreeMap<String, IpAddr>> {
         self.addresses
             .lock()
@@ -28,7 +29,6 @@ impl DirectNetwork {
 
 #[async_trait::async_trait]
 impl Dialer for DirectNetwork {
-    /// Opens a TCP connection to a name's cached or looked-up address, which stays cached if it accepts or refuses.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream> {
         // Removed first, since the caller drops an attempt that takes too long.
         let known = self.lock_addresses().remove(host);
@@ -39,28 +39,28 @@ impl Dialer for DirectNetwork {
         let Some(address) = address else {
             return LocalMachine.dial(host, port).await;
         };
+
         let result = LocalMachine.dial(&address.to_string(), port).await;
-        if result
-            .as_ref()
-            .err()
-            .is_none_or(|error| error.kind() == io::ErrorKind::ConnectionRefused)
-        {
+        if has_host_answered(&result) {
             self.lock_addresses().insert(host.to_owned(), address);
         }
         result
     }
 }
 
-/// Returns the IPv4 address of a name as the system resolves it; `None` if it does not, or has no `getent`.
-/// A static program can't load the modules of nsswitch.conf(5) itself, such as that for `.local` names.
+/// Returns the IPv4 address of a name as the system resolves it.
+///
+/// A static program can't load the modules of nsswitch.conf(5) itself, such as that for `.local`
+/// names.
 async fn look_up_with_getent(name: &str) -> Option<IpAddr> {
-    let mut command = Command::new("getent");
-    let output = command
+    let output = Command::new("getent")
         .args(["ahostsv4", name])
         .kill_on_drop(true)
         .output()
         .await
+        .inspect_err(|error| debug!(%name, %error, "could not run getent"))
         .ok()?;
+
     String::from_utf8_lossy(&output.stdout)
         .split_whitespace()
         .next()?

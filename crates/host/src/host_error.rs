@@ -7,7 +7,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 
-/// Why a request to a host failed: its connection, SSH key, login, sudo, storage, a timeout, or unusable facts.
+/// Why a request to a host failed. A script or a step that fails is a result, not an error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HostError {
     /// No connection could be made.
@@ -65,10 +65,10 @@ pub enum HostError {
 }
 
 impl HostError {
-    /// Whether the host is unreachable, lost its connection or did not answer, so that work on other hosts can go on.
+    /// Whether the host does not answer, so that work on other hosts can go on.
     ///
-    /// All other errors (an unknown key, a refused login or sudo) are a matter of settings and end a run before it
-    /// begins.
+    /// All other errors (an unknown key, a refused login or sudo) are a matter of settings, and end
+    /// a run before it begins.
     #[must_use]
     pub fn is_out_of_reach(&self) -> bool {
         matches!(
@@ -114,29 +114,52 @@ impl HostError {
     /// Returns what the user can do about the error; `None` if there is no advice.
     #[must_use]
     pub fn help(&self) -> Option<String> {
-        Some(match self {
-            Self::Unreachable(_) => "check that the host is on and that `ssh` reaches it by this name".to_owned(),
-            Self::HostKeyUnknown { destination } => format!(
-                "check its fingerprint and log in once with `ssh {destination}`, or accept the key with `--accept-new`"
+        let help = match self {
+            Self::Unreachable(_) => {
+                "check that the host is on and that `ssh` reaches it by this name"
+            }
+            Self::HostKeyUnknown { destination } => &format!(
+                "check its fingerprint and log in once with `ssh {destination}`, or accept the key \
+                 with `--accept-new`"
             ),
-            Self::HostKeyChanged { destination } => format!(
-                "if you reinstalled the host, remove the old key with `ssh-keygen -R {destination}`; otherwise find out who answers"
+            Self::HostKeyChanged { destination } => &format!(
+                "if you reinstalled the host, remove the old key with \
+                 `ssh-keygen -R {destination}`; otherwise find out who answers"
             ),
-            Self::Login { .. } => "set `ssh: { user: …, key: … }` in the inventory, or copy your key with `ssh-copy-id`".to_owned(),
-            Self::Sudo(_) => "as root, install sudo and add the login user to the group `sudo`; or name another user with `ssh: { user: … }`".to_owned(),
-            Self::SudoNeedsPassword { .. } => "at a terminal, store it with `sdtd secret --store-sudo-password`, or let `sdtd check --apply` allow sudo without it; or set SDTD_SUDO_PASSWORD".to_owned(),
-            Self::SudoPasswordWrong { .. } => "store the right one with `sdtd secret --store-sudo-password`; if SDTD_SUDO_PASSWORD is set, correct that".to_owned(),
-            Self::Lost(_) | Self::TimedOut(_) => "run the same command again: it continues where it stopped".to_owned(),
-            Self::StorageFailed(said) => return remedy_for_message(said),
+            Self::Login { .. } => {
+                "set `ssh: { user: …, key: … }` in the inventory, or copy your key with \
+                 `ssh-copy-id`"
+            }
+            Self::Sudo(_) => {
+                "as root, install sudo and add the login user to the group `sudo`; or name another \
+                 user with `ssh: { user: … }`"
+            }
+            Self::SudoNeedsPassword { .. } => {
+                "at a terminal, store it with `sdtd secret --store-sudo-password`, or let \
+                 `sdtd check --apply` allow sudo without it; or set SDTD_SUDO_PASSWORD"
+            }
+            Self::SudoPasswordWrong { .. } => {
+                "store the right one with `sdtd secret --store-sudo-password`; if \
+                 SDTD_SUDO_PASSWORD is set, correct that"
+            }
+            Self::Lost(_) | Self::TimedOut(_) => {
+                "run the same command again: it continues where it stopped"
+            }
+            Self::StorageFailed(message) => return remedy_for_message(message),
             Self::Facts(_) => return None,
-        })
+        };
+        Some(help.to_owned())
     }
 }
 
-/// Returns what to do about an error message of a host's tools, if it is a known one such as a full disk.
+pub(super) fn connection_lost(error: impl std::fmt::Display) -> HostError {
+    HostError::Lost(error.to_string())
+}
+
+/// Returns what to do about a known error message of a host's tools, such as that of a full disk.
 #[must_use]
-pub fn remedy_for_message(said: &str) -> Option<String> {
-    let (_, remedy) = REMEDIES.iter().find(|(part, _)| said.contains(part))?;
+pub fn remedy_for_message(message: &str) -> Option<String> {
+    let (_, remedy) = REMEDIES.iter().find(|(part, _)| message.contains(part))?;
     Some(format!(
         "{remedy}; then run the same command again: it continues from here"
     ))
@@ -185,7 +208,7 @@ const REMEDIES: [(&str, &str); 9] = [
 /// The message by which all tools report a full disk.
 pub const DISK_FULL: &str = "No space left on device";
 
-/// Converts a host's error into a problem for the user, with its error code, the host's name and advice.
+/// Converts a host's error into a problem for the user.
 #[must_use]
 pub fn host_problem(host: &impl std::fmt::Display, error: &HostError) -> Problem {
     Problem::new(error.code(), format!("{host}: {error}")).with_optional_help(error.help())
@@ -206,8 +229,9 @@ pub fn host_problems(failed: &[(HostName, HostError)]) -> Vec<Problem> {
             None => groups.push((host.to_string(), error)),
         }
     }
-    let groups = groups.into_iter();
+
     groups
+        .into_iter()
         .map(|(hosts, error)| host_problem(&hosts, error))
         .collect()
 }

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tracing::debug;
 
-use super::host_error::HostError;
+use super::host_error::{HostError, connection_lost};
 use super::running_command::{BoxedExit, BoxedReader, BoxedWriter, RunningCommand};
 
 /// How long [`InteractiveScript::close`] waits for the script's end.
@@ -20,6 +21,8 @@ pub(super) const GO: &str = "@sdtd-go";
 pub(super) const READER: &str = r#"sh -c 'eval "$(while IFS= read -r l && [ "$l" != @sdtd-go ]; do printf "%s\n" "$l"; done)"' sh "$SSH_CONNECTION""#;
 
 /// A running script on a host that exchanges lines with sdtd.
+///
+/// The lines are never logged: private keys are among them.
 pub struct InteractiveScript {
     stdin: BoxedWriter,
     stdout: BufReader<BoxedReader>,
@@ -29,55 +32,55 @@ pub struct InteractiveScript {
 }
 
 impl InteractiveScript {
-    /// Sends a script's text and the start marker to a waiting shell, and wraps the shell's streams for line exchange.
-    ///
-    /// # Errors
-    /// When the connection is lost.
-    pub(super) async fn begin(process: RunningCommand, script: &str) -> Result<Self, HostError> {
-        let mut talk = Self {
+    pub(super) fn new(process: RunningCommand) -> Self {
+        Self {
             stdin: process.stdin,
             stdout: BufReader::new(process.stdout),
             _stderr: process.stderr,
             end: process.end,
-        };
-        talk.send_lines(&format!("{script}\n{GO}\n")).await?;
-        Ok(talk)
+        }
     }
 
     /// Writes a text to the script's input and flushes it, without adding a line break.
     ///
     /// # Errors
-    /// When the connection is lost.
+    /// [`HostError::Lost`], also if the script has ended.
     pub async fn send_lines(&mut self, lines: &str) -> Result<(), HostError> {
-        let lost_connection_error = |e: std::io::Error| HostError::Lost(e.to_string());
         self.stdin
             .write_all(lines.as_bytes())
             .await
-            .map_err(lost_connection_error)?;
-        self.stdin.flush().await.map_err(lost_connection_error)
+            .map_err(connection_lost)?;
+        self.stdin.flush().await.map_err(connection_lost)
     }
 
-    /// Waits for the script's next line, without a timeout; `None` once the script has ended or was killed.
+    /// Waits for the script's next line, without a timeout; `None` once the script has ended.
     ///
     /// # Errors
-    /// When the connection is lost.
+    /// [`HostError::Lost`].
     pub async fn read_line(&mut self) -> Result<Option<String>, HostError> {
         let mut line = Vec::new();
         let mut limited = (&mut self.stdout).take(LINE_LIMIT);
         let read = limited.read_until(b'\n', &mut line).await;
-        let n = read.map_err(|e| HostError::Lost(e.to_string()))?;
+        let length = read.map_err(connection_lost)?;
+
         let text = String::from_utf8_lossy(&line);
-        Ok((n > 0).then(|| text.trim_end_matches('\n').to_owned()))
+        Ok((length > 0).then(|| text.trim_end_matches('\n').to_owned()))
     }
 
     /// Closes the script's input and waits until the script has ended, for 10 seconds at most.
     pub async fn close(mut self) {
         let ended = async {
+            // This fails if the script has ended already.
             let _ = self.stdin.shutdown().await;
             drop(self.stdin);
+
+            // A script can't end while it waits to write. Waiting for its end logs it.
             while self.stdout.read_u8().await.is_ok() {}
             let _ = self.end.await;
         };
-        let _ = tokio::time::timeout(ENDS_WITHIN, ended).await;
+
+        if tokio::time::timeout(ENDS_WITHIN, ended).await.is_err() {
+            debug!("a script did not end when its input was closed");
+        }
     }
 }

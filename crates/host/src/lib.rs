@@ -1,7 +1,24 @@
-//! How hosts are reached: over SSH, on this machine, or not at all (a fake, for tests).
+//! Everything that sdtd does on a host: it collects facts, runs steps and hooks, uploads packages,
+//! opens streams to ports, and takes the cluster's lock. This crate makes no decisions, and needs
+//! no agent on a host, only `sh` and the usual small tools.
 //!
-//! The rest of the program asks a [`RemoteHost`] for facts, hands it steps and packages, and opens streams to
-//! its ports. It does not know which of the three it is.
+//! ```text
+//! RemoteHost ─▶ ShellHost ─▶ sudo ─▶ SshConnection   the user's own ssh, multiplexed
+//!                                    LocalMachine    a folder of this machine
+//!                                    DirectNetwork   only ports, for an sdtd that runs on a host
+//! ```
+//!
+//! - [`RemoteHost`] is what the rest of the program asks. It does not know how a host is reached,
+//!   so tests can put one in memory in its place.
+//! - [`ShellHost`] turns each request into one script, and parses the answer. The scripts come from
+//!   [`step_script`] (with `steps.sh` and `ledger.sh`), `lock_request` (with `lock.sh`), `log_tail`
+//!   and `package_upload`. `script_log` describes them in the debug log.
+//! - [`SshConnection`] starts commands and opens tunnels (`port_tunnel`). With
+//!   [`PersistentConnections`] it outlives the run.
+//! - [`lock`] turns the answers of single hosts into the lock of the whole cluster.
+//! - [`HostError`] says why a host gave no answer, and what the user can do.
+//!
+//! The files `*_tests.rs` run the shell functions in every shell that a host may have.
 
 mod direct_network;
 pub mod fake;
@@ -22,6 +39,7 @@ mod lock_race_tests;
 mod lock_request;
 #[cfg(test)]
 mod lock_requests_tests;
+mod log_tail;
 #[cfg(test)]
 mod package_steps_tests;
 mod package_upload;
@@ -32,6 +50,7 @@ mod remote_host;
 #[cfg(test)]
 mod removal_steps_tests;
 mod running_command;
+mod script_log;
 mod shell_host;
 mod ssh_connection;
 mod step_result;

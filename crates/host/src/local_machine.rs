@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use sdtd_model::dialer::{BoxedStream, Dialer};
 
-use super::host_error::HostError;
+use super::host_error::{HostError, connection_lost};
 use super::running_command::RunningCommand;
 
 /// The operator's variables that a local host gets. Others, such as `PGPASSWORD` or a token, would
@@ -30,10 +30,10 @@ const INHERITED_VARIABLES: [&str; 9] = [
 pub struct LocalMachine;
 
 impl LocalMachine {
-    /// Starts a local `sh -c` command with piped streams, in its own process group so that Ctrl-C does not end it.
+    /// Starts a command in `sh -c`, without the operator's environment.
     ///
     /// # Errors
-    /// When there is no `sh`.
+    /// [`HostError::Lost`] if `/bin/sh` can't be started.
     pub fn spawn_command(self, command: &str) -> Result<RunningCommand, HostError> {
         let inherited = INHERITED_VARIABLES
             .iter()
@@ -48,7 +48,8 @@ impl LocalMachine {
             // Ctrl-C is for sdtd: what it runs ends its step first.
             .process_group(0)
             .spawn()
-            .map_err(|e| HostError::Lost(format!("/bin/sh: {e}")))?;
+            .map_err(|error| HostError::Lost(format!("/bin/sh: {error}")))?;
+
         let (Some(stdin), Some(stdout), Some(stderr)) =
             (child.stdin.take(), child.stdout.take(), child.stderr.take())
         else {
@@ -61,10 +62,7 @@ impl LocalMachine {
             stdout: Box::pin(stdout),
             stderr: Box::pin(stderr),
             end: Box::pin(async move {
-                let status = child
-                    .wait()
-                    .await
-                    .map_err(|e| HostError::Lost(e.to_string()))?;
+                let status = child.wait().await.map_err(connection_lost)?;
                 Ok(status.code())
             }),
         })
@@ -73,7 +71,6 @@ impl LocalMachine {
 
 #[async_trait::async_trait]
 impl Dialer for LocalMachine {
-    /// Opens a TCP connection from this machine, without a tunnel.
     async fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let stream = TcpStream::connect((address, port)).await?;
         stream.set_nodelay(true)?;

@@ -1,16 +1,21 @@
 //! The cluster's lock: two runs never change a cluster at the same time.
 //!
-//! It is a folder on every host, which names its owner. A run holds the lock when it holds it on more than half of the
-//! hosts. A host answers one request after the other (`lock.sh`). The owner renews the lock while it works, so the lock
-//! of a dead owner expires; if the owner ran on this machine, its end is recognized at once. A run that loses its lock
-//! (`unlock` removed it, or this machine slept for longer than a lease) ends like one that was interrupted. Runs that
-//! change nothing take no lock. Runs without root's rights can't take it, and only wait until it is free.
+//! 1. It is a folder on every host, which names its owner. A host answers one request after the
+//!    other (`lock.sh`).
+//! 2. A run holds the lock when it holds it on more than half of the hosts.
+//! 3. The owner renews the lock while it works, so the lock of a dead owner expires. If the owner
+//!    ran on this machine, its end is recognized at once.
+//! 4. A run that loses its lock ends like one that was interrupted. That happens if `unlock`
+//!    removed it, or this machine slept for longer than a lease.
+//! 5. Runs that change nothing take no lock. Runs without root's rights can't take it, and only
+//!    wait until it is free.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use tokio::task::{AbortHandle, JoinSet};
+use tracing::debug;
 
 use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -26,16 +31,19 @@ use super::host_error::{HostError, host_problem};
 use super::remote_host::ConnectedHosts;
 use super::step_script::HostStatePaths;
 
-/// The pause between two renewals, and the shorter one after a renewal that did not reach most hosts.
+/// The pause between two renewals.
 const RENEW_EVERY: Duration = Duration::from_secs(20);
+/// The pause after a renewal that did not reach most hosts.
 const RENEW_AGAIN: Duration = Duration::from_secs(2);
-/// How often the clock is checked for the next renewal, so that a machine that slept renews without delay.
+/// How often the clock is checked, so that a machine that slept renews without delay.
 const TICK: Duration = Duration::from_secs(1);
 /// The pause between two attempts of a run that waits for the lock.
 const TRY_EVERY: Duration = Duration::from_secs(2);
-
-/// How often a run tries again at once when several runs tried together and none got most of the hosts.
+/// How often a run tries again at once after a [`LockAttempt::Tie`].
 const MAX_TIES: u32 = 10;
+
+/// What a host has answered to a request about the lock.
+type HostAnswer = (HostName, Result<LockResponse, HostError>);
 
 /// The cluster's lock, held by this run. A background task renews it until it is released.
 pub struct ClusterLock {
@@ -43,7 +51,7 @@ pub struct ClusterLock {
     renewing: AbortHandle,
 }
 
-/// The state that a held cluster lock shares with its renewal task: the hosts, the owner, and why it was lost.
+/// What a [`ClusterLock`] shares with the task that renews it.
 struct HeldLock {
     connected_hosts: ConnectedHosts,
     state_paths: BTreeMap<HostName, HostStatePaths>,
@@ -52,7 +60,7 @@ struct HeldLock {
     lost: OnceLock<Problem>,
 }
 
-/// How long a run waits for the cluster's lock, and the stop signal that ends the wait or reports the lock's loss.
+/// How a run waits for the cluster's lock.
 #[derive(Clone, Copy)]
 pub struct LockWait<'a> {
     /// The longest time to wait while another run holds the lock.
@@ -61,11 +69,12 @@ pub struct LockWait<'a> {
     pub stop: &'a StopSignal,
 }
 
-/// Locks the cluster on a majority of hosts, retrying until `wait.timeout`, and starts a task that renews the lock.
-/// That task requests `wait.stop` if the lock is lost.
+/// Locks the cluster, and starts a task that renews the lock. That task requests `wait.stop` if the
+/// lock is lost.
 ///
 /// # Errors
-/// When somebody else holds it, a host can't be asked, or the run is interrupted while it waits.
+/// [`FailureKind::Locked`] if another run still holds it after `wait.timeout`;
+/// [`FailureKind::Unreachable`] if too few hosts answer; [`FailureKind::Interrupted`].
 pub async fn acquire_lock(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
@@ -75,6 +84,7 @@ pub async fn acquire_lock(
     let LockWait { timeout, stop } = wait;
     let owner = LockOwner::current_process(run);
     let until = Instant::now() + timeout;
+
     let mut ties = 0;
     loop {
         let pause = match try_to_acquire(connected_hosts, state_paths, &owner).await? {
@@ -88,18 +98,22 @@ pub async fn acquire_lock(
             }
             _ => TRY_EVERY,
         };
+        debug!(?pause, ties, "waiting for the cluster's lock");
         tokio::time::sleep(pause).await;
         if stop.is_requested() {
             return Err(interrupted_wait_failure());
         }
     }
+    debug!(run, "took the cluster's lock");
+
     let lock = Arc::new(HeldLock {
         connected_hosts: connected_hosts.clone(),
         state_paths: state_paths.clone(),
         owner,
         lost: OnceLock::new(),
     });
-    let (renewed, stop) = (Arc::clone(&lock), stop.clone());
+    let renewed = Arc::clone(&lock);
+    let stop = stop.clone();
     let renewing = tokio::spawn(async move {
         renewed.keep_renewing().await;
         stop.request();
@@ -113,7 +127,7 @@ pub async fn acquire_lock(
 /// Waits until no living run holds the cluster's lock, without taking it. This needs no root.
 ///
 /// # Errors
-/// When the lock is still held after `wait.timeout`, or the run is interrupted while it waits.
+/// [`FailureKind::Locked`] if it is still held after `wait.timeout`; [`FailureKind::Interrupted`].
 pub async fn wait_until_unlocked(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
@@ -130,6 +144,7 @@ pub async fn wait_until_unlocked(
             }
             _ => None,
         });
+
         match held {
             None => return Ok(()),
             Some(problem) if Instant::now() >= until => {
@@ -145,7 +160,8 @@ pub async fn wait_until_unlocked(
 
 fn lock_held_problem(host: &HostName, who: &str) -> Problem {
     let cause = format!("the cluster is locked on {host} by {who}");
-    let help = "wait for it with `--lock-wait SECONDS`; if that run is dead, remove its lock with `sdtd unlock`";
+    let help = "wait for it with `--lock-wait SECONDS`; if that run is dead, remove its lock with \
+                `sdtd unlock`";
     Problem::new(ErrorCode::LockHeld, cause).with_help(help)
 }
 
@@ -158,38 +174,47 @@ fn interrupted_wait_failure() -> CommandFailure {
 }
 
 impl HeldLock {
-    /// Renews the lock until at least half of the hosts say that this run lost it; then stores the reason in `lost`.
+    /// Renews the lock, and returns only when it is lost.
     async fn keep_renewing(&self) {
-        let (mut last, mut pause) = (SystemTime::now(), RENEW_EVERY);
+        let mut last = SystemTime::now();
+        let mut pause = RENEW_EVERY;
         while self.lost.get().is_none() {
             tokio::time::sleep(TICK).await;
-            // Use the wall clock, which goes on while this machine sleeps. If it was set back, renew now.
+            // The wall clock goes on while this machine sleeps. If it was set back, renew now.
             if last.elapsed().is_ok_and(|since| since < pause) {
                 continue;
             }
-            let ask = LockRequest::Renew(self.owner.clone());
-            let answers =
-                ask_hosts_within(&self.connected_hosts, &self.state_paths, &ask, RENEW_EVERY).await;
-            let count_responses = |is: fn(&LockResponse) -> bool| {
-                let answers = answers
-                    .iter()
-                    .filter_map(|(_, answer)| answer.as_ref().ok());
-                answers.filter(|answer| is(answer)).count()
-            };
-            let all = self.state_paths.len();
-            let most = count_responses(|answer| *answer == LockResponse::Yes) * 2 > all;
-            pause = if most { RENEW_EVERY } else { RENEW_AGAIN };
+
+            let request = LockRequest::Renew(self.owner.clone());
+            let answers = ask_hosts_within(
+                &self.connected_hosts,
+                &self.state_paths,
+                &request,
+                RENEW_EVERY,
+            )
+            .await;
             last = SystemTime::now();
-            // Hosts that do not answer may still hold it for this run.
-            if count_responses(|answer| *answer != LockResponse::Yes) * 2 >= all {
+
+            let hosts = self.state_paths.len();
+            let granted = count_granted(&answers);
+            pause = if granted * 2 > hosts {
+                RENEW_EVERY
+            } else {
+                RENEW_AGAIN
+            };
+
+            // Only refusals count: hosts that do not answer may still hold it for this run.
+            let answered = answers.iter().filter(|(_, answer)| answer.is_ok()).count();
+            let refused = answered - granted;
+            if refused * 2 >= hosts {
+                debug!(refused, hosts, "lost the cluster's lock");
                 let _ = self.lost.set(lost_lock_problem(&answers));
             }
         }
     }
 }
 
-/// Builds the error message for a run that lost the cluster's lock; it names the new owner if a host reports one.
-fn lost_lock_problem(answers: &[(HostName, Result<LockResponse, HostError>)]) -> Problem {
+fn lost_lock_problem(answers: &[HostAnswer]) -> Problem {
     let other = answers.iter().find_map(|(_, answer)| match answer {
         Ok(LockResponse::Held(Some(other), age)) => Some(other.describe(*age)),
         _ => None,
@@ -198,13 +223,14 @@ fn lost_lock_problem(answers: &[(HostName, Result<LockResponse, HostError>)]) ->
         || "somebody removed it (`sdtd unlock`)".to_owned(),
         |other| format!("it is now held by {other}"),
     );
-    Problem::new(ErrorCode::LockLost, format!(
+
+    let cause = format!(
         "this run lost the cluster's lock: {who}; it finished the steps that had begun, and stopped"
-    ))
-    .with_help("check what the other run does (`sdtd status`), then run the same command again")
+    );
+    let help = "check what the other run does (`sdtd status`), then run the same command again";
+    Problem::new(ErrorCode::LockLost, cause).with_help(help)
 }
 
-/// The result of one attempt to acquire the cluster's lock: taken, held by another run, or a tie between runs.
 enum LockAttempt {
     /// This run has it.
     Taken,
@@ -220,8 +246,15 @@ fn random_pause() -> Duration {
     Duration::from_millis(u64::from(u16::from_le_bytes([a, b])) % 500)
 }
 
+fn count_granted(answers: &[HostAnswer]) -> usize {
+    answers
+        .iter()
+        .filter(|(_, answer)| matches!(answer, Ok(LockResponse::Yes)))
+        .count()
+}
+
 /// Returns the largest number of hosts on which one and the same other run holds the lock.
-fn count_most_held(answers: &[(HostName, Result<LockResponse, HostError>)]) -> usize {
+fn count_most_held(answers: &[HostAnswer]) -> usize {
     let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
     for (_, answer) in answers {
         if let Ok(LockResponse::Held(Some(other), _)) = answer {
@@ -231,8 +264,7 @@ fn count_most_held(answers: &[(HostName, Result<LockResponse, HostError>)]) -> u
     runs.into_values().max().unwrap_or_default()
 }
 
-/// Tries once to lock all hosts, taking over from dead owners; without a majority it releases them and says why.
-/// Fails if it gets no majority only because hosts can't be asked.
+/// Tries once to lock all hosts. It fails if it gets no majority only because hosts can't be asked.
 async fn try_to_acquire(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
@@ -244,31 +276,36 @@ async fn try_to_acquire(
         &LockRequest::Take(owner.clone()),
     )
     .await;
+
+    // Only this machine can tell that an owner is dead, so that takes a second request.
     for (host, answer) in &mut answers {
         if let Ok(LockResponse::Held(Some(dead), _)) = answer
             && dead.is_known_dead()
             && let (Some(remote), Some(at)) = (connected_hosts.get(host), state_paths.get(host))
         {
-            let (owner, dead) = (owner.clone(), dead.clone());
-            *answer = remote
-                .request_lock(at, &LockRequest::TakeOver { owner, dead })
-                .await;
+            debug!(%host, run = %dead.run, pid = dead.pid, "taking over the lock of a dead run");
+            let request = LockRequest::TakeOver {
+                owner: owner.clone(),
+                dead: dead.clone(),
+            };
+            *answer = remote.request_lock(at, &request).await;
         }
     }
-    let taken = answers
-        .iter()
-        .filter(|(_, a)| matches!(a, Ok(LockResponse::Yes)))
-        .count();
+
+    let taken = count_granted(&answers);
     if taken * 2 > answers.len() {
         return Ok(LockAttempt::Taken);
     }
-    let is_tie = taken > 0 && count_most_held(&answers) * 2 <= answers.len();
+
+    // A minority is of no use to this run, and may keep another from its majority.
     ask_all_hosts(
         connected_hosts,
         state_paths,
         &LockRequest::Release(owner.clone()),
     )
     .await;
+
+    let is_tie = taken > 0 && count_most_held(&answers) * 2 <= answers.len();
     let mut unreachable = Vec::new();
     for (host, answer) in answers {
         let who = match answer {
@@ -294,7 +331,7 @@ async fn try_to_acquire(
     })
 }
 
-/// Sends a lock request to all hosts at once, and returns their responses in the order of host names.
+/// Sends a lock request to all hosts at once. The responses are in the order of the hosts' names.
 pub async fn ask_all_hosts(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
@@ -310,25 +347,28 @@ async fn ask_hosts_within(
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     request: &LockRequest,
     within: Duration,
-) -> Vec<(HostName, Result<LockResponse, HostError>)> {
+) -> Vec<HostAnswer> {
     let mut tasks = JoinSet::new();
     for (host, at) in state_paths {
-        let (hosts, host, at, ask) = (
-            connected_hosts.clone(),
-            host.clone(),
-            at.clone(),
-            request.clone(),
-        );
+        let hosts = connected_hosts.clone();
+        let host = host.clone();
+        let at = at.clone();
+        let request = request.clone();
         tasks.spawn(async move {
             let answer = match hosts.get(&host) {
-                Some(remote) => tokio::time::timeout(within, remote.request_lock(&at, &ask))
+                Some(remote) => tokio::time::timeout(within, remote.request_lock(&at, &request))
                     .await
                     .unwrap_or(Err(HostError::TimedOut(within))),
                 None => Err(HostError::Unreachable("it is not connected".to_owned())),
             };
+            if answer != Ok(LockResponse::Yes) {
+                let request = request.shell_function();
+                debug!(%host, request, ?answer, "the host did not grant a request about the lock");
+            }
             (host, answer)
         });
     }
+
     let mut answers = tasks.join_all().await;
     answers.sort_by(|a, b| a.0.cmp(&b.0));
     answers

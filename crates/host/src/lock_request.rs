@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use sdtd_model::format::shell::quote;
 use sdtd_model::unix_time_seconds;
 
 use super::peer_keys::PEER_KEYS;
@@ -10,7 +11,7 @@ use super::step_script::{HostStatePaths, LEDGER};
 /// The seconds after which a lock that was not renewed is free for others.
 pub const LEASE: u64 = 90;
 
-/// The run that owns a lock: its id, user, machine, process and start.
+/// The run that owns a lock. Hosts store it as one line of JSON, and compare it as text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockOwner {
     /// The run's id.
@@ -40,7 +41,8 @@ impl LockOwner {
         }
     }
 
-    /// Whether the owner was a process of this machine that no longer runs; `false` on a system without `/proc`.
+    /// Whether the owner was a process of this machine that no longer runs; `false` on a system
+    /// without `/proc`.
     #[must_use]
     pub fn is_known_dead(&self) -> bool {
         self.machine == machine_name()
@@ -66,14 +68,8 @@ impl LockOwner {
     }
 }
 
-/// Returns this machine's host name with the first 8 characters of its machine ID, if it has one.
+/// Host names alone are not unique, so the beginning of the machine ID is added.
 fn machine_name() -> String {
-    let read_trimmed = |path: &str| {
-        std::fs::read_to_string(path)
-            .unwrap_or_default()
-            .trim()
-            .to_owned()
-    };
     let id = read_trimmed("/etc/machine-id");
     let name = read_trimmed("/proc/sys/kernel/hostname");
     match id.get(..8) {
@@ -82,7 +78,12 @@ fn machine_name() -> String {
     }
 }
 
-/// A request to take, take over from a dead owner, renew, release or break the cluster's lock on one host.
+fn read_trimmed(path: &str) -> String {
+    let text = std::fs::read_to_string(path).unwrap_or_default();
+    text.trim().to_owned()
+}
+
+/// A request about the cluster's lock to one host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockRequest {
     /// Take the lock, if it is free or has expired.
@@ -102,48 +103,66 @@ pub enum LockRequest {
     Break,
 }
 
-/// A host's response to a lock request: carried out, or refused, with the lock's present owner if there is one.
+impl LockRequest {
+    /// Returns the function of `lock.sh` that carries it out.
+    pub(super) fn shell_function(&self) -> &'static str {
+        match self {
+            Self::Take(_) | Self::TakeOver { .. } => "take",
+            Self::Renew(_) => "renew",
+            Self::Release(_) => "release",
+            Self::Break => "break_it",
+        }
+    }
+}
+
+/// A host's response to a [`LockRequest`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockResponse {
     /// The request was carried out.
     Yes,
-    /// The caller does not have the lock. Says who has it, if anybody, and how many seconds ago it was renewed.
+    /// The caller does not have the lock. Says who has it, if anybody, and how many seconds ago it
+    /// was renewed.
     Held(Option<LockOwner>, u64),
-    /// The lock names an owner that can't be read, as after a full disk. Says how many seconds ago it was renewed.
+    /// The lock names an owner that can't be read, as after a full disk. Says how many seconds ago
+    /// it was renewed.
     HeldByUnknown(u64),
 }
 
 /// Returns the shell script that carries out a lock request on a host.
 #[must_use]
 pub fn lock_script(state_paths: &HostStatePaths, request: &LockRequest) -> String {
-    let (function, owner, dead) = match request {
-        LockRequest::Take(owner) => ("take", Some(owner), None),
-        LockRequest::TakeOver { owner, dead } => ("take", Some(owner), Some(dead)),
-        LockRequest::Renew(owner) => ("renew", Some(owner), None),
-        LockRequest::Release(owner) => ("release", Some(owner), None),
-        LockRequest::Break => ("break_it", None, None),
+    let (owner, dead) = match request {
+        LockRequest::Take(owner) | LockRequest::Renew(owner) | LockRequest::Release(owner) => {
+            (Some(owner), None)
+        }
+        LockRequest::TakeOver { owner, dead } => (Some(owner), Some(dead)),
+        LockRequest::Break => (None, None),
     };
-    let owner_to_json = |owner: Option<&LockOwner>| {
-        let text = owner.and_then(|owner| serde_json::to_string(owner).ok());
-        text.unwrap_or_default()
-    };
-    let quote = sdtd_model::format::shell::quote;
+
     format!(
-        "lock={}\nowner={}\ndead={}\nlease={LEASE}\n{LEDGER}\n{PEER_KEYS}\n{}\n{function}\n",
+        "lock={}\nowner={}\ndead={}\nlease={LEASE}\n{LEDGER}\n{PEER_KEYS}\n{}\n{}\n",
         quote(&format!("{}/lock", state_paths.state)),
         quote(&owner_to_json(owner)),
         quote(&owner_to_json(dead)),
-        include_str!("lock.sh")
+        include_str!("lock.sh"),
+        request.shell_function()
     )
 }
 
-/// Parses a `@lock` output line of [`lock_script`] as granted, or as held with owner and age; `None` for other lines.
+fn owner_to_json(owner: Option<&LockOwner>) -> String {
+    owner
+        .and_then(|owner| serde_json::to_string(owner).ok())
+        .unwrap_or_default()
+}
+
+/// Parses `@lock yes` or `@lock held AGE OWNER`; `None` for other lines.
 #[must_use]
 pub fn parse_response(line: &str) -> Option<LockResponse> {
     let rest = line.strip_prefix("@lock ")?;
     if rest == "yes" {
         return Some(LockResponse::Yes);
     }
+
     let (age, owner) = rest
         .strip_prefix("held ")?
         .split_once(' ')

@@ -1,5 +1,11 @@
-//! SSH connections that stay open when a run ends, for the next run: a run that changes nothing spends most of its time
-//! on the key exchange of new connections.
+//! SSH connections that stay open when a run ends, for the next run. A run that changes nothing
+//! spends most of its time on the key exchange of new connections.
+//!
+//! 1. They are in one folder that only its owner can use: who can put a socket there could pose as
+//!    any host.
+//! 2. Each has a name, which is a link to its control socket.
+//! 3. One run uses a connection at a time, and holds a file lock on its name. sshd allows ten
+//!    channels on a connection, too few for two runs.
 
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
@@ -8,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use openssh::Session;
+use tracing::debug;
 
 /// The beginning of the names of the folders that the crate `openssh` creates for connections.
 const FOLDER_PREFIX: &str = ".ssh-connection";
@@ -20,18 +27,18 @@ const LEFTOVER_AGE: Duration = Duration::from_mins(2);
 #[derive(Debug, Clone)]
 pub struct PersistentConnections(PathBuf);
 
-/// The name of a persistent connection, claimed by this run: no other run can use it until this is dropped.
+/// The name of a persistent connection, which no other run can use until this is dropped.
 #[derive(Debug)]
-pub struct SocketNameClaim {
+pub(super) struct SocketNameClaim {
     link: PathBuf,
     _lock: File,
 }
 
 impl PersistentConnections {
-    /// Opens the folder of persistent connections, and creates it if needed. Fails if other users can access it.
+    /// Opens the folder of persistent connections, and creates it if needed.
     ///
     /// # Errors
-    /// When it can't be made, or others may write to it: who can put a socket there could pose as any host.
+    /// When it can't be created, or other users have access to it.
     pub fn open_folder(folder: &Path) -> io::Result<Self> {
         let created = DirBuilder::new().mode(0o700).create(folder);
         if let Err(error) = created
@@ -39,27 +46,24 @@ impl PersistentConnections {
         {
             return Err(error);
         }
+
         let found = std::fs::symlink_metadata(folder)?;
         let own_uid = tempfile::tempfile()?.metadata()?.uid();
         if !found.is_dir() || found.uid() != own_uid || found.mode() & 0o077 != 0 {
-            let said = "it is not a folder that only you can read and write; remove it";
-            return Err(io::Error::other(format!("{}: {said}", folder.display())));
+            let reason = "it is not a folder that only you can read and write; remove it";
+            return Err(io::Error::other(format!("{}: {reason}", folder.display())));
         }
         Ok(Self(folder.to_owned()))
     }
 
-    /// Takes the file lock that reserves a named persistent connection for this run; `None` if another run holds it.
-    ///
-    /// sshd allows ten channels per connection, too few for two runs.
-    ///
-    /// # Errors
-    /// When the folder can't be written.
-    pub fn claim_name(&self, name: &str) -> io::Result<Option<SocketNameClaim>> {
+    /// Reserves a connection for this run; `None` if another run uses it.
+    pub(super) fn claim_name(&self, name: &str) -> io::Result<Option<SocketNameClaim>> {
         let lock = OpenOptions::new()
             .create(true)
             .append(true)
             .mode(0o600)
             .open(self.0.join(format!("{name}.lock")))?;
+
         match lock.try_lock() {
             Ok(()) => Ok(Some(SocketNameClaim {
                 link: self.0.join(name),
@@ -70,9 +74,8 @@ impl PersistentConnections {
         }
     }
 
-    /// Closes the connections with these names, or all, removes leftover folders, and returns how many it closed.
-    ///
-    /// A run that uses one keeps it until it ends.
+    /// Closes the connections with these names, or all, and returns how many were open. A run that
+    /// uses one keeps it until it ends.
     ///
     /// # Errors
     /// When the folder can't be read.
@@ -81,17 +84,17 @@ impl PersistentConnections {
         for entry in std::fs::read_dir(&self.0)? {
             let path = entry?.path();
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let meant = names.is_none_or(|names| names.iter().any(|n| *n == name));
-            if meant && path.is_symlink() {
+            let is_selected = names.is_none_or(|names| names.iter().any(|n| *n == name));
+            if is_selected && path.is_symlink() {
                 ended += usize::from(end_linked_connection(&path).await);
             }
         }
-        self.remove_dead_sockets()?;
+
+        self.remove_leftover_folders()?;
         Ok(ended)
     }
 
-    /// Removes the folders of connections that no longer have a socket, once they are two minutes old.
-    fn remove_dead_sockets(&self) -> io::Result<()> {
+    fn remove_leftover_folders(&self) -> io::Result<()> {
         for entry in std::fs::read_dir(&self.0)? {
             let entry = entry?;
             let age = entry.metadata()?.modified()?.elapsed().unwrap_or_default();
@@ -109,24 +112,28 @@ impl PersistentConnections {
 
 impl SocketNameClaim {
     /// Returns the folder in which new persistent connections create their sockets.
-    #[must_use]
-    pub fn socket_folder(&self) -> &Path {
+    pub(super) fn socket_folder(&self) -> &Path {
         self.link.parent().unwrap_or(&self.link)
     }
 
-    /// Returns the connection that an earlier run left under this name, if its local ssh process still answers.
-    pub async fn resume_session(&self) -> Option<Session> {
+    /// Returns the connection that an earlier run left under this name, if its local ssh process
+    /// still answers.
+    pub(super) async fn resume_session(&self) -> Option<Session> {
         let session = session_of_socket(&std::fs::read_link(&self.link).ok()?);
-        session.check().await.ok()?;
+        session
+            .check()
+            .await
+            .inspect_err(|error| debug!(%error, "the connection of an earlier run has ended"))
+            .ok()?;
         Some(session)
     }
 
-    /// Saves a new connection under this name for later runs, and returns a session that leaves it open.
-    ///
-    /// # Errors
-    /// When the folder can't be written.
-    pub fn keep_session(&self, session: Session) -> io::Result<Session> {
+    /// Saves a new connection under this name for later runs. The session that it returns leaves
+    /// the connection open.
+    pub(super) fn keep_session(&self, session: Session) -> io::Result<Session> {
         let (socket, _) = session.detach();
+
+        // A link can't be created over another one, but it can be renamed over it.
         let aside = self.link.with_extension("new");
         let _ = std::fs::remove_file(&aside);
         symlink(&socket, &aside)?;
@@ -135,29 +142,34 @@ impl SocketNameClaim {
     }
 
     /// Closes the connection that is saved under this name, and removes its socket.
-    pub async fn end_session(&self) {
+    pub(super) async fn end_session(&self) {
         end_linked_connection(&self.link).await;
     }
 }
 
-/// Creates a session for an existing connection. Unlike a new one it does not end the connection when dropped.
+/// Unlike a new session, this one does not end the connection when it is dropped.
 fn session_of_socket(socket: &Path) -> Session {
     Session::resume_mux(socket.into(), None)
 }
 
-/// Closes the SSH connection whose socket a symlink points to, and removes its files; returns whether it was open.
-///
-/// The connection takes no new channels, and ends after those that it has.
+/// Closes the connection that a link names, and returns whether it was open. It takes no new
+/// channels, and ends after those that it has.
 async fn end_linked_connection(link: &Path) -> bool {
     let Ok(socket) = std::fs::read_link(link) else {
         return false;
     };
     let _ = std::fs::remove_file(link);
-    let ended = session_of_socket(&socket).close().await.is_ok();
-    if let Some(folder) = socket.parent().filter(|_| ended) {
+
+    if let Err(error) = session_of_socket(&socket).close().await {
+        debug!(socket = %socket.display(), %error, "could not close a persistent connection");
+        return false;
+    }
+
+    // What stays here is removed later, as a leftover.
+    if let Some(folder) = socket.parent() {
         let _ = std::fs::remove_dir_all(folder);
     }
-    ended
+    true
 }
 
 #[cfg(test)]

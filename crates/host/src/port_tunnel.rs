@@ -1,5 +1,12 @@
-//! A stream to a port behind an SSH connection, as `ssh -W` opens it. The request goes to the ssh master process
-//! (OpenSSH's PROTOCOL.mux, `MUX_C_NEW_STDIO_FWD`). Unlike a port forward, it fails if nothing listens on the port.
+//! A stream to a port behind an SSH connection, as `ssh -W` opens it. Unlike a port forward, it
+//! fails if nothing listens on the port.
+//!
+//! We ask the ssh master process for it, by OpenSSH's PROTOCOL.mux:
+//!
+//! 1. Connect to the master's control socket, and exchange greetings.
+//! 2. Send `MUX_C_NEW_STDIO_FWD` with the address and the port.
+//! 3. Pass it two sockets, as the standard input and output of the stream.
+//! 4. Keep the control connection open for as long as the stream is used.
 
 use std::io::{self, Read as _};
 use std::os::fd::AsRawFd as _;
@@ -12,6 +19,7 @@ use sendfd::SendWithFd as _;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::net::UnixStream;
 
+// The numbers of PROTOCOL.mux.
 const HELLO: u32 = 0x0000_0001;
 const VERSION: u32 = 4;
 const STDIO_FORWARD: u32 = 0x1000_0008;
@@ -26,10 +34,6 @@ const LONGEST: usize = 64 << 10;
 pub(super) struct IdleMasterClient(Pair);
 
 impl IdleMasterClient {
-    /// Connects to an ssh master without requesting anything, which keeps it running.
-    ///
-    /// # Errors
-    /// When there is none.
     pub(super) async fn connect(master: &Path) -> io::Result<Self> {
         Ok(Self(open_control_socket(master).await?.into_std()?))
     }
@@ -45,11 +49,11 @@ impl IdleMasterClient {
     }
 }
 
-/// Connects to the control socket of an ssh master and exchanges greetings.
 async fn open_control_socket(master: &Path) -> io::Result<UnixStream> {
     let mut control = UnixStream::connect(master).await?;
     let hello = [HELLO, VERSION].map(u32::to_be_bytes).concat();
     send_message(&mut control, &hello).await?;
+
     if message_type(&receive_message(&mut control).await?) != Some(HELLO) {
         return Err(io::Error::other(
             "the ssh master process does not answer as expected",
@@ -69,8 +73,8 @@ impl PortTunnel {
     /// Opens a stream to a port as seen from the host that the ssh master is connected to.
     ///
     /// # Errors
-    /// [`io::ErrorKind::ConnectionRefused`] when nothing listens there or the host does not let it be reached; others
-    /// when the connection is lost.
+    /// [`io::ErrorKind::ConnectionRefused`] if nothing listens there, or the host does not let it
+    /// be reached; others if the connection is lost.
     pub(super) async fn open(master: &Path, host: &str, port: u16) -> io::Result<Self> {
         let mut control = open_control_socket(master).await?;
         let request = [
@@ -81,11 +85,12 @@ impl PortTunnel {
             &u32::from(port).to_be_bytes(),
         ];
         send_message(&mut control, &request.concat()).await?;
-        // One socket per direction: closing a socket signals the end of its direction, and must not end the other.
-        let [writes, reads] = [
-            pass_socket_end(&control).await?,
-            pass_socket_end(&control).await?,
-        ];
+
+        // One socket for each direction: closing a socket ends its direction, and must not end the
+        // other.
+        let writes = pass_socket_end(&control).await?;
+        let reads = pass_socket_end(&control).await?;
+
         let answer = receive_message(&mut control).await?;
         match message_type(&answer) {
             Some(OPENED) => Ok(Self {
@@ -101,10 +106,19 @@ impl PortTunnel {
     }
 }
 
+/// Whether an attempt to open a port shows that its host is up. A refusal does, too.
+pub(super) fn has_host_answered<T>(attempt: &io::Result<T>) -> bool {
+    match attempt {
+        Ok(_) => true,
+        Err(error) => error.kind() == io::ErrorKind::ConnectionRefused,
+    }
+}
+
 /// Passes one end of a new socket pair to the ssh master and returns the other end.
 async fn pass_socket_end(control: &UnixStream) -> io::Result<UnixStream> {
     let (own_end, passed_end) = Pair::pair()?;
     own_end.set_nonblocking(true)?;
+
     loop {
         control.writable().await?;
         match control.send_with_fd(&[0], &[passed_end.as_raw_fd()]) {
@@ -117,13 +131,11 @@ async fn pass_socket_end(control: &UnixStream) -> io::Result<UnixStream> {
     }
 }
 
-/// Encodes a text for a message to the ssh master: its length, then its bytes.
 fn encode_text(text: &str) -> io::Result<Vec<u8>> {
     let length = u32::try_from(text.len()).map_err(io::Error::other)?;
     Ok([&length.to_be_bytes()[..], text.as_bytes()].concat())
 }
 
-/// Sends a message to the ssh master, with its length as a 4-byte prefix.
 async fn send_message(control: &mut UnixStream, message: &[u8]) -> io::Result<()> {
     let length = u32::try_from(message.len()).map_err(io::Error::other)?;
     control
@@ -131,7 +143,6 @@ async fn send_message(control: &mut UnixStream, message: &[u8]) -> io::Result<()
         .await
 }
 
-/// Receives a message from the ssh master; fails for one of more than 64 KiB.
 async fn receive_message(control: &mut UnixStream) -> io::Result<Vec<u8>> {
     let length = control.read_u32().await? as usize;
     if length > LONGEST {
@@ -139,18 +150,17 @@ async fn receive_message(control: &mut UnixStream) -> io::Result<Vec<u8>> {
             "the ssh master process sent an invalid answer",
         ));
     }
+
     let mut message = vec![0; length];
     control.read_exact(&mut message).await?;
     Ok(message)
 }
 
-/// Returns the type of a message: the number that it begins with.
 fn message_type(message: &[u8]) -> Option<u32> {
     message.first_chunk().copied().map(u32::from_be_bytes)
 }
 
 impl AsyncRead for PortTunnel {
-    /// Reads what the port sends.
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -161,7 +171,6 @@ impl AsyncRead for PortTunnel {
 }
 
 impl AsyncWrite for PortTunnel {
-    /// Writes to the port.
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -170,12 +179,10 @@ impl AsyncWrite for PortTunnel {
         Pin::new(&mut self.writes).poll_write(context, bytes)
     }
 
-    /// Sends what was written to the port.
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.writes).poll_flush(context)
     }
 
-    /// Ends the writing side of the stream; the reading side stays open.
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.writes).poll_shutdown(context)
     }

@@ -1,4 +1,7 @@
 //! A host, however it is reached.
+//!
+//! A step, hook or script that fails is a result of its request. An `Err` means that there is no
+//! result, usually because the connection was lost or sudo refused.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,7 +23,8 @@ use super::shell_host::ShellHost;
 use super::step_result::{HookResult, StepResult};
 use super::step_script::HostStatePaths;
 
-/// A host that sdtd reads facts from and changes: over SSH, on this machine, or in memory for tests.
+/// A host that sdtd reads facts from, and changes.
+#[allow(clippy::large_enum_variant, reason = "only tests have the small one")]
 pub enum RemoteHost {
     /// A host with a shell: over SSH, or this machine.
     Shell(ShellHost),
@@ -32,7 +36,7 @@ impl RemoteHost {
     /// Collects the facts about the host with a single script.
     ///
     /// # Errors
-    /// When it can't be asked, or its answer can't be used.
+    /// [`HostError::Facts`] if its answer can't be used; others if there is none.
     pub async fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
         match self {
             Self::Shell(shell) => shell.collect_facts(request).await,
@@ -40,10 +44,11 @@ impl RemoteHost {
         }
     }
 
-    /// Runs steps on the host until one fails, which is no `Err`; gives `report` each number, from `first`, and result.
+    /// Runs steps until one fails. `report` gets the number of each, from `first`, and its result.
     ///
     /// # Errors
-    /// When the connection is lost before the last step answered.
+    /// [`HostError::Lost`] or [`HostError::TimedOut`] before the last step has answered. The steps
+    /// that were not reported may have run.
     pub async fn run_steps(
         &self,
         state_paths: &HostStatePaths,
@@ -57,10 +62,10 @@ impl RemoteHost {
         }
     }
 
-    /// Uploads a package, continuing an earlier upload if there is one, and returns how many bytes were sent.
+    /// Uploads the bytes of a package that the host still lacks, and returns how many it sent.
     ///
     /// # Errors
-    /// When the file can't be read or the connection is lost.
+    /// As [`ShellHost::upload_package`].
     pub async fn upload_package(
         &self,
         state_paths: &HostStatePaths,
@@ -76,7 +81,8 @@ impl RemoteHost {
     /// Opens a stream to an address and port as seen from the host.
     ///
     /// # Errors
-    /// When nothing listens there or the connection is lost.
+    /// [`io::ErrorKind::ConnectionRefused`] if nothing listens there; others if the connection is
+    /// lost.
     pub async fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         match self {
             Self::Shell(shell) => shell.dial(address, port).await,
@@ -84,7 +90,7 @@ impl RemoteHost {
         }
     }
 
-    /// Dials all `ports` at once from the host; returns the first in the list that accepts in time, else `None`.
+    /// Dials all `ports` at once, and returns the first in the list that accepts in time.
     pub async fn find_reachable_port(
         &self,
         address: &str,
@@ -95,14 +101,14 @@ impl RemoteHost {
             let dialled = tokio::time::timeout(within, self.dial(address, *port)).await;
             matches!(dialled, Ok(Ok(_))).then_some(*port)
         });
-        let mut open = futures_util::future::join_all(tries).await.into_iter();
-        open.find_map(|port| port)
+        let results = futures_util::future::join_all(tries).await;
+        results.into_iter().flatten().next()
     }
 
-    /// Runs a hook script of an instance as the instance's user, and returns its exit code and output.
+    /// Runs a hook of an instance as the instance's user.
     ///
     /// # Errors
-    /// When the connection is lost or the hook takes too long.
+    /// [`HostError::TimedOut`] after `within`; others if the connection is lost.
     pub async fn run_hook(
         &self,
         member: &InstanceView,
@@ -115,10 +121,7 @@ impl RemoteHost {
         }
     }
 
-    /// Takes, renews, releases or breaks the cluster's lock on this host, and returns the host's response.
-    ///
-    /// # Errors
-    /// When the connection is lost.
+    /// Asks this one host about the cluster's lock. [`crate::lock`] combines the answers of all.
     pub async fn request_lock(
         &self,
         state_paths: &HostStatePaths,
@@ -131,10 +134,13 @@ impl RemoteHost {
         }
     }
 
-    /// Runs a shell script, passes each line of its output to `line`, and returns its exit code; 124 after a timeout.
+    /// Runs a script that must not call `exit`, and passes on each line of its output. Returns its
+    /// exit code, which is 124 after `within`.
+    ///
+    /// The debug log gets the commands at its end, so a secret belongs into a variable.
     ///
     /// # Errors
-    /// When the connection is lost, sudo refuses, or the script does not stop after `within`.
+    /// As [`ShellHost::run_script`].
     pub async fn run_script(
         &self,
         script: &str,
@@ -147,10 +153,8 @@ impl RemoteHost {
         }
     }
 
-    /// Starts a script on the host that exchanges lines with sdtd and is killed after `within`; `None` on a fake host.
-    ///
-    /// # Errors
-    /// When the connection is lost.
+    /// Starts a script that exchanges lines with sdtd, and is killed after `within`; `None` on a
+    /// fake host.
     pub async fn start_interactive_script(
         &self,
         script: &str,
@@ -165,10 +169,10 @@ impl RemoteHost {
         }
     }
 
-    /// Starts a script on the host and returns its raw input and output streams; it is killed after `within`.
+    /// Starts a script, and returns its raw streams; it is killed after `within`.
     ///
     /// # Errors
-    /// When the connection is lost, or the host has no shell.
+    /// [`HostError::Lost`], also on a fake host.
     pub async fn start_streaming_script(
         &self,
         script: &str,
@@ -180,7 +184,7 @@ impl RemoteHost {
         }
     }
 
-    /// Reads the last `lines` of an instance's log file and of its journal from the host; empty if that fails.
+    /// Reads the last `lines` of an instance's log file and of its journal; empty if that fails.
     ///
     /// Lines older than `since` are left out if the log has times.
     pub async fn read_log_tail(
@@ -193,6 +197,7 @@ impl RemoteHost {
         match self {
             Self::Shell(shell) => {
                 let tail = shell.read_log_tail(state_paths, member, lines, since).await;
+                // The failure is in the debug log.
                 tail.unwrap_or_default()
             }
             Self::Fake(fake) => fake.read_log_tail(member),
@@ -202,7 +207,7 @@ impl RemoteHost {
     /// Replaces the connection to the host with a new one, for everybody who uses this value.
     ///
     /// # Errors
-    /// When the host can't be reached.
+    /// As [`crate::SshConnection::connect`].
     pub async fn reconnect(&self) -> Result<(), HostError> {
         match self {
             Self::Shell(shell) => shell.reconnect().await,

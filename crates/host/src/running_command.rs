@@ -1,11 +1,15 @@
 //! A running command, here or on a host: its three streams and its exit code.
 
 use std::future::Future;
+use std::io;
 use std::pin::Pin;
 
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, BufReader};
 
 use super::host_error::HostError;
+
+/// The most bytes that are read of a host's answer: more is a fault, not an answer.
+pub(super) const ANSWER_LIMIT: u64 = 16 << 20;
 
 /// The standard input of a running command.
 pub type BoxedWriter = Pin<Box<dyn AsyncWrite + Send>>;
@@ -25,4 +29,39 @@ pub struct RunningCommand {
     pub stderr: BoxedReader,
     /// Waits for its end and returns its exit code.
     pub end: BoxedExit,
+}
+
+/// Passes each line of a stream to `line`, up to [`ANSWER_LIMIT`].
+pub(super) async fn read_lines(
+    stream: BoxedReader,
+    line: &mut (dyn FnMut(&str) + Send),
+) -> io::Result<()> {
+    let mut reader = BufReader::new(stream.take(ANSWER_LIMIT));
+    let mut bytes = Vec::new();
+    while reader.read_until(b'\n', &mut bytes).await? > 0 {
+        // Only the end of the line: a carriage return before it may be part of a file's text.
+        let text = String::from_utf8_lossy(&bytes);
+        line(text.strip_suffix('\n').unwrap_or(&text));
+        bytes.clear();
+    }
+    Ok(())
+}
+
+/// Reads a stream as text, up to [`ANSWER_LIMIT`].
+pub(super) async fn read_all(stream: BoxedReader) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    stream.take(ANSWER_LIMIT).read_to_end(&mut bytes).await?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Returns the last `count` lines of a command's output that are not blank.
+pub(super) fn last_lines(text: &str, count: usize) -> Vec<String> {
+    let lines: Vec<&str> = text
+        .lines()
+        .filter(|line| !line.trim().is_empty())
+        .collect();
+    lines[lines.len().saturating_sub(count)..]
+        .iter()
+        .map(|line| (*line).to_owned())
+        .collect()
 }

@@ -1,11 +1,17 @@
 //! A host with a shell: every request is one script on its standard input.
+//!
+//! 1. Every command runs under the host's `timeout`, so that it ends even if sdtd is gone.
+//! 2. A script answers in marked lines, such as `@sdtd 3 changed`. Other lines are no answer: a
+//!    login may print its own.
+//! 3. A script prints its result itself, since sudo and `timeout` have exit codes of their own. So
+//!    a script that fails is no `Err`; one that gives no answer is.
+//! 4. Every script is in the debug log, without its payload (see `script_log`).
 
-use std::io::{self, SeekFrom};
-use std::ops::Range;
-use std::path::Path;
+use std::io;
 use std::time::{Duration, Instant};
 
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncSeekExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncWriteExt, BufReader};
+use tracing::{debug, trace};
 
 use sdtd_facts::{FactsRequest, HostFacts, parse_facts};
 use sdtd_model::dialer::{BoxedStream, Dialer};
@@ -13,31 +19,47 @@ use sdtd_model::format::shell::quote;
 use sdtd_plan_model::{InstanceView, Step};
 
 use super::direct_network::DirectNetwork;
-use super::host_error::HostError;
+use super::host_error::{HostError, connection_lost};
 use super::interactive_script::{GO, InteractiveScript, READER};
 use super::local_machine::LocalMachine;
 use super::lock_request::{LockRequest, LockResponse, lock_script, parse_response};
-use super::package_upload::PackageUpload;
-use super::running_command::{BoxedReader, BoxedWriter, RunningCommand};
+use super::log_tail::{log_tail_script, parse_log_tail};
+use super::package_upload::{PackageUpload, read_existing_size};
+use super::running_command::{RunningCommand, last_lines, read_all, read_lines};
+use super::script_log::{ScriptLog, describe_script, describe_steps};
 use super::ssh_connection::SshConnection;
 use super::step_result::{HookResult, StepResult};
 use super::step_script::{HostStatePaths, steps_script};
 use super::sudo::{self, AS_ROOT, SudoPassword};
 
-/// How commands reach a host: over SSH, as processes of this machine, or not at all.
+/// The longest that collecting facts may take. A small host under load has needed a quarter of it.
+const FACTS_WITHIN: Duration = Duration::from_secs(60);
+/// The longest that sudo may take to start a command. It needs 20 seconds if it can't resolve the
+/// host's name.
+const SUDO_WITHIN: Duration = Duration::from_secs(60);
+/// How much longer than the host's own `timeout` an answer is waited for.
+const GRACE: Duration = Duration::from_secs(5);
+/// The beginning of the line in which a script reports its exit code.
+const EXIT: &str = "@sdtd-exit ";
+/// The exit code of `timeout` for a command that took too long.
+const TIMED_OUT: i32 = 124;
+/// The exit code of `timeout` for a failure of its own.
+const TIMEOUT_FAILED: i32 = 125;
+
+/// How commands reach a host.
 pub enum CommandChannel {
     /// Over SSH.
     Ssh(SshConnection),
-    /// This machine.
+    /// As processes of this machine.
     Local(LocalMachine),
-    /// Only its ports can be opened, over the network.
+    /// Not at all: only its ports can be opened, over the network.
     PortsOnly(DirectNetwork),
 }
 
-/// The privileges of commands: those of the login user, or root's by sudo, with or without a password.
+/// How commands get root's privileges.
 #[derive(Clone)]
 pub enum PrivilegeMethod {
-    /// Commands run as the login user.
+    /// They don't, and run as the login user.
     No,
     /// By sudo, without a password.
     Sudo,
@@ -45,32 +67,25 @@ pub enum PrivilegeMethod {
     Password(SudoPassword),
 }
 
-/// A host with a shell: the channel by which commands reach it, and how they get root's privileges.
+/// A host that runs shell scripts.
 pub struct ShellHost {
+    /// What the debug log calls the host.
+    pub name: String,
     /// How commands reach the host.
     pub channel: CommandChannel,
     /// How commands get root's privileges.
     pub rights: PrivilegeMethod,
 }
 
-/// The longest that collecting facts may take. A small host under load has needed a quarter of it.
-const FACTS_WITHIN: Duration = Duration::from_secs(60);
-/// The longest that sudo may take to start a command: 20 seconds if it can't resolve the host's name.
-const SUDO_WITHIN: Duration = Duration::from_secs(60);
-/// The most bytes that are read of a host's answer: more is a fault, not an answer.
-const ANSWER_LIMIT: u64 = 16 << 20;
-/// The beginning of the line in which a script reports its exit code.
-const EXIT: &str = "@sdtd-exit ";
-/// The beginning of the line in which a host reports, by its own clock, from when on log lines are wanted.
-const SINCE: &str = "@sdtd-since ";
-/// The exit code of `timeout` for a command that took too long.
-const TIMED_OUT: i32 = 124;
-/// The exit code of `timeout` for a failure of its own.
-const TIMEOUT_FAILED: i32 = 125;
-/// How many bytes of a package are read at once.
-const CHUNK: usize = 256 << 10;
+/// How a command has ended.
+struct CommandEnd {
+    /// `None` if a signal killed it.
+    code: Option<i32>,
+    stderr: String,
+}
 
-/// Returns the shell commands that run a hook with its instance's variables and user. Redirections may be appended.
+/// Returns the shell commands that run a hook with its instance's variables and user. Arguments and
+/// redirections may be appended.
 #[must_use]
 pub fn hook_command(member: &InstanceView, hook: &str) -> String {
     let mut text = String::new();
@@ -86,24 +101,492 @@ pub fn hook_command(member: &InstanceView, hook: &str) -> String {
 }
 
 impl ShellHost {
+    /// Creates a host whose commands run as the login user.
+    #[must_use]
+    pub fn new(name: impl std::fmt::Display, channel: CommandChannel) -> Self {
+        Self {
+            name: name.to_string(),
+            channel,
+            rights: PrivilegeMethod::No,
+        }
+    }
+
     /// Whether commands reach the host over SSH.
     #[must_use]
     pub fn is_remote(&self) -> bool {
         matches!(self.channel, CommandChannel::Ssh(_))
     }
 
-    /// Starts a command on the host under `timeout`, through sudo if so configured, and sends sudo's password if any.
+    /// Runs all later commands as root, if that needs no password. Call it while they still run as
+    /// the login user.
+    ///
+    /// # Errors
+    /// [`HostError::SudoNeedsPassword`]; [`HostError::Sudo`] if sudo refuses.
+    pub async fn become_root(&mut self) -> Result<(), HostError> {
+        let (ended, user) = self.retry_if_resumed(|| self.probe_sudo()).await?;
+        if ended.code == Some(0) {
+            self.rights = PrivilegeMethod::Sudo;
+            return Ok(());
+        }
+
+        if sudo::asks_for_password(&ended.stderr) {
+            return Err(HostError::SudoNeedsPassword { user });
+        }
+        Err(HostError::Sudo(last_lines(&ended.stderr, 3).join("; ")))
+    }
+
+    /// Returns how sudo without a password ended, and the name of the login user.
+    async fn probe_sudo(&self) -> Result<(CommandEnd, String), HostError> {
+        let log = ScriptLog::start(&self.name, "try sudo", sudo::PROBE.trim_end());
+        // The last line counts, since a login may print lines of its own first.
+        let mut user = String::new();
+        let ended = self
+            .run_lines(&log, sudo::PROBE, SUDO_WITHIN, &mut |line| {
+                line.clone_into(&mut user)
+            })
+            .await?;
+        log.ended(ended.code, &ended.stderr);
+
+        match ended.code {
+            Some(TIMED_OUT) => Err(HostError::TimedOut(SUDO_WITHIN)),
+            _ if user.is_empty() => Err(self.no_answer_error(&ended)),
+            _ => Ok((ended, user)),
+        }
+    }
+
+    /// Tries a password once, and runs all later commands as root with it.
+    ///
+    /// # Errors
+    /// [`HostError::SudoPasswordWrong`]; [`HostError::Sudo`] if sudo refuses for another reason.
+    pub async fn become_root_with(&mut self, password: SudoPassword) -> Result<(), HostError> {
+        debug!(host = %self.name, "trying a password for sudo");
+        self.rights = PrivilegeMethod::Password(password);
+        self.run_script(":", SUDO_WITHIN, &mut |_| {}).await?;
+        Ok(())
+    }
+
+    pub(super) async fn collect_facts(
+        &self,
+        request: &FactsRequest,
+    ) -> Result<HostFacts, HostError> {
+        self.retry_if_resumed(|| self.request_facts(request)).await
+    }
+
+    async fn request_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
+        let script = request.to_script();
+        let asked = format!(
+            "{} paths, {} units",
+            request.paths.len(),
+            request.units.len()
+        );
+        let log = ScriptLog::start(&self.name, "collect facts", &asked);
+
+        // The answer has the host's secrets before the mask knows them: never log it.
+        let mut answer = String::new();
+        let ended = self
+            .run_lines(&log, &script, FACTS_WITHIN, &mut |line| {
+                answer.push_str(line);
+                answer.push('\n');
+            })
+            .await?;
+        log.ended(ended.code, &ended.stderr);
+
+        if answer.is_empty() {
+            return Err(self.no_answer_error(&ended));
+        }
+        Ok(parse_facts(&answer)?)
+    }
+
+    /// Makes a request that changes nothing. If it is the first on a connection of an earlier run,
+    /// which may have died since, it is repeated on a new one.
+    async fn retry_if_resumed<T, F>(&self, request: impl Fn() -> F) -> Result<T, HostError>
+    where
+        F: Future<Output = Result<T, HostError>>,
+    {
+        let is_resumed = match &self.channel {
+            CommandChannel::Ssh(ssh) => ssh.take_resumed_flag(),
+            CommandChannel::Local(_) | CommandChannel::PortsOnly(_) => false,
+        };
+
+        match request().await {
+            Err(error) if is_resumed && error.is_out_of_reach() => {
+                debug!(host = %self.name, %error, "the connection of an earlier run is dead");
+                self.reconnect().await?;
+                request().await
+            }
+            answer => answer,
+        }
+    }
+
+    pub(super) async fn run_steps(
+        &self,
+        state_paths: &HostStatePaths,
+        first: usize,
+        steps: &[Step],
+        report: &mut (dyn FnMut(usize, StepResult) + Send),
+    ) -> Result<(), HostError> {
+        let script = steps_script(state_paths, first, steps);
+        let within = steps.iter().map(step_timeout).sum();
+        let log = ScriptLog::start(&self.name, "run steps", &describe_steps(first, steps));
+
+        // A failure is reported after the script's end, when its error output is complete.
+        let mut failure = None;
+        let mut answered = 0;
+        let ended = self
+            .run_lines(&log, &script, within, &mut |line| {
+                let Some((number, status)) = parse_step_line(line) else {
+                    return;
+                };
+                answered += 1;
+                match status {
+                    "changed" => report(number, StepResult::Changed),
+                    "ok" => report(number, StepResult::Ok),
+                    _ => failure = Some((number, status.to_owned())),
+                }
+            })
+            .await?;
+
+        if let Some((number, status)) = failure {
+            let step = steps.get(number.wrapping_sub(first)).map(Step::to_string);
+            debug!(host = %self.name, number, step, status, "a step did not succeed");
+            log.failed(ended.code, &ended.stderr);
+            report(number, failed_step_result(&status, &ended.stderr));
+            return Ok(());
+        }
+        if answered == steps.len() {
+            log.ended(ended.code, &ended.stderr);
+            return Ok(());
+        }
+
+        log.failed(ended.code, &ended.stderr);
+        if answered == 0 {
+            return Err(self.no_answer_error(&ended));
+        }
+        let cause = format!("after step {answered}: {}", ended.stderr);
+        Err(HostError::Lost(cause))
+    }
+
+    /// Uploads the bytes of a package that the host still lacks, and returns how many it sent.
+    /// `report` gets the bytes that the host has so far.
+    ///
+    /// # Errors
+    /// [`HostError::StorageFailed`] if the host can't write them; [`HostError::Lost`] also if the
+    /// file can't be read.
+    pub async fn upload_package(
+        &self,
+        state_paths: &HostStatePaths,
+        upload: PackageUpload<'_>,
+        report: &(dyn Fn(u64) + Send + Sync),
+    ) -> Result<u64, HostError> {
+        let began = Instant::now();
+        let host = &self.name;
+        let file = upload.file.display();
+        debug!(%host, %file, size = upload.size, "uploading a package");
+
+        self.send_package(state_paths, upload, report)
+            .await
+            .inspect(|sent| debug!(%host, %file, sent, took = ?began.elapsed(), "uploaded"))
+            .inspect_err(|error| debug!(%host, %file, %error, "the upload failed"))
+    }
+
+    async fn send_package(
+        &self,
+        state_paths: &HostStatePaths,
+        upload: PackageUpload<'_>,
+        report: &(dyn Fn(u64) + Send + Sync),
+    ) -> Result<u64, HostError> {
+        let command = upload.receiving_command(state_paths);
+        let mut process = self.spawn_command(&command, upload.timeout()).await?;
+
+        let mut stdout = BufReader::new(process.stdout);
+        let existing = read_existing_size(&mut stdout).await;
+        let Some(existing) = existing.map_err(connection_lost)? else {
+            drop(process.stdin);
+            let stderr = read_all(process.stderr).await.unwrap_or_default();
+            let code = process.end.await?;
+            return Err(self.upload_error(&CommandEnd { code, stderr }));
+        };
+
+        let offset = existing.min(upload.size);
+        let sent = upload.send_from(offset, &mut process.stdin, report).await;
+        drop(process.stdin);
+
+        // The host's reason comes first: a full disk looks like a broken pipe from here.
+        let stderr = read_all(process.stderr).await.map_err(connection_lost)?;
+        match process.end.await? {
+            Some(0) => sent.map_err(connection_lost),
+            code => Err(self.upload_error(&CommandEnd { code, stderr })),
+        }
+    }
+
+    fn upload_error(&self, ended: &CommandEnd) -> HostError {
+        match self.no_answer_error(ended) {
+            HostError::Lost(_) if !ended.stderr.trim().is_empty() && ended.code.is_some() => {
+                HostError::StorageFailed(last_lines(&ended.stderr, 3).join("; "))
+            }
+            other => other,
+        }
+    }
+
+    pub(super) async fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
+        let dialed = match &self.channel {
+            CommandChannel::Ssh(ssh) => ssh.dial(address, port).await,
+            CommandChannel::Local(local) => local.dial(address, port).await,
+            CommandChannel::PortsOnly(network) => network.dial(address, port).await,
+        };
+
+        let host = &self.name;
+        match &dialed {
+            Ok(_) => trace!(%host, %address, port, "opened a tunnel"),
+            Err(error) => debug!(%host, %address, port, %error, "could not open a tunnel"),
+        }
+        dialed
+    }
+
+    pub(super) async fn run_hook(
+        &self,
+        member: &InstanceView,
+        hook: &str,
+        within: Duration,
+    ) -> Result<HookResult, HostError> {
+        let command = hook_command(member, hook);
+        let script = format!("{command} </dev/null\necho \"@sdtd $?\"\n");
+        let purpose = format!("run {hook} of {}", member.id);
+        let log = ScriptLog::start(&self.name, &purpose, &format!("{}/{hook}", member.hooks));
+
+        let mut lines = Vec::new();
+        let ended = self
+            .run_lines(&log, &script, within, &mut |line| {
+                lines.push(line.to_owned())
+            })
+            .await?;
+
+        // Output without a final line break shares its line with the exit code.
+        let last = lines.pop().unwrap_or_default();
+        let (unended, code) = last.rsplit_once("@sdtd ").unwrap_or_default();
+        if !unended.is_empty() {
+            lines.push(unended.to_owned());
+        }
+        let Ok(code) = code.parse::<i32>() else {
+            log.failed(ended.code, &ended.stderr);
+            return Err(match ended.code {
+                Some(TIMED_OUT) => HostError::TimedOut(within),
+                _ => self.no_answer_error(&ended),
+            });
+        };
+        log.ended(Some(code), &ended.stderr);
+
+        // What a successful hook logs is not its answer.
+        if code != 0 {
+            if let Some(answer) = lines.last() {
+                debug!(host = %self.name, %hook, %answer, "the hook does not hold");
+            }
+            lines.extend(last_lines(&ended.stderr, 5));
+        }
+        Ok(HookResult {
+            code: Some(code),
+            lines,
+        })
+    }
+
+    pub(super) async fn request_lock(
+        &self,
+        state_paths: &HostStatePaths,
+        request: &LockRequest,
+    ) -> Result<LockResponse, HostError> {
+        let script = lock_script(state_paths, request);
+        let log = ScriptLog::start(&self.name, "lock", request.shell_function());
+
+        let mut response = None;
+        let ended = self
+            .run_lines(&log, &script, FACTS_WITHIN, &mut |line| {
+                if response.is_none() {
+                    response = parse_response(line);
+                }
+            })
+            .await?;
+        log.ended(ended.code, &ended.stderr);
+
+        response.ok_or_else(|| self.no_answer_error(&ended))
+    }
+
+    /// Runs a script that must not call `exit`, and passes on each line of its output. Returns its
+    /// exit code, which is 124 after `within`.
+    ///
+    /// # Errors
+    /// [`HostError::Lost`] or [`HostError::Sudo`] if the script gives no exit code;
+    /// [`HostError::TimedOut`] if it does not even stop.
+    pub async fn run_script(
+        &self,
+        script: &str,
+        within: Duration,
+        line: &mut (dyn FnMut(&str) + Send),
+    ) -> Result<Option<i32>, HostError> {
+        let log = ScriptLog::start(&self.name, "run commands", &describe_script(script));
+        let script = format!("{script}\necho \"{EXIT}$?\"\n");
+
+        let mut code = None;
+        let ended = self
+            .run_lines(&log, &script, within, &mut |text| {
+                let Some((unended, number)) = text.rsplit_once(EXIT) else {
+                    line(text);
+                    return;
+                };
+                // Output without a final line break shares its line with the exit code.
+                if !unended.is_empty() {
+                    line(unended);
+                }
+                code = number.parse().ok();
+            })
+            .await?;
+
+        if code.is_none() && ended.code != Some(TIMED_OUT) {
+            log.failed(ended.code, &ended.stderr);
+            return Err(self.no_answer_error(&ended));
+        }
+        let code = code.or(ended.code);
+        log.ended(code, &ended.stderr);
+        Ok(code)
+    }
+
+    /// Starts a script that exchanges lines with sdtd; it is killed after `within`.
+    ///
+    /// # Errors
+    /// [`HostError::Lost`], or an error of sudo.
+    pub async fn start_interactive_script(
+        &self,
+        script: &str,
+        within: Duration,
+    ) -> Result<InteractiveScript, HostError> {
+        let process = self.start_script("exchange lines", script, within).await?;
+        Ok(InteractiveScript::new(process))
+    }
+
+    pub(super) async fn start_streaming_script(
+        &self,
+        script: &str,
+        within: Duration,
+    ) -> Result<RunningCommand, HostError> {
+        self.start_script("stream data", script, within).await
+    }
+
+    /// Starts a script whose standard input stays open for the caller.
+    async fn start_script(
+        &self,
+        purpose: &str,
+        script: &str,
+        within: Duration,
+    ) -> Result<RunningCommand, HostError> {
+        let log = ScriptLog::start(&self.name, purpose, &describe_script(script));
+        let started = async {
+            let mut process = self.spawn_command(READER, within).await?;
+            let text = format!("{script}\n{GO}\n");
+            let sent = process.stdin.write_all(text.as_bytes()).await;
+            sent.and(process.stdin.flush().await)
+                .map_err(connection_lost)?;
+            Ok(process)
+        };
+
+        let process = started.await.inspect_err(|error| log.broke_off(error))?;
+        Ok(log.follow(process))
+    }
+
+    pub(super) async fn read_log_tail(
+        &self,
+        state_paths: &HostStatePaths,
+        member: &InstanceView,
+        lines: usize,
+        since: Option<Duration>,
+    ) -> Result<Vec<String>, HostError> {
+        let script = log_tail_script(state_paths, member, lines, since);
+        let purpose = format!("read the log of {}", member.id);
+        let log = ScriptLog::start(&self.name, &purpose, &describe_script(&script));
+
+        let mut output = Vec::new();
+        let ended = self
+            .run_lines(&log, &script, FACTS_WITHIN, &mut |line| {
+                output.push(line.to_owned())
+            })
+            .await?;
+        log.ended(ended.code, &ended.stderr);
+
+        Ok(parse_log_tail(output))
+    }
+
+    pub(super) async fn reconnect(&self) -> Result<(), HostError> {
+        match &self.channel {
+            CommandChannel::Ssh(ssh) => ssh.reconnect().await,
+            CommandChannel::Local(_) | CommandChannel::PortsOnly(_) => Ok(()),
+        }
+    }
+
+    pub(super) async fn close(self) {
+        if let CommandChannel::Ssh(ssh) = self.channel {
+            ssh.close().await;
+        }
+    }
+
+    /// Runs a script, and passes each line of its output to `line`. An `Err` is logged here. Any
+    /// other end is logged by the caller, who can tell success from failure.
+    async fn run_lines(
+        &self,
+        log: &ScriptLog,
+        script: &str,
+        within: Duration,
+        line: &mut (dyn FnMut(&str) + Send),
+    ) -> Result<CommandEnd, HostError> {
+        tokio::time::timeout(within + GRACE, self.run_to_end(script, within, line))
+            .await
+            .unwrap_or(Err(HostError::TimedOut(within)))
+            .inspect_err(|error| log.broke_off(error))
+    }
+
+    async fn run_to_end(
+        &self,
+        script: &str,
+        within: Duration,
+        line: &mut (dyn FnMut(&str) + Send),
+    ) -> Result<CommandEnd, HostError> {
+        let began = Instant::now();
+        let RunningCommand {
+            mut stdin,
+            stdout,
+            stderr,
+            end,
+        } = self.spawn_command("sh -s", within).await?;
+
+        // All three streams at once, or a full pipe would block the script.
+        let write = async {
+            // A script that ends early closes its input: that is no failure of its own.
+            let _ = stdin.write_all(script.as_bytes()).await;
+            let _ = stdin.shutdown().await;
+            drop(stdin);
+        };
+        let ((), read, stderr) = tokio::join!(write, read_lines(stdout, line), read_all(stderr));
+        read.map_err(connection_lost)?;
+
+        let code = match end.await? {
+            // `timeout -k` of the Rust coreutils 0.0.30 says so when the time is up.
+            Some(TIMEOUT_FAILED) if began.elapsed() >= within => Some(TIMED_OUT),
+            code => code,
+        };
+        let stderr = stderr.map_err(connection_lost)?;
+        Ok(CommandEnd { code, stderr })
+    }
+
+    /// Starts a command with this host's privileges; the host ends it after `within`.
     async fn spawn_command(
         &self,
         command: &str,
         within: Duration,
     ) -> Result<RunningCommand, HostError> {
-        let inner = format!("timeout -k 10 {} {command}", within.as_secs().max(1));
+        let limited = format!("timeout -k 10 {} {command}", within.as_secs().max(1));
         let command = match &self.rights {
-            PrivilegeMethod::No => inner,
-            PrivilegeMethod::Sudo => format!("{AS_ROOT} {inner}"),
-            PrivilegeMethod::Password(password) => password.wrap_command(&inner)?,
+            PrivilegeMethod::No => limited,
+            PrivilegeMethod::Sudo => format!("{AS_ROOT} {limited}"),
+            PrivilegeMethod::Password(password) => password.wrap_command(&limited)?,
         };
+
         let process = match &self.channel {
             CommandChannel::Ssh(ssh) => ssh.spawn_command(&command).await?,
             CommandChannel::Local(local) => local.spawn_command(&command)?,
@@ -113,6 +596,7 @@ impl ShellHost {
                 ));
             }
         };
+
         let PrivilegeMethod::Password(password) = &self.rights else {
             return Ok(process);
         };
@@ -121,496 +605,40 @@ impl ShellHost {
             .unwrap_or(Err(HostError::TimedOut(SUDO_WITHIN)))
     }
 
-    /// Runs all later commands as root, if that needs no password. Call it while they still run as
-    /// the login user.
-    ///
-    /// # Errors
-    /// [`HostError::SudoNeedsPassword`]; or when sudo refuses, or the connection is lost.
-    pub async fn become_root(&mut self) -> Result<(), HostError> {
-        let (ended, user) = self.retry_if_resumed(|| self.probe_sudo()).await?;
-        if ended.code == Some(0) {
-            self.rights = PrivilegeMethod::Sudo;
-            return Ok(());
+    /// Explains why a command gave no answer. Only its error output tells a refusal of sudo from a
+    /// lost connection.
+    fn no_answer_error(&self, ended: &CommandEnd) -> HostError {
+        let message = ended.stderr.trim().replace('\n', "; ");
+        let uses_sudo = !matches!(self.rights, PrivilegeMethod::No);
+        let sounds_like_sudo = ["sudo", "password", "try again"]
+            .iter()
+            .any(|words| message.contains(words));
+
+        if uses_sudo && sounds_like_sudo {
+            return HostError::Sudo(message);
         }
-        if sudo::asks_for_password(&ended.complaint) {
-            return Err(HostError::SudoNeedsPassword { user });
-        }
-        Err(HostError::Sudo(last_lines(&ended.complaint, 3).join("; ")))
-    }
-
-    /// Returns how sudo without a password ended, and the name of the login user.
-    async fn probe_sudo(&self) -> Result<(CommandEnd, String), HostError> {
-        // A login may print lines of its own first.
-        let mut user = String::new();
-        let ended = self
-            .run_lines(sudo::PROBE, SUDO_WITHIN, &mut |line| {
-                line.clone_into(&mut user)
-            })
-            .await?;
-        match ended.code {
-            Some(TIMED_OUT) => Err(HostError::TimedOut(SUDO_WITHIN)),
-            _ if user.is_empty() => Err(self.refusal_error(&ended)),
-            _ => Ok((ended, user)),
-        }
-    }
-
-    /// Tries a password once, and runs all later commands as root with it.
-    ///
-    /// # Errors
-    /// [`HostError::SudoPasswordWrong`]; or when sudo refuses, or the connection is lost.
-    pub async fn become_root_with(&mut self, password: SudoPassword) -> Result<(), HostError> {
-        self.rights = PrivilegeMethod::Password(password);
-        let tried = self.run_script(":", SUDO_WITHIN, &mut |_| {}).await;
-        tried.map(drop)
-    }
-
-    /// Runs a shell script, passes each line of its output to `line`, and returns its exit code and error output.
-    async fn run_lines(
-        &self,
-        text: &str,
-        within: Duration,
-        line: &mut (dyn FnMut(&str) + Send),
-    ) -> Result<CommandEnd, HostError> {
-        let began = Instant::now();
-        let work = async {
-            let RunningCommand {
-                mut stdin,
-                stdout,
-                stderr,
-                end,
-            } = self.spawn_command("sh -s", within).await?;
-            let write = async {
-                // A script that ends early closes its input: that is no failure of its own.
-                let _ = stdin.write_all(text.as_bytes()).await;
-                let _ = stdin.shutdown().await;
-                drop(stdin);
-            };
-            let (_, out, complaint) =
-                tokio::join!(write, read_lines(stdout, line), read_all(stderr));
-            out.map_err(connection_lost)?;
-            let code = match end.await? {
-                // `timeout -k` of the Rust coreutils 0.0.30 says so when the time is up.
-                Some(TIMEOUT_FAILED) if began.elapsed() >= within => Some(TIMED_OUT),
-                code => code,
-            };
-            Ok(CommandEnd {
-                code,
-                complaint: complaint.map_err(connection_lost)?,
-            })
-        };
-        tokio::time::timeout(within + Duration::from_secs(5), work)
-            .await
-            .unwrap_or(Err(HostError::TimedOut(within)))
-    }
-
-    /// Collects the facts about the host. Reconnects and asks again if an earlier run's connection is dead.
-    ///
-    /// # Errors
-    /// When the host can't be asked, or its answer can't be used.
-    pub async fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
-        self.retry_if_resumed(|| self.request_facts(request)).await
-    }
-
-    /// Makes a request that changes nothing; repeats it on a new connection if an earlier run's is dead.
-    async fn retry_if_resumed<T, F>(&self, request: impl Fn() -> F) -> Result<T, HostError>
-    where
-        F: Future<Output = Result<T, HostError>>,
-    {
-        let is_resumed = match &self.channel {
-            CommandChannel::Ssh(ssh) => ssh.take_resumed_flag(),
-            CommandChannel::Local(_) | CommandChannel::PortsOnly(_) => false,
-        };
-        match request().await {
-            Err(error) if is_resumed && error.is_out_of_reach() => {
-                self.reconnect().await?;
-                request().await
-            }
-            answer => answer,
-        }
-    }
-
-    /// Runs the script that collects the facts on the host, without a retry, and parses its output.
-    async fn request_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
-        let mut answer = String::new();
-        let mut append_line = |line: &str| {
-            answer.push_str(line);
-            answer.push('\n');
-        };
-        let ended = self
-            .run_lines(&request.to_script(), FACTS_WITHIN, &mut append_line)
-            .await?;
-        if answer.is_empty() {
-            return Err(self.refusal_error(&ended));
-        }
-        Ok(parse_facts(&answer)?)
-    }
-
-    /// Classifies a command that gave no answer by its error output: `Sudo` if sudo refused, else a lost connection.
-    fn refusal_error(&self, ended: &CommandEnd) -> HostError {
-        let said = ended.complaint.trim().replace('\n', "; ");
-        let by_sudo =
-            said.contains("sudo") || said.contains("password") || said.contains("try again");
-        if !matches!(self.rights, PrivilegeMethod::No) && by_sudo {
-            return HostError::Sudo(said);
-        }
-        HostError::Lost(format!("exit {}: {said}", ended.code.unwrap_or(-1)))
-    }
-
-    /// Runs steps as one script until one fails, which is no `Err`; gives `report` each step's number and result.
-    /// The first step has the number `first`.
-    ///
-    /// # Errors
-    /// When the connection is lost before the last step answered.
-    pub async fn run_steps(
-        &self,
-        state_paths: &HostStatePaths,
-        first: usize,
-        steps: &[Step],
-        report: &mut (dyn FnMut(usize, StepResult) + Send),
-    ) -> Result<(), HostError> {
-        let within = steps.iter().map(step_timeout).sum();
-        let mut bad = None;
-        let mut done = 0;
-        let mut parse_step_line = |line: &str| {
-            let mut fields = line.split(' ');
-            if fields.next() != Some("@sdtd") {
-                return;
-            }
-            let number = fields.next().and_then(|n| n.parse::<usize>().ok());
-            match (number, fields.next()) {
-                (Some(n), Some("changed")) => report(n, StepResult::Changed),
-                (Some(n), Some("ok")) => report(n, StepResult::Ok),
-                (Some(n), Some(status)) => bad = Some((n, status.to_owned())),
-                _ => return,
-            }
-            done += 1;
-        };
-        let ended = self
-            .run_lines(
-                &steps_script(state_paths, first, steps),
-                within,
-                &mut parse_step_line,
-            )
-            .await?;
-        let last_error_lines = || last_lines(&ended.complaint, 20);
-        match bad {
-            Some((n, status)) => report(
-                n,
-                match status.as_str() {
-                    "stale" => StepResult::Stale(last_error_lines()),
-                    "resend" => StepResult::Resend(last_error_lines()),
-                    "bring" => StepResult::PackageUnavailable(last_error_lines()),
-                    _ => StepResult::Failed(last_error_lines()),
-                },
-            ),
-            None if done == steps.len() => {}
-            None if done == 0 => return Err(self.refusal_error(&ended)),
-            None => {
-                return Err(HostError::Lost(format!(
-                    "after step {done}: {}",
-                    ended.complaint
-                )));
-            }
-        }
-        Ok(())
-    }
-
-    /// Uploads the bytes of a package that the host still lacks, without checking its hash; returns how many it sent.
-    ///
-    /// # Errors
-    /// When the file can't be read or the connection is lost.
-    pub async fn upload_package(
-        &self,
-        state_paths: &HostStatePaths,
-        upload: PackageUpload<'_>,
-        report: &(dyn Fn(u64) + Send + Sync),
-    ) -> Result<u64, HostError> {
-        let part = quote(&state_paths.package_path(upload.sha256));
-        // Write at a fixed offset instead of appending, so that late bytes of a broken connection do no harm.
-        let command = format!(
-            "sh -c 'export LC_ALL=C; f=$1; mkdir -p \"${{f%/*}}\" && : >>\"$f\" && n=$(stat -c %s \"$f\") && echo @had $n && \
-             exec dd of=\"$f\" bs=256k seek=$n oflag=seek_bytes conv=notrunc status=none' sh {part}"
-        );
-        let within = Duration::from_secs(60 + upload.size / 50_000);
-        let mut process = self.spawn_command(&command, within).await?;
-        let mut stdout = BufReader::new(process.stdout);
-        let Some(have) = read_existing_size(&mut stdout)
-            .await
-            .map_err(connection_lost)?
-        else {
-            drop(process.stdin);
-            let complaint = read_all(process.stderr).await.unwrap_or_default();
-            return Err(self.upload_error(&CommandEnd {
-                code: process.end.await?,
-                complaint,
-            }));
-        };
-        let have = have.min(upload.size);
-        let poured =
-            send_file_range(upload.file, have..upload.size, &mut process.stdin, report).await;
-        drop(process.stdin);
-        let complaint = read_all(process.stderr).await.map_err(connection_lost)?;
-        match process.end.await? {
-            Some(0) => poured.map_err(connection_lost),
-            code => Err(self.upload_error(&CommandEnd { code, complaint })),
-        }
-    }
-
-    /// Classifies a failed upload: sudo refused, the host can't store it (with its message), or a lost connection.
-    fn upload_error(&self, ended: &CommandEnd) -> HostError {
-        match self.refusal_error(ended) {
-            HostError::Lost(_) if !ended.complaint.trim().is_empty() && ended.code.is_some() => {
-                HostError::StorageFailed(last_lines(&ended.complaint, 3).join("; "))
-            }
-            other => other,
-        }
-    }
-
-    /// Opens a stream to an address and port as seen from the host.
-    ///
-    /// # Errors
-    /// When nothing listens there or the connection is lost.
-    pub async fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
-        match &self.channel {
-            CommandChannel::Ssh(ssh) => ssh.dial(address, port).await,
-            CommandChannel::Local(local) => local.dial(address, port).await,
-            CommandChannel::PortsOnly(network) => network.dial(address, port).await,
-        }
-    }
-
-    /// Runs a hook script of an instance as the instance's user, and returns its exit code and output.
-    ///
-    /// # Errors
-    /// When the connection is lost or the hook takes too long.
-    pub async fn run_hook(
-        &self,
-        member: &InstanceView,
-        hook: &str,
-        within: Duration,
-    ) -> Result<HookResult, HostError> {
-        let text = format!(
-            "{} </dev/null\necho \"@sdtd $?\"\n",
-            hook_command(member, hook)
-        );
-        let mut lines = Vec::new();
-        let ended = self
-            .run_lines(&text, within, &mut |line| lines.push(line.to_owned()))
-            .await?;
-        let last = lines.pop().unwrap_or_default();
-        let (unended, code) = last.rsplit_once("@sdtd ").unwrap_or_default();
-        lines.extend((!unended.is_empty()).then(|| unended.to_owned()));
-        let code = code.parse().ok();
-        if code.is_none() {
-            return Err(match ended.code {
-                Some(TIMED_OUT) => HostError::TimedOut(within),
-                _ => self.refusal_error(&ended),
-            });
-        }
-        // What a successful hook logs is not its answer.
-        if code != Some(0) {
-            lines.extend(last_lines(&ended.complaint, 5));
-        }
-        Ok(HookResult { code, lines })
-    }
-
-    /// Takes, renews, releases or breaks the cluster's lock on this host, and returns the host's response.
-    ///
-    /// # Errors
-    /// When the connection is lost.
-    pub async fn request_lock(
-        &self,
-        state_paths: &HostStatePaths,
-        request: &LockRequest,
-    ) -> Result<LockResponse, HostError> {
-        let mut answer = None;
-        let mut keep_first_response =
-            |line: &str| answer = answer.take().or_else(|| parse_response(line));
-        let ended = self
-            .run_lines(
-                &lock_script(state_paths, request),
-                FACTS_WITHIN,
-                &mut keep_first_response,
-            )
-            .await?;
-        answer.ok_or_else(|| self.refusal_error(&ended))
-    }
-
-    /// Runs a script that must not call `exit`, passes on each output line, and returns its status; 124 after a timeout.
-    ///
-    /// # Errors
-    /// When the connection is lost, sudo refuses, or the script does not stop after `within`.
-    pub async fn run_script(
-        &self,
-        script: &str,
-        within: Duration,
-        line: &mut (dyn FnMut(&str) + Send),
-    ) -> Result<Option<i32>, HostError> {
-        // The script prints its exit code itself, since sudo has exit codes and error messages of its own.
-        let mut code = None;
-        let mut handle_line = |text: &str| match text.rsplit_once(EXIT) {
-            Some((unended, number)) => {
-                // Output without a final line break shares its line with the exit code.
-                if !unended.is_empty() {
-                    line(unended);
-                }
-                code = number.parse().ok();
-            }
-            None => line(text),
-        };
-        let script = format!("{script}\necho \"{EXIT}$?\"\n");
-        let ended = self.run_lines(&script, within, &mut handle_line).await?;
-        match (code, ended.code) {
-            (Some(code), _) => Ok(Some(code)),
-            (None, Some(TIMED_OUT)) => Ok(Some(TIMED_OUT)),
-            _ => Err(self.refusal_error(&ended)),
-        }
-    }
-
-    /// Starts a script on the host that exchanges lines with sdtd; it is killed after `within`.
-    ///
-    /// # Errors
-    /// When the connection is lost.
-    pub async fn start_interactive_script(
-        &self,
-        script: &str,
-        within: Duration,
-    ) -> Result<InteractiveScript, HostError> {
-        let process = self.spawn_command(READER, within).await?;
-        InteractiveScript::begin(process, script).await
-    }
-
-    /// Starts a script on the host and returns its raw input and output streams; it is killed after `within`.
-    ///
-    /// # Errors
-    /// When the connection is lost.
-    pub async fn start_streaming_script(
-        &self,
-        script: &str,
-        within: Duration,
-    ) -> Result<RunningCommand, HostError> {
-        let mut process = self.spawn_command(READER, within).await?;
-        let (text, stdin) = (format!("{script}\n{GO}\n"), &mut process.stdin);
-        let sent = stdin.write_all(text.as_bytes()).await;
-        sent.and(stdin.flush().await).map_err(connection_lost)?;
-        Ok(process)
-    }
-
-    /// Reads the last `lines` of an instance's log file, then of its journal, without lines older than `since`.
-    /// On hosts without systemd, the instance's `.out` file takes the place of the journal.
-    ///
-    /// # Errors
-    /// When the connection is lost.
-    pub async fn read_log_tail(
-        &self,
-        state_paths: &HostStatePaths,
-        member: &InstanceView,
-        lines: usize,
-        since: Option<Duration>,
-    ) -> Result<Vec<String>, HostError> {
-        let (log, unit) = (quote(&member.log), quote(&member.unit));
-        let seconds = since.map(|since| since.as_secs());
-        let log_command = if state_paths.pidfiles {
-            let stem = member.log.strip_suffix(".log").unwrap_or(&member.log);
-            let output_file = quote(&format!("{stem}.out"));
-            format!("tail -n {lines} {output_file} 2>/dev/null\n")
-        } else {
-            let since = seconds
-                .map(|s| format!(" --since=-{s}s"))
-                .unwrap_or_default();
-            format!("journalctl --no-pager -q -o cat -n {lines}{since} -u {unit} 2>/dev/null\n")
-        };
-        // Use the host's clock, as its services do in their logs. This line also separates the two logs.
-        let clock =
-            seconds.map(|s| format!("date --date='-{s} seconds' '+{SINCE}%F %T' 2>/dev/null\n"));
-        let clock = clock.unwrap_or_default();
-        let text = format!("tail -n {lines} {log} 2>/dev/null\necho\n{clock}{log_command}");
-        let (mut found, mut begin) = (Vec::new(), None);
-        let mut collect_line = |line: &str| match line.strip_prefix(SINCE) {
-            Some(time) => begin = Some((time.to_owned(), found.len())),
-            None => found.push(line.to_owned()),
-        };
-        self.run_lines(&text, FACTS_WITHIN, &mut collect_line)
-            .await?;
-        if let Some((begin, log_end)) = begin {
-            // Each log is in order by itself, but the second one may be older than the first.
-            let mut second = found.split_off(log_end);
-            drop_older_lines(&mut found, &begin);
-            drop_older_lines(&mut second, &begin);
-            found.append(&mut second);
-        }
-        Ok(found)
-    }
-
-    /// Replaces the host's SSH connection with a new one for all its users; does nothing for a host without SSH.
-    ///
-    /// # Errors
-    /// When the host can't be reached.
-    pub async fn reconnect(&self) -> Result<(), HostError> {
-        match &self.channel {
-            CommandChannel::Ssh(ssh) => ssh.reconnect().await,
-            CommandChannel::Local(_) | CommandChannel::PortsOnly(_) => Ok(()),
-        }
-    }
-
-    /// Closes the connection; a persistent SSH connection stays open for the next run.
-    pub async fn close(self) {
-        if let CommandChannel::Ssh(ssh) = self.channel {
-            ssh.close().await;
-        }
+        HostError::Lost(format!("exit {}: {message}", ended.code.unwrap_or(-1)))
     }
 }
 
-/// The exit code and the error output of a command that has ended.
-struct CommandEnd {
-    code: Option<i32>,
-    complaint: String,
+/// Parses `@sdtd NUMBER STATUS`, the answer of `step` in `steps.sh`.
+fn parse_step_line(line: &str) -> Option<(usize, &str)> {
+    let mut fields = line.strip_prefix("@sdtd ")?.split(' ');
+    let number = fields.next()?.parse().ok()?;
+    Some((number, fields.next()?))
 }
 
-/// Reads an upload's output up to `@had N`, and returns N, the bytes already on the host; `None` without that line.
-///
-/// A login may print lines of its own before that.
-async fn read_existing_size(stream: &mut BufReader<BoxedReader>) -> io::Result<Option<u64>> {
-    let mut lines = stream.take(ANSWER_LIMIT).lines();
-    while let Some(line) = lines.next_line().await? {
-        if let Some(number) = line.strip_prefix("@had ") {
-            return Ok(number.trim().parse().ok());
-        }
+fn failed_step_result(status: &str, stderr: &str) -> StepResult {
+    let lines = last_lines(stderr, 20);
+    match status {
+        "stale" => StepResult::Stale(lines),
+        "resend" => StepResult::Resend(lines),
+        "bring" => StepResult::PackageUnavailable(lines),
+        _ => StepResult::Failed(lines),
     }
-    Ok(None)
 }
 
-/// Writes a range of a file to a stream, reporting the file offset, and closes the stream; returns the bytes sent.
-async fn send_file_range(
-    file: &Path,
-    bytes: Range<u64>,
-    to: &mut BoxedWriter,
-    report: &(dyn Fn(u64) + Send + Sync),
-) -> io::Result<u64> {
-    let mut file = tokio::fs::File::open(file).await?;
-    file.seek(SeekFrom::Start(bytes.start)).await?;
-    let mut file = file.take(bytes.end.saturating_sub(bytes.start));
-    let mut sent = 0;
-    let mut chunk = vec![0; CHUNK];
-    loop {
-        let n = file.read(&mut chunk).await?;
-        if n == 0 {
-            break;
-        }
-        to.write_all(&chunk[..n]).await?;
-        sent += n as u64;
-        report(bytes.start + sent);
-    }
-    to.shutdown().await?;
-    Ok(sent)
-}
-
-/// Converts an I/O error into the error for a lost connection.
-fn connection_lost(error: io::Error) -> HostError {
-    HostError::Lost(error.to_string())
-}
-
-/// Returns how long a step may take: 60 seconds, or longer for packages, units, one-time hooks and removals.
-/// Slow SD cards and large packages are normal.
+/// The limits are generous, since slow SD cards and large packages are normal.
 fn step_timeout(step: &Step) -> Duration {
     Duration::from_secs(match step {
         Step::Package { size, .. } => 120 + size / 500_000,
@@ -621,80 +649,9 @@ fn step_timeout(step: &Step) -> Duration {
     })
 }
 
-/// Passes each line of a stream to `line`, until the stream ends or 16 MiB are read.
-async fn read_lines(stream: BoxedReader, line: &mut (dyn FnMut(&str) + Send)) -> io::Result<()> {
-    let mut reader = BufReader::new(stream.take(ANSWER_LIMIT));
-    let mut bytes = Vec::new();
-    while reader.read_until(b'\n', &mut bytes).await? > 0 {
-        // Only the end of the line: a carriage return before it may be part of a file's text.
-        let text = String::from_utf8_lossy(&bytes);
-        line(text.strip_suffix('\n').unwrap_or(&text));
-        bytes.clear();
-    }
-    Ok(())
-}
-
-/// Reads a stream as text, until it ends or 16 MiB are read.
-async fn read_all(stream: BoxedReader) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    stream.take(ANSWER_LIMIT).read_to_end(&mut bytes).await?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
-}
-
-/// Removes the log lines from before a time such as `2026-01-31 12:00:00`; a log without times stays complete.
-fn drop_older_lines(lines: &mut Vec<String>, begin: &str) {
-    let time = |line: &str| -> Option<String> {
-        let line = line.trim_start_matches(['[', '(']);
-        let text: String = line.chars().take(begin.len()).collect();
-        let zero_digits = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "0");
-        let text = text.replacen('T', " ", 1);
-        (zero_digits(&text) == zero_digits(begin)).then_some(text)
-    };
-    let is_old = |line: &String| time(line).is_some_and(|time| time.as_str() < begin);
-    let Some(last_old) = lines.iter().rposition(is_old) else {
-        return;
-    };
-    let next = lines[last_old + 1..]
-        .iter()
-        .position(|line| line.is_empty() || time(line).is_some());
-    let end = next.map_or(lines.len(), |next| last_old + 1 + next);
-    lines.drain(..end);
-}
-
-/// Returns the last `n` lines of a text that are not blank.
-fn last_lines(text: &str, n: usize) -> Vec<String> {
-    let lines: Vec<&str> = text
-        .lines()
-        .filter(|line| !line.trim().is_empty())
-        .collect();
-    lines[lines.len().saturating_sub(n)..]
-        .iter()
-        .map(|line| (*line).to_owned())
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn of_a_log_what_is_older_goes_with_its_stack_traces() {
-        let log = "\
-2026-01-31 11:59:59,000 ERROR old
-\tat an.old.trace
-[2026-01-31 12:00:01,000] INFO new
-\tat a.new.trace
-
-from the journal";
-        let mut lines: Vec<String> = log.lines().map(str::to_owned).collect();
-        let all = lines.clone();
-        drop_older_lines(&mut lines, "2026-01-31 12:00:00");
-        assert_eq!(lines, all[2..]);
-        drop_older_lines(&mut lines, "2026-01-31 13:00:00");
-        assert_eq!(lines, ["", "from the journal"]);
-        drop_older_lines(&mut lines, "2026-01-31 13:00:00");
-        assert_eq!(lines.len(), 2, "nothing tells its time");
-    }
 
     #[tokio::test]
     async fn old_output_does_not_hide_new_lines_of_the_log() {
@@ -714,10 +671,7 @@ from the journal";
             incoming: path("incoming"),
             pidfiles: true,
         };
-        let host = ShellHost {
-            channel: CommandChannel::Local(LocalMachine),
-            rights: PrivilegeMethod::No,
-        };
+        let host = ShellHost::new("pi1", CommandChannel::Local(LocalMachine));
         let last_minute = Some(Duration::from_secs(60));
         let lines = host
             .read_log_tail(&state_paths, &member, 10, last_minute)
@@ -741,10 +695,7 @@ from the journal";
             incoming: test.path_text("incoming"),
             pidfiles: true,
         };
-        let host = ShellHost {
-            channel: CommandChannel::Local(LocalMachine),
-            rights: PrivilegeMethod::No,
-        };
+        let host = ShellHost::new("pi1", CommandChannel::Local(LocalMachine));
         let lines = host.read_log_tail(&state_paths, &member, 10, None).await;
         assert_eq!(lines.unwrap(), ["", "started"]);
     }
@@ -759,10 +710,7 @@ from the journal";
             "hooks": test.folder(), "env": {},
         }))
         .unwrap();
-        let host = ShellHost {
-            channel: CommandChannel::Local(LocalMachine),
-            rights: PrivilegeMethod::No,
-        };
+        let host = ShellHost::new("pi1", CommandChannel::Local(LocalMachine));
         let within = Duration::from_secs(1);
         let result = host.run_hook(&member, "slow", within).await;
         assert_eq!(result.err(), Some(HostError::TimedOut(within)));

@@ -1,4 +1,9 @@
 //! A host over SSH: the user's own OpenSSH client, one multiplexed connection.
+//!
+//! 1. The inventory's options come first, and the user's ssh configuration has the rest.
+//! 2. All commands and tunnels of a host are channels of one ssh master process.
+//! 3. A connection that was idle is tested before its next use, and replaced if it is dead. A
+//!    command is never repeated here: only its caller knows whether that is safe.
 
 use std::fmt::Write as _;
 use std::io;
@@ -6,24 +11,27 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use openssh::{ControlPersist, KnownHosts, Session, SessionBuilder, Stdio};
 use tokio::sync::{Mutex, RwLock, Semaphore};
+use tracing::debug;
 
 use sdtd_model::dialer::BoxedStream;
 use sdtd_model::digest;
 
-use super::host_error::HostError;
+use super::host_error::{HostError, connection_lost};
 use super::persistent_connections::{PersistentConnections, SocketNameClaim};
-use super::port_tunnel::{IdleMasterClient, PortTunnel};
+use super::port_tunnel::{IdleMasterClient, PortTunnel, has_host_answered};
 use super::running_command::RunningCommand;
 
-/// The most commands at once on a connection. sshd allows ten; two are left for those that another run may add.
+/// The most commands at once on a connection. sshd allows ten; two are left for those that another
+/// run may add.
 const CHANNELS: usize = 8;
-/// How long a connection outlives a run that was killed. A living run keeps each of its connections open.
+/// How long a connection outlives a run that was killed. A living run keeps its connections open.
 const IDLE: Duration = Duration::from_mins(1);
-/// The shortest time that a persistent connection outlives a run: the next client must be able to reach it.
+/// The shortest time that a persistent connection outlives a run: the next client must be able to
+/// reach it.
 const SHORTEST_IDLE: Duration = Duration::from_secs(2);
 /// The idle time after which a connection is tested before its next use.
 /// This machine may have slept or changed its network, and ssh notices that only later.
@@ -50,29 +58,31 @@ pub struct SshOptions {
     pub accept_new: bool,
     /// The key exchange methods, as `KexAlgorithms` of ssh takes them.
     pub kex: Option<String>,
-    /// How long the connection stays open without use, for the next run; `None`: it ends with this one.
+    /// How long the connection stays open for the next run; with `None` it ends with this one.
     pub persist: Option<Duration>,
 }
 
 impl SshOptions {
-    /// Returns the name of this host's persistent connection: a digest of everything that the connection depends on.
-    ///
-    /// That includes the user's own ssh configuration.
+    /// Returns the name of this host's persistent connection. It is a digest of everything that the
+    /// connection depends on, including the user's own ssh configuration.
     #[must_use]
     pub fn connection_name(&self) -> String {
-        let configuration_of = |home| PathBuf::from(home).join(".ssh/config");
-        let file = self
-            .config
-            .clone()
-            .or_else(|| std::env::var_os("HOME").map(configuration_of));
-        let text = file.and_then(|file| std::fs::read(file).ok());
-        let text = text.map_or_else(String::new, |text| digest::to_hex(&text));
-        let destination = &self.destination;
-        digest::uuid_from_text(&format!("{destination}\n{}{text}", ssh_configuration(self)))
+        let users_file = match &self.config {
+            Some(file) => Some(file.clone()),
+            None => std::env::var_os("HOME").map(|home| Path::new(&home).join(".ssh/config")),
+        };
+        let users_bytes = users_file.and_then(|file| std::fs::read(file).ok());
+
+        digest::uuid_from_text(&format!(
+            "{}\n{}{}",
+            self.destination,
+            ssh_configuration(self),
+            digest::to_hex(&users_bytes.unwrap_or_default())
+        ))
     }
 }
 
-/// The folders for the control sockets of SSH connections: of this run, and of persistent connections.
+/// The folders for the control sockets of SSH connections.
 #[derive(Debug, Clone, Copy)]
 pub struct SocketPaths<'a> {
     /// For connections of this run, and the generated configuration.
@@ -83,13 +93,12 @@ pub struct SocketPaths<'a> {
 
 /// The ssh master process of a connection, with an idle client that keeps it running.
 struct SshMaster {
-    /// Keeps the process from counting as idle; closed first, since the process ends with its last client.
+    /// Closed before the session, since the process only ends with its last client.
     client: IdleMasterClient,
     session: Arc<Session>,
 }
 
 impl SshMaster {
-    /// Attaches an idle client to the ssh master of a session, which keeps it running.
     async fn hold_open(session: Session) -> Result<Self, HostError> {
         let client = IdleMasterClient::connect(session.control_socket()).await;
         let client = client.map_err(|error| HostError::Lost(format!("ssh ended: {error}")))?;
@@ -97,7 +106,6 @@ impl SshMaster {
         Ok(Self { client, session })
     }
 
-    /// Runs `true` on the host to test the connection, and returns whether it finished within 5 seconds.
     async fn can_run_commands(&self) -> bool {
         let mut command = self.session.raw_command("true");
         command
@@ -112,7 +120,7 @@ impl SshMaster {
 /// An SSH connection to a host. If it was lost while idle, the next request replaces it.
 pub struct SshConnection {
     master: RwLock<Arc<SshMaster>>,
-    /// When the host last answered, by the clock on the wall: it goes on while this machine sleeps.
+    /// When the host last answered, by the wall clock, which goes on while this machine sleeps.
     answered: std::sync::Mutex<SystemTime>,
     /// When reconnecting last failed, and why. Locked by whoever tests the connection.
     unreachable: Box<Mutex<Option<(SystemTime, HostError)>>>,
@@ -132,21 +140,27 @@ impl SshConnection {
     /// Connects to a host over SSH, or resumes the connection that an earlier run left.
     ///
     /// # Errors
-    /// When the host can't be reached, its key is unknown or changed, or it refuses the login.
+    /// [`HostError::Unreachable`], [`HostError::HostKeyUnknown`], [`HostError::HostKeyChanged`] or
+    /// [`HostError::Login`].
     pub async fn connect(
         options: &SshOptions,
         sockets: SocketPaths<'_>,
     ) -> Result<Self, HostError> {
         let claim = claim_persistent_name(options, sockets)?;
-        let left = match &claim {
+        let earlier = match &claim {
             Some(claim) => claim.resume_session().await,
             None => None,
         };
-        let resumed = AtomicBool::new(left.is_some());
-        let session = match left {
-            Some(session) => session,
+
+        let resumed = AtomicBool::new(earlier.is_some());
+        let session = match earlier {
+            Some(session) => {
+                debug!(destination = %options.destination, "resumed an earlier run's connection");
+                session
+            }
             None => open_session(options, sockets.run, claim.as_ref()).await?,
         };
+
         Ok(Self {
             master: RwLock::new(Arc::new(SshMaster::hold_open(session).await?)),
             answered: std::sync::Mutex::new(SystemTime::now()),
@@ -159,19 +173,18 @@ impl SshConnection {
         })
     }
 
-    /// Returns and clears the flag that says that the connection was resumed from an earlier run and may be dead.
-    pub fn take_resumed_flag(&self) -> bool {
+    /// Whether the connection is that of an earlier run, and may be dead. Only the first call says
+    /// so.
+    pub(super) fn take_resumed_flag(&self) -> bool {
         self.resumed.swap(false, Ordering::Relaxed)
     }
 
-    /// Replaces the connection with a new one, for all who share it. An old persistent connection is closed first.
-    ///
-    /// # Errors
-    /// As [`SshConnection::connect`].
-    pub async fn reconnect(&self) -> Result<(), HostError> {
+    /// Replaces the connection with a new one, for all who share it.
+    pub(super) async fn reconnect(&self) -> Result<(), HostError> {
         if let Some(claim) = &self.claim {
             claim.end_session().await;
         }
+
         let session = open_session(&self.options, &self.directory, self.claim.as_ref()).await?;
         let master = Arc::new(SshMaster::hold_open(session).await?);
         let old = std::mem::replace(&mut *self.master.write().await, master);
@@ -180,58 +193,57 @@ impl SshConnection {
         Ok(())
     }
 
-    /// Returns a working ssh master: tests an idle one, and reconnects if needed, but not within 30 s of a failure.
-    ///
-    /// # Errors
-    /// When the host can't be reached again.
+    /// Returns an ssh master that works, and reconnects for that if it must.
     async fn usable_master(&self) -> Result<Arc<SshMaster>, HostError> {
         let master = self.current_master().await;
         if master.client.is_open() && !self.was_idle() {
             return Ok(master);
         }
+
+        // One request tests the connection at a time, so another may have done so meanwhile.
         let mut unreachable = self.unreachable.lock().await;
-        // Another request may have tested or replaced it meanwhile.
         let master = self.current_master().await;
         if master.client.is_open() && (!self.was_idle() || master.can_run_commands().await) {
             self.note_answer();
             return Ok(master);
         }
+
+        // Otherwise each request to a host that is off would wait for an attempt of its own.
         if let Some((when, error)) = &*unreachable
             && when.elapsed().is_ok_and(|since| since < RETRY_AFTER)
         {
             return Err(error.clone());
         }
-        let connected = self.reconnect().await;
-        *unreachable = connected
-            .as_ref()
-            .err()
-            .map(|error| (SystemTime::now(), error.clone()));
-        connected?;
+
+        debug!(destination = %self.options.destination, "the connection is dead; reconnecting");
+        if let Err(error) = self.reconnect().await {
+            *unreachable = Some((SystemTime::now(), error.clone()));
+            return Err(error);
+        }
+        *unreachable = None;
         Ok(self.current_master().await)
     }
 
-    /// Returns the ssh master in use, without testing it.
     async fn current_master(&self) -> Arc<SshMaster> {
         Arc::clone(&*self.master.read().await)
     }
 
-    /// Whether the host last answered more than 30 seconds ago, so that the connection must be tested.
     fn was_idle(&self) -> bool {
         let answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
         // If the clock was set back, the idle time is unknown: test the connection.
         answered.elapsed().map_or(true, |since| since > TEST_AFTER)
     }
 
-    /// Records that the host has just answered.
     fn note_answer(&self) {
         let mut answered = self.answered.lock().unwrap_or_else(PoisonError::into_inner);
         *answered = SystemTime::now();
     }
 
-    /// Runs the user's ssh, which asks on the terminal about an unknown host key. Returns whether the login succeeded.
+    /// Runs the user's ssh, which asks on the terminal about an unknown host key. Returns whether
+    /// the login succeeded.
     ///
     /// # Errors
-    /// When ssh can't be run.
+    /// [`HostError::Unreachable`] if ssh can't be run.
     pub async fn accept_host_key(
         options: &SshOptions,
         directory: &Path,
@@ -244,22 +256,21 @@ impl SshConnection {
             .args(["-o", "ConnectTimeout=10", "--"])
             .args([&options.destination, "true"])
             .status()
-            .await;
-        let status = status.map_err(|e| HostError::Unreachable(format!("ssh: {e}")))?;
+            .await
+            .map_err(|error| HostError::Unreachable(format!("ssh: {error}")))?;
+
+        debug!(destination = %options.destination, %status, "asked about the host's key");
         Ok(status.success())
     }
 
-    /// Starts a command in the host's login shell. Waits while eight others run on this connection.
-    ///
-    /// # Errors
-    /// When the connection is lost.
-    pub async fn spawn_command(&self, command: &str) -> Result<RunningCommand, HostError> {
-        let lost_connection_error = |error: openssh::Error| HostError::Lost(join_causes(&error));
+    /// Starts a command in the host's login shell. Waits while [`CHANNELS`] others run.
+    pub(super) async fn spawn_command(&self, command: &str) -> Result<RunningCommand, HostError> {
         let permit = Arc::clone(&self.channels)
             .acquire_owned()
             .await
-            .map_err(|e| HostError::Lost(e.to_string()))?;
+            .map_err(connection_lost)?;
         let master = self.usable_master().await?;
+
         let mut child = Arc::clone(&master.session)
             .arc_raw_command(command)
             .stdin(Stdio::piped())
@@ -267,8 +278,9 @@ impl SshConnection {
             .stderr(Stdio::piped())
             .spawn()
             .await
-            .map_err(lost_connection_error)?;
+            .map_err(|error| HostError::Lost(join_causes(&error)))?;
         self.note_answer();
+
         let (Some(stdin), Some(stdout), Some(stderr)) = (
             child.stdin().take(),
             child.stdout().take(),
@@ -295,15 +307,15 @@ impl SshConnection {
         })
     }
 
-    /// Opens a stream through SSH to an address and port as seen from the host; first reconnects if necessary.
+    /// Opens a stream through SSH to an address and port as seen from the host.
     ///
     /// # Errors
-    /// When nothing listens there or the connection is lost.
+    /// [`io::ErrorKind::ConnectionRefused`] if nothing listens there; others if the connection is
+    /// lost.
     pub async fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let master = self.usable_master().await.map_err(io::Error::other)?;
         let tunnel = PortTunnel::open(master.session.control_socket(), address, port).await;
-        let is_refused = |error: &io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
-        if tunnel.as_ref().err().is_none_or(is_refused) {
+        if has_host_answered(&tunnel) {
             self.note_answer();
         }
         Ok(Box::pin(tunnel?))
@@ -311,18 +323,24 @@ impl SshConnection {
 
     /// Closes the connection, unless it is kept for later runs.
     pub async fn close(self) {
-        let master = Arc::into_inner(self.master.into_inner());
-        if let Some(SshMaster { client, session }) = master.filter(|_| self.claim.is_none()) {
-            drop(client);
-            if let Some(session) = Arc::into_inner(session) {
-                let _ = session.close().await;
-            }
+        if self.claim.is_some() {
+            return;
+        }
+        let Some(SshMaster { client, session }) = Arc::into_inner(self.master.into_inner()) else {
+            return;
+        };
+
+        drop(client);
+        if let Some(session) = Arc::into_inner(session)
+            && let Err(error) = session.close().await
+        {
+            let destination = &self.options.destination;
+            debug!(%destination, error = %join_causes(&error), "could not close the connection");
         }
     }
 }
 
-/// Locks the host's persistent connection for this run; `None` if `persist` is off or another run uses it.
-/// Creates the folder of persistent connections if needed.
+/// Reserves the host's persistent connection; `None` if `persist` is off, or another run uses it.
 fn claim_persistent_name(
     options: &SshOptions,
     sockets: SocketPaths<'_>,
@@ -330,12 +348,12 @@ fn claim_persistent_name(
     if options.persist.is_none() {
         return Ok(None);
     }
-    let claimed = PersistentConnections::open_folder(sockets.kept)
-        .and_then(|kept| kept.claim_name(&options.connection_name()));
-    claimed.map_err(persistent_connection_error)
+    PersistentConnections::open_folder(sockets.kept)
+        .and_then(|kept| kept.claim_name(&options.connection_name()))
+        .map_err(persistent_connection_error)
 }
 
-/// Writes an ssh configuration into `directory` and connects with it; with a `claim`, the connection outlives the run.
+/// Makes a new connection. With a `claim`, it outlives the run.
 async fn open_session(
     options: &SshOptions,
     directory: &Path,
@@ -349,19 +367,26 @@ async fn open_session(
     };
     let idle = claim.and(options.persist).unwrap_or(IDLE);
     let idle = idle.max(SHORTEST_IDLE);
-    let idle = usize::try_from(idle.as_secs()).ok();
+    let idle_seconds = usize::try_from(idle.as_secs())
+        .ok()
+        .and_then(NonZeroUsize::new)
+        .unwrap_or(NonZeroUsize::MIN);
+
+    let began = Instant::now();
+    let destination = &options.destination;
+    debug!(%destination, user = options.user, port = options.port, "connecting");
     let session = SessionBuilder::default()
         .known_hosts_check(check)
         .config_file(&config)
         .control_directory(claim.map_or(directory, SocketNameClaim::socket_folder))
-        .control_persist(ControlPersist::IdleFor(
-            idle.and_then(NonZeroUsize::new)
-                .unwrap_or(NonZeroUsize::MIN),
-        ))
+        .control_persist(ControlPersist::IdleFor(idle_seconds))
         .connect_timeout(Duration::from_secs(10))
-        .connect_mux(&options.destination)
+        .connect_mux(destination)
         .await
+        .inspect_err(|error| debug!(%destination, error = %join_causes(error), "could not connect"))
         .map_err(|error| classify_error(options, &error))?;
+    debug!(%destination, took = ?began.elapsed(), is_persistent = claim.is_some(), "connected");
+
     match claim {
         None => Ok(session),
         Some(claim) => claim
@@ -370,24 +395,19 @@ async fn open_session(
     }
 }
 
-/// Wraps an I/O error as `HostError::Unreachable`, saying that the connection can't be kept open for later runs.
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 fn persistent_connection_error(error: io::Error) -> HostError {
     HostError::Unreachable(format!("the connection can't be kept open: {error}"))
 }
 
-/// Writes the ssh configuration for a host, which includes the user's own, to a new file and returns the path.
 fn write_configuration(options: &SshOptions, directory: &Path) -> Result<PathBuf, HostError> {
-    let n = CONFIGURATIONS.fetch_add(1, Ordering::Relaxed);
-    let config = directory.join(format!("config-{n}"));
+    let number = CONFIGURATIONS.fetch_add(1, Ordering::Relaxed);
+    let config = directory.join(format!("config-{number}"));
     std::fs::write(&config, ssh_configuration(options))
-        .map_err(|e| HostError::Unreachable(format!("{}: {e}", config.display())))?;
+        .map_err(|error| HostError::Unreachable(format!("{}: {error}", config.display())))?;
     Ok(config)
 }
 
-/// Returns the text of a host's ssh configuration: sdtd's options, then `Include` lines for the user's own files.
-///
-/// ssh takes the first value that it finds.
 fn ssh_configuration(options: &SshOptions) -> String {
     let mut text = String::new();
     let _ = writeln!(text, "Host *");
@@ -406,6 +426,8 @@ fn ssh_configuration(options: &SshOptions) -> String {
     }
     let _ = writeln!(text, "  ServerAliveInterval 5\n  ServerAliveCountMax 3");
     let _ = writeln!(text, "  ForwardAgent no\n  ForwardX11 no");
+
+    // The user's own files come last, since ssh takes the first value that it finds.
     match &options.config {
         Some(path) => _ = writeln!(text, "Include \"{}\"", path.display()),
         None => _ = writeln!(text, "Include ~/.ssh/config\nInclude /etc/ssh/ssh_config"),
@@ -413,9 +435,7 @@ fn ssh_configuration(options: &SshOptions) -> String {
     text
 }
 
-/// Joins the messages of an error and its causes with colons, and skips those that the text already contains.
-///
-/// openssh has the reason in the causes.
+/// Joins the messages of an error and its causes, since `openssh` has the reason in the causes.
 fn join_causes(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -429,15 +449,17 @@ fn join_causes(error: &dyn std::error::Error) -> String {
     text
 }
 
-/// Converts an ssh error: unknown or changed host key, refused login, or else an unreachable host.
+/// ssh has one exit code for all failures, so only its words tell them apart.
 fn classify_error(options: &SshOptions, error: &openssh::Error) -> HostError {
     let text = join_causes(error).replace("\r\n", "\n");
+    // ssh frames its warnings with lines of `@`.
     let said = text
         .trim()
         .lines()
-        .filter(|l| !l.starts_with('@'))
+        .filter(|line| !line.starts_with('@'))
         .collect::<Vec<_>>()
         .join(" ");
+
     let destination = options.destination.clone();
     if text.contains("REMOTE HOST IDENTIFICATION HAS CHANGED") {
         return HostError::HostKeyChanged { destination };

@@ -1,6 +1,6 @@
 //! The results of steps and hook scripts on a host.
 
-/// The result of a step on a host: changed, unchanged, stale plan, package to resend or to upload, or failed.
+/// The result of a step on a host. One that did not succeed has the last lines of the error output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StepResult {
     /// It changed something.
@@ -13,7 +13,7 @@ pub enum StepResult {
     Resend(Vec<String>),
     /// The host can't download a package of its distribution; this machine must upload it.
     PackageUnavailable(Vec<String>),
-    /// The step failed; these are the last lines of its error output.
+    /// It failed for another reason.
     Failed(Vec<String>),
 }
 
@@ -22,6 +22,6 @@ pub enum StepResult {
 pub struct HookResult {
     /// Its exit code; none if it was killed.
     pub code: Option<i32>,
-    /// The lines it printed.
+    /// Its output; if it failed, also the last lines of its error output.
     pub lines: Vec<String>,
 }

@@ -1,4 +1,12 @@
 //! Steps as one POSIX `sh` script. What the script does is in `steps.sh`; here are only its calls.
+//!
+//! A script has these parts, in order:
+//!
+//! 1. The host's paths, as variables.
+//! 2. The functions of `ledger.sh` and `steps.sh`.
+//! 3. A function for each payload, such as `text_3`, which prints the file of step 3. Payloads may
+//!    be secret, so a script is never logged.
+//! 4. `main`, with one call of `step` for each step.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -8,10 +16,10 @@ use sdtd_model::format::shell::quote;
 use sdtd_plan_model::marked_block::{marked_block_begin_line, marked_block_end_line};
 use sdtd_plan_model::{FolderClaim, Step, UnitChange};
 
-/// The shell functions that maintain a host's ledger. They expect the folder of sdtd's state in `$state`.
-pub const LEDGER: &str = include_str!("ledger.sh");
+/// The shell functions that maintain a host's ledger. They expect sdtd's folder in `$state`.
+pub(super) const LEDGER: &str = include_str!("ledger.sh");
 
-/// Where sdtd keeps its state and uploaded packages on a host, and whether services run there without systemd.
+/// Where sdtd keeps its own files on a host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostStatePaths {
     /// The folder of sdtd's files about the cluster.
@@ -43,10 +51,12 @@ pub fn steps_script(state_paths: &HostStatePaths, first: usize, steps: &[Step]) 
     let _ = writeln!(text, "units={}", quote(&units));
     text.push_str(LEDGER);
     text.push_str(include_str!("steps.sh"));
+
     let mut calls = String::new();
     for (offset, step) in steps.iter().enumerate() {
         write_step_call(state_paths, first + offset, step, &mut text, &mut calls);
     }
+
     // All of it is read before any of it runs: nothing that runs can eat the rest of the script.
     let _ = write!(text, "main() {{\n{calls}}}\nmain </dev/null\n");
     text
@@ -68,8 +78,13 @@ fn write_step_call(
             mode,
             claim,
         } => {
-            let (path, owner, mode) = (quote(path), quote_owner(owner), quote(mode));
-            format!("make_dir {path} {owner} {mode} {}", claim_argument(*claim))
+            format!(
+                "make_dir {} {} {} {}",
+                quote(path),
+                quote_owner(owner),
+                quote(mode),
+                claim_argument(*claim)
+            )
         }
         Step::File { .. } => write_file_call(n, step, functions),
         Step::Certificate {
@@ -83,7 +98,8 @@ fn write_step_call(
         Step::Block {
             path, name, after, ..
         } => {
-            let (begin, end) = (marked_block_begin_line(name), marked_block_end_line(name));
+            let begin = marked_block_begin_line(name);
+            let end = marked_block_end_line(name);
             let text = after
                 .as_ref()
                 .map(|text| format!("{begin}\n{text}\n{end}\n"));
@@ -96,8 +112,12 @@ fn write_step_call(
             )
         }
         Step::Sysctl { key, before, after } => {
-            let (before, after) = (quote(before), quote(after));
-            format!("set_sysctl {} {before} {after}", quote(key))
+            format!(
+                "set_sysctl {} {} {}",
+                quote(key),
+                quote(before),
+                quote(after)
+            )
         }
         Step::SudoersRule { path, rule } => format!("put_sudoers {} {}", quote(path), quote(rule)),
         Step::Package { .. } => write_package_call(state_paths, n, step, functions),
@@ -109,8 +129,8 @@ fn write_step_call(
             let sum = brought.as_deref().unwrap_or_default();
             let archive = brought.as_ref().map(|sum| state_paths.package_path(sum));
             let archive = archive.unwrap_or_default();
-            let arguments = [package.as_str(), &archive, sum].into_iter();
-            let arguments: Vec<String> = arguments
+            let arguments: Vec<String> = [package.as_str(), &archive, sum]
+                .into_iter()
                 .chain(quiet.iter().map(String::as_str))
                 .map(quote)
                 .collect();
@@ -154,7 +174,8 @@ fn write_step_call(
     let _ = writeln!(calls, "step {n} {call}");
 }
 
-/// Returns the shell call that writes a `Step::File`, and appends a function that prints its text; empty for others.
+/// Returns the call for a [`Step::File`]. With the checksums, the host recognizes a file that has
+/// changed since the plan was made.
 fn write_file_call(n: usize, step: &Step, functions: &mut String) -> String {
     let Step::File {
         path,
@@ -167,18 +188,21 @@ fn write_file_call(n: usize, step: &Step, functions: &mut String) -> String {
     else {
         return String::new();
     };
+
     let function = write_text_function(functions, n, after);
     let sum_before = before
         .as_ref()
         .map_or_else(|| "-".to_owned(), |text| sha256_hex(text));
-    let (path, owner, mode) = (quote(path), quote_owner(owner), quote(mode));
     format!(
-        "put_file {path} {owner} {mode} {sum_before} {} {function}",
+        "put_file {} {} {} {sum_before} {} {function}",
+        quote(path),
+        quote_owner(owner),
+        quote(mode),
         sha256_hex(after)
     )
 }
 
-/// Returns the shell call that unpacks a `Step::Package`, and appends a function that adds its tools; empty for others.
+/// Returns the call for a [`Step::Package`].
 fn write_package_call(
     state_paths: &HostStatePaths,
     n: usize,
@@ -198,19 +222,23 @@ fn write_package_call(
     else {
         return String::new();
     };
+
     let function = write_tools_function(functions, n, tools, *private);
     let gzip = if *gzip { "yes" } else { "''" };
-    let (archive, sum) = (quote(&state_paths.package_path(sha256)), quote(sha256));
-    let (store, owner) = (quote(store), quote_owner(owner));
-    format!("unpack {archive} {sum} {store} {strip} {gzip} {owner} {function}")
+    format!(
+        "unpack {} {} {} {strip} {gzip} {} {function}",
+        quote(&state_paths.package_path(sha256)),
+        quote(sha256),
+        quote(store),
+        quote_owner(owner)
+    )
 }
 
-/// Returns the owner as a quoted shell word, empty for `None`.
 fn quote_owner(owner: &Option<String>) -> String {
     quote(owner.as_deref().unwrap_or_default())
 }
 
-/// Returns the keyword for a kind of folder ownership that `make_dir` in `steps.sh` takes, such as `tree`.
+/// Returns the word that `make_dir` in `steps.sh` takes.
 fn claim_argument(claim: FolderClaim) -> &'static str {
     match claim {
         FolderClaim::Folder => "folder",
@@ -220,7 +248,6 @@ fn claim_argument(claim: FolderClaim) -> &'static str {
     }
 }
 
-/// Returns the keyword for a change of a unit that `unit` in `steps.sh` takes, such as `restart`.
 fn unit_change_argument(change: UnitChange) -> &'static str {
     match change {
         UnitChange::Start => "start",
@@ -239,8 +266,9 @@ fn write_text_function(functions: &mut String, n: usize, text: &str) -> String {
     format!("text_{n}")
 }
 
-/// Appends a shell function that exports a step's environment variables, and returns the function's name.
+/// Appends a shell function that exports variables, and returns the function's name.
 fn write_env_function(functions: &mut String, n: usize, env: &BTreeMap<String, String>) -> String {
+    // A function can't be empty, hence the `:`.
     let _ = writeln!(functions, "env_{n}() {{\n:");
     for (key, value) in env {
         let _ = writeln!(functions, "export {key}={}", quote(value));
@@ -249,8 +277,8 @@ fn write_env_function(functions: &mut String, n: usize, env: &BTreeMap<String, S
     format!("env_{n}")
 }
 
-/// Appends a shell function that writes tool scripts into a package's folder, and returns the function's name.
-/// With `private` the function first makes the folder owner-only.
+/// Appends a shell function that writes tool scripts into a package's folder, and returns the
+/// function's name. With `private` it first makes the folder owner-only.
 fn write_tools_function(
     functions: &mut String,
     n: usize,
@@ -280,6 +308,7 @@ fn print_command(text: &str) -> String {
     if text.is_empty() {
         return ":\n".to_owned();
     }
+    // A here-document always ends with a newline.
     if !text.ends_with('\n') {
         return format!("printf '%s' {}\n", quote(text));
     }
@@ -287,12 +316,13 @@ fn print_command(text: &str) -> String {
     format!("cat <<'{end}'\n{body}{end}\n")
 }
 
-/// Returns a delimiter that is not a line of the text, and the body of a here-document with the text.
+/// Returns a delimiter that is no line of the text, and the body of a here-document.
 fn here_document(text: &str) -> (String, String) {
     let mut end = "SDTD_END".to_owned();
     while text.lines().any(|line| line == end) {
         end.push('_');
     }
+
     let newline = if text.is_empty() || text.ends_with('\n') {
         ""
     } else {

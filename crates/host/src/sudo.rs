@@ -14,7 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
 use sdtd_model::format::shell::quote;
 
-use super::host_error::HostError;
+use super::host_error::{HostError, connection_lost};
 use super::running_command::RunningCommand;
 
 /// Runs what follows as root: by sudo, unless the login is root's own (then there may be no sudo).
@@ -56,11 +56,12 @@ impl SudoPassword {
     /// Wraps a command in a sudo that [`Self::answer_prompt`] can talk to.
     ///
     /// # Errors
-    /// When the host has refused this password before.
+    /// [`HostError::SudoPasswordWrong`] if the host has refused this password before.
     pub(super) fn wrap_command(&self, command: &str) -> Result<String, HostError> {
         if self.was_refused.load(Ordering::Relaxed) {
             return Err(self.note_refusal());
         }
+
         // sudo removes `SSH_CONNECTION` from the environment, and interactive scripts need it.
         let script = format!("SSH_CONNECTION=$1; echo {STARTED}; exec {command}");
         let script = quote(&script);
@@ -72,7 +73,7 @@ impl SudoPassword {
     /// Gives sudo the password if it asks, and returns the command once it runs as root.
     ///
     /// # Errors
-    /// When sudo refuses the password or the command, or the connection is lost.
+    /// [`HostError::SudoPasswordWrong`]; [`HostError::Sudo`] if sudo refuses the command.
     pub(super) async fn answer_prompt(
         &self,
         process: RunningCommand,
@@ -85,18 +86,19 @@ impl SudoPassword {
         } = process;
         let mut stdout = BufReader::new(stdout);
         let mut stderr = BufReader::new(stderr);
-        let mut printed = Vec::new();
-        let mut said = Vec::new();
+        let mut output = Vec::new();
+        let mut errors = Vec::new();
         let mut has_answered = false;
 
         // Byte by byte, since what follows the marks is the command's own output.
-        while printed.len() + said.len() < PREAMBLE_LIMIT {
+        while output.len() + errors.len() < PREAMBLE_LIMIT {
             tokio::select! {
-                Ok(byte) = stdout.read_u8() => printed.push(byte),
-                Ok(byte) = stderr.read_u8() => said.push(byte),
+                Ok(byte) = stdout.read_u8() => output.push(byte),
+                Ok(byte) = stderr.read_u8() => errors.push(byte),
                 else => break,
             }
-            let ended_line = printed.strip_suffix(b"\n");
+
+            let ended_line = output.strip_suffix(b"\n");
             if ended_line.is_some_and(|line| line.ends_with(STARTED.as_bytes())) {
                 return Ok(RunningCommand {
                     stdin,
@@ -105,37 +107,40 @@ impl SudoPassword {
                     end,
                 });
             }
-            if said.ends_with(PROMPT.as_bytes()) {
+
+            if errors.ends_with(PROMPT.as_bytes()) {
+                // sudo only asks again after a wrong password.
                 if has_answered {
                     return Err(self.note_refusal());
                 }
                 has_answered = true;
-                said.clear();
+                errors.clear();
                 let line = format!("{}\n", self.text);
                 let sent = stdin.write_all(line.as_bytes()).await;
-                sent.and(stdin.flush().await)
-                    .map_err(|error| HostError::Lost(error.to_string()))?;
+                sent.and(stdin.flush().await).map_err(connection_lost)?;
             }
         }
 
         drop((stdin, stdout, stderr));
         let code = end.await?;
-        let said = String::from_utf8_lossy(&said);
+        Err(self.explain_end(code, &String::from_utf8_lossy(&errors), has_answered))
+    }
+
+    /// Explains why sudo ended before it started the command.
+    fn explain_end(&self, code: Option<i32>, stderr: &str, has_answered: bool) -> HostError {
         // sudo-rs prints text of its own after the prompt.
-        let said = said.trim_start_matches("] Password:").trim();
-        if code != Some(1) || said.is_empty() {
+        let message = stderr.trim_start_matches("] Password:").trim();
+        if code != Some(1) || message.is_empty() {
             // This is not sudo's answer: the host may be shutting down.
-            return Err(HostError::Lost(format!(
-                "exit {}: {said}",
-                code.unwrap_or(-1)
-            )));
+            return HostError::Lost(format!("exit {}: {message}", code.unwrap_or(-1)));
         }
+
         // sudo may end after one wrong password, in many words. In doubt it was wrong, so that no
         // other host gets it.
-        if has_answered && !DENIALS.iter().any(|words| said.contains(words)) {
-            return Err(self.note_refusal());
+        if has_answered && !DENIALS.iter().any(|words| message.contains(words)) {
+            return self.note_refusal();
         }
-        Err(HostError::Sudo(said.replace('\n', "; ")))
+        HostError::Sudo(message.replace('\n', "; "))
     }
 
     fn note_refusal(&self) -> HostError {
@@ -147,7 +152,7 @@ impl SudoPassword {
 }
 
 /// Whether the error output of `sudo -n`, in English, says that it needs a password.
-pub(super) fn asks_for_password(said: &str) -> bool {
+pub(super) fn asks_for_password(stderr: &str) -> bool {
     // The words of sudo, those of sudo-rs, and those of sudo-rs with `pam_faillock`.
     [
         "password is required",
@@ -155,7 +160,7 @@ pub(super) fn asks_for_password(said: &str) -> bool {
         "PAM error",
     ]
     .iter()
-    .any(|words| said.contains(words))
+    .any(|words| stderr.contains(words))
 }
 
 #[cfg(test)]

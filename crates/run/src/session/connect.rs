@@ -9,8 +9,8 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use sdtd_host::{
-    CommandChannel, HostError, LocalMachine, PrivilegeMethod, RemoteHost, ShellHost, SocketPaths,
-    SshConnection, SshOptions,
+    CommandChannel, HostError, LocalMachine, RemoteHost, ShellHost, SocketPaths, SshConnection,
+    SshOptions,
 };
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::id::HostName;
@@ -74,8 +74,7 @@ async fn connect_host(host: &Host, access: &ConnectOptions) -> Result<RemoteHost
             CommandChannel::Ssh(SshConnection::connect(&options, access.socket_paths()).await?)
         }
     };
-    let rights = PrivilegeMethod::No;
-    Ok(RemoteHost::Shell(ShellHost { channel, rights }))
+    Ok(RemoteHost::Shell(ShellHost::new(&host.name, channel)))
 }
 
 /// Returns a host's SSH options from the inventory; `None` for a local host.

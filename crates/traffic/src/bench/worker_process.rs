@@ -9,8 +9,7 @@ use sha2::{Digest, Sha256};
 
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{
-    CommandChannel, InteractiveScript, LocalMachine, PackageUpload, PrivilegeMethod, RemoteHost,
-    ShellHost,
+    CommandChannel, InteractiveScript, LocalMachine, PackageUpload, RemoteHost, ShellHost,
 };
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::{CpuArchitecture, HostName};
@@ -136,10 +135,7 @@ impl WorkerLauncher<'_> {
             }
         }
         if workers.is_empty() {
-            let shell = ShellHost {
-                channel: CommandChannel::Local(LocalMachine),
-                rights: PrivilegeMethod::No,
-            };
+            let shell = ShellHost::new("localhost", CommandChannel::Local(LocalMachine));
             let script = format!("exec {} bench-worker", quote(&program.to_string_lossy()));
             workers.push(
                 WorkerProcess::start(&shell, None, &script, self.setup)

@@ -1,0 +1,118 @@
+//! The end of an instance's logs: the script that prints it, and the parser of its output.
+//!
+//! An instance has two logs: the file that it writes itself, and what it prints. The second is in
+//! the journal, or in its `.out` file on a host without systemd.
+
+use std::time::Duration;
+
+use sdtd_model::format::shell::quote;
+use sdtd_plan_model::InstanceView;
+
+use super::step_script::HostStatePaths;
+
+/// Begins the line between the two logs, in which the host says from when on lines are wanted.
+const SINCE: &str = "@sdtd-since ";
+
+/// Returns the script that prints the last `lines` of both logs.
+pub(super) fn log_tail_script(
+    state_paths: &HostStatePaths,
+    member: &InstanceView,
+    lines: usize,
+    since: Option<Duration>,
+) -> String {
+    let seconds = since.map(|since| since.as_secs());
+    let log = quote(&member.log);
+    let mut script = format!("tail -n {lines} {log} 2>/dev/null\necho\n");
+
+    // By the host's clock, as its services write their logs.
+    if let Some(seconds) = seconds {
+        script += &format!("date --date='-{seconds} seconds' '+{SINCE}%F %T' 2>/dev/null\n");
+    }
+
+    if state_paths.pidfiles {
+        let stem = member.log.strip_suffix(".log").unwrap_or(&member.log);
+        let output_file = quote(&format!("{stem}.out"));
+        script += &format!("tail -n {lines} {output_file} 2>/dev/null\n");
+    } else {
+        let unit = quote(&member.unit);
+        let since = seconds.map_or_else(String::new, |seconds| format!(" --since=-{seconds}s"));
+        script +=
+            &format!("journalctl --no-pager -q -o cat -n {lines}{since} -u {unit} 2>/dev/null\n");
+    }
+    script
+}
+
+/// Returns the lines of both logs in the script's output, without those that are too old.
+pub(super) fn parse_log_tail(output: Vec<String>) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut separator = None;
+    for line in output {
+        match line.strip_prefix(SINCE) {
+            Some(begin) => separator = Some((begin.to_owned(), lines.len())),
+            None => lines.push(line),
+        }
+    }
+
+    if let Some((begin, first_log_length)) = separator {
+        // Each log is in order by itself, but the second one may be older than the first.
+        let mut second = lines.split_off(first_log_length);
+        drop_older_lines(&mut lines, &begin);
+        drop_older_lines(&mut second, &begin);
+        lines.append(&mut second);
+    }
+    lines
+}
+
+/// Removes the lines from before a time such as `2026-01-31 12:00:00`. A log without times stays
+/// complete.
+fn drop_older_lines(lines: &mut Vec<String>, begin: &str) {
+    let last_old = lines
+        .iter()
+        .rposition(|line| leading_time(line, begin).is_some_and(|time| time.as_str() < begin));
+    let Some(last_old) = last_old else {
+        return;
+    };
+
+    // Lines without a time, such as a stack trace, belong to the line above them.
+    let continuation = lines[last_old + 1..]
+        .iter()
+        .take_while(|line| !line.is_empty() && leading_time(line, begin).is_none())
+        .count();
+    lines.drain(..=last_old + continuation);
+}
+
+/// Returns the time that a line begins with, if it has the form of `example`.
+fn leading_time(line: &str, example: &str) -> Option<String> {
+    let line = line.trim_start_matches(['[', '(']);
+    let time: String = line.chars().take(example.len()).collect();
+    let time = time.replacen('T', " ", 1);
+    (zero_digits(&time) == zero_digits(example)).then_some(time)
+}
+
+fn zero_digits(text: &str) -> String {
+    text.replace(|c: char| c.is_ascii_digit(), "0")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_a_log_what_is_older_goes_with_its_stack_traces() {
+        let log = "\
+2026-01-31 11:59:59,000 ERROR old
+\tat an.old.trace
+[2026-01-31 12:00:01,000] INFO new
+\tat a.new.trace
+
+from the journal";
+        let mut lines: Vec<String> = log.lines().map(str::to_owned).collect();
+        let all = lines.clone();
+        drop_older_lines(&mut lines, "2026-01-31 12:00:00");
+        assert_eq!(lines, all[2..]);
+        drop_older_lines(&mut lines, "2026-01-31 13:00:00");
+        assert_eq!(lines, ["", "from the journal"]);
+        drop_older_lines(&mut lines, "2026-01-31 13:00:00");
+        assert_eq!(lines.len(), 2, "nothing tells its time");
+    }
+}
