@@ -6,6 +6,7 @@ mod check;
 mod confirmation;
 mod dashboard;
 mod dashboard_service;
+mod debug_log;
 mod docs;
 mod inherited_files;
 mod init;

@@ -5,6 +5,7 @@
 pub mod browser;
 pub mod cli;
 pub mod dashboard;
+pub mod debug_log;
 pub mod events;
 pub mod file_server;
 pub mod golden;

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::{Bench, ROUND_TRIP, cases};
+use crate::support::debug_log::{assert_has_entry, last_debug_log};
 use crate::support::golden::project_path;
 use crate::support::harness::report_progress;
 use crate::support::random::seeded_rng;
@@ -59,6 +60,7 @@ pub fn odd_topics_are_restored_and_reported_truly() {
         a_killed_restore_is_named_and_can_be_repeated,
         one_of_many_groups_is_described,
         a_setting_that_leaves_the_inventory_is_reset,
+        the_debug_log_tells_which_request_the_broker_refused_and_why,
     ]);
 }
 
@@ -254,5 +256,25 @@ fn a_setting_that_leaves_the_inventory_is_reset(bench: &Bench) {
     assert!(
         !described.contains("retention.ms") && described.contains("segment.ms"),
         "{described}"
+    );
+}
+
+fn the_debug_log_tells_which_request_the_broker_refused_and_why(bench: &Bench) {
+    // Only the broker knows that this ratio can't be above 1.
+    bench.write_inventory(&format!(
+        "{KAFKA}\ntopics: {{ odd: {{ config: {{ min.cleanable.dirty.ratio: 5 }} }} }}"
+    ));
+
+    bench.run("sdtd deploy --yes").assert_code(1);
+
+    let log = std::fs::read_to_string(last_debug_log(&bench.cli, "tried")).unwrap();
+    assert_has_entry(
+        &log,
+        &[
+            "the broker refused a request",
+            "CreateTopics",
+            "INVALID_CONFIG",
+            "min.cleanable.dirty.ratio",
+        ],
     );
 }
