@@ -11,6 +11,7 @@ pub mod event_sink;
 pub mod format;
 pub mod id;
 mod outside_address;
+pub mod retry;
 pub mod secret;
 pub mod security;
 mod stop;
