@@ -10,6 +10,8 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
+use fastrand::Rng;
+
 use sdtd_kafka::assignment::{
     AssignableBroker, AssignedPartition, AssignmentGoal, AssignmentOutcome, assign_replicas,
 };
@@ -18,19 +20,6 @@ use sdtd_kafka::assignment::{
 const LIMIT: Duration = Duration::from_secs(1);
 /// How many starts by chance the other side is averaged over.
 const STARTS: u64 = 100;
-
-/// A small generator (SplitMix64).
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, end: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        usize::try_from((z ^ (z >> 31)) % end as u64).unwrap_or(0)
-    }
-}
 
 /// Brokers 1 to `count`; those whose number is above `stay` leave; with racks, there are so many.
 fn brokers(count: i32, stay: i32, racks: Option<i32>) -> Vec<AssignableBroker> {
@@ -44,13 +33,8 @@ fn brokers(count: i32, stay: i32, racks: Option<i32>) -> Vec<AssignableBroker> {
 }
 
 /// What `assignReplicasToBrokers` gives for one topic.
-fn assigned(
-    chance: &mut Chance,
-    partitions: usize,
-    copies: usize,
-    brokers: usize,
-) -> Vec<Vec<i32>> {
-    let (start, shift) = (chance.below(brokers), chance.below(brokers));
+fn assigned(rng: &mut Rng, partitions: usize, copies: usize, brokers: usize) -> Vec<Vec<i32>> {
+    let (start, shift) = (rng.usize(..brokers), rng.usize(..brokers));
     assigned_from(start, shift, partitions, copies, brokers)
 }
 
@@ -79,7 +63,7 @@ fn assigned_from(
 ///
 /// With `racks`, copies are on neighbours: brokers are numbered so that these are in other racks.
 fn laid_out(
-    chance: &mut Chance,
+    rng: &mut Rng,
     (topics, each): (usize, usize),
     copies: usize,
     old: usize,
@@ -89,18 +73,18 @@ fn laid_out(
     for topic in 0..topics {
         let lists = if racks {
             (0..each)
-                .flat_map(|_| assigned_from(chance.below(old), 0, 1, copies, old))
+                .flat_map(|_| assigned_from(rng.usize(..old), 0, 1, copies, old))
                 .collect()
         } else {
-            assigned(chance, each, copies, old)
+            assigned(rng, each, copies, old)
         };
-        let size = 1 + chance.below(1 << 30) as u64;
+        let size = 1 + rng.u64(..1 << 30);
         for (index, replicas) in (0..).zip(lists) {
             all.push(AssignedPartition {
                 topic: format!("t{topic}"),
                 index,
                 replicas,
-                bytes: size + chance.below(1 << 20) as u64,
+                bytes: size + rng.u64(..1 << 20),
                 wanted: copies,
                 ..AssignedPartition::default()
             });
@@ -119,9 +103,9 @@ fn generated(
     let each = partitions.len() / topics;
     let mut moved = 0;
     for seed in 0..STARTS {
-        let mut chance = Chance(seed);
+        let mut rng = Rng::with_seed(seed);
         for topic in partitions.chunks(each) {
-            let lists = assigned(&mut chance, each, copies, brokers);
+            let lists = assigned(&mut rng, each, copies, brokers);
             for (p, list) in topic.iter().zip(lists) {
                 moved += list.iter().filter(|id| !p.replicas.contains(id)).count();
             }
@@ -137,7 +121,7 @@ fn compare((old, new, copies): (i32, i32, usize), most: f64) -> bool {
         usize::try_from(old).unwrap_or(1),
         usize::try_from(new).unwrap_or(1),
     );
-    let before = laid_out(&mut Chance(7), (topics, each), copies, from, false);
+    let before = laid_out(&mut Rng::with_seed(7), (topics, each), copies, from, false);
     let ours = planned(&brokers(new, new, None), &before, true).0.replicas;
     let theirs = generated(&before, topics, copies, to);
     let total = before.len() * copies;
@@ -204,8 +188,8 @@ fn main() -> ExitCode {
     );
     println!("| change | replicas copied | GiB | ms | |");
     println!("|---|---|---|---|---|");
-    let lay = |old| laid_out(&mut Chance(1), (500, 40), 3, old, false);
-    let apart = |old| laid_out(&mut Chance(1), (500, 40), 3, old, true);
+    let lay = |old| laid_out(&mut Rng::with_seed(1), (500, 40), 3, old, false);
+    let apart = |old| laid_out(&mut Rng::with_seed(1), (500, 40), 3, old, true);
     let mut more = lay(200);
     more.iter_mut()
         .take(2000)

@@ -8,6 +8,7 @@ use sdtd_inventory::Finding;
 use sdtd_inventory::nearest::{did_you_mean, quote_for_message, quote_list};
 use sdtd_inventory::yaml_tree::{SourceSpan, YamlNode, YamlValue};
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::units::{Mebibytes, Seconds, parse_mebibytes, parse_seconds};
 
 /// Texts that tools for YAML 1.1 read as `true` or `false`, unless they are in quotes.
 const YAML_1_1_BOOLEANS: [&str; 6] = ["yes", "no", "on", "off", "y", "n"];
@@ -289,6 +290,11 @@ fn allowed_types(schema: &Json) -> Vec<&str> {
 
 /// Whether a value has a type that a schema allows, and is in its range if it is a number.
 fn has_allowed_type(entry: &DescriptorEntry<'_>, schema: &Json) -> bool {
+    match (schema["format"].as_str(), entry.text()) {
+        (Some(Seconds::FORMAT), Some(text)) => return parse_seconds(text).is_ok(),
+        (Some(Mebibytes::FORMAT), Some(text)) => return parse_mebibytes(text).is_ok(),
+        _ => {}
+    }
     let types = allowed_types(schema);
     let largest = schema["maximum"].as_u64().unwrap_or(u64::MAX);
     types.is_empty()
@@ -314,6 +320,8 @@ fn describe_type(schema: &Json) -> String {
         allowed_types(schema).first().copied(),
         schema["maximum"].as_u64(),
     ) {
+        _ if schema["format"] == Seconds::FORMAT => "seconds, or a time such as `10m`".to_owned(),
+        _ if schema["format"] == Mebibytes::FORMAT => "MiB, or a size such as `1G`".to_owned(),
         (Some("integer"), Some(largest)) => format!("a whole number up to {largest}"),
         (Some("integer"), None) => "a whole number without a unit".to_owned(),
         (Some("number"), _) => "a number without a unit".to_owned(),

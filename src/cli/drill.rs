@@ -12,6 +12,7 @@ use sdtd_driver::drill::{
 use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::Problem;
+use sdtd_model::units::{self, SizeBase};
 
 use crate::report::{StatusMark, count_noun, format_duration, standard_output};
 
@@ -60,7 +61,7 @@ struct LoadArgs {
     #[arg(long, value_name = "FILE")]
     record: PathBuf,
     /// Stop after N seconds.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = units::parse_seconds)]
     seconds: Option<u64>,
     /// Partitions of a new topic.
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(i32).range(1..))]
@@ -69,10 +70,10 @@ struct LoadArgs {
     #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
     replication: Option<i16>,
     /// Size of a message in bytes.
-    #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u32).range(..=500_000))]
+    #[arg(long, default_value_t = 200, value_parser = parse_message_size)]
     size: u32,
     /// Seconds after which a message counts as unknown: it may be stored or not.
-    #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    #[arg(long, default_value_t = 120, value_parser = parse_message_timeout)]
     timeout: u64,
     /// Create a topic that can lose acknowledged messages, to test that `drill check` notices: one replica in sync is
     /// enough, and unclean elections are allowed.
@@ -101,8 +102,22 @@ struct LoadCheckArgs {
     #[arg(long)]
     stalls: bool,
     /// Seconds that the cluster may take to become healthy.
-    #[arg(long, default_value_t = 120, value_name = "SECONDS")]
+    #[arg(long, default_value_t = 120, value_name = "SECONDS", value_parser = units::parse_seconds)]
     within: u64,
+}
+
+fn parse_message_size(text: &str) -> Result<u32, &'static str> {
+    match units::parse_size(text, SizeBase::Decimal).map(u32::try_from) {
+        Ok(Ok(size @ ..=500_000)) => Ok(size),
+        _ => Err("write a size of at most 500K"),
+    }
+}
+
+fn parse_message_timeout(text: &str) -> Result<u64, &'static str> {
+    match units::parse_seconds(text) {
+        Ok(seconds @ 1..=3600) => Ok(seconds),
+        _ => Err("write a duration from 1s to 1h"),
+    }
 }
 
 /// Runs `sdtd drill`: causes faults under load and judges the result, runs or checks a load alone, or lists drills.

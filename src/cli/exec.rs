@@ -38,7 +38,7 @@ pub struct ExecArgs {
     #[arg(long, value_name = "HOST")]
     only: Vec<HostName>,
     /// Seconds that the command may take on each host.
-    #[arg(long, default_value_t = 300, value_name = "SECONDS")]
+    #[arg(long, default_value_t = 300, value_name = "SECONDS", value_parser = sdtd_model::units::parse_seconds)]
     within: u64,
     /// The command. A single argument is run by the shell, several are a program and its arguments.
     #[arg(required = true, trailing_var_arg = true, value_name = "COMMAND")]

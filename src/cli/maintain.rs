@@ -47,10 +47,10 @@ pub struct MaintainArgs {
     #[arg(long)]
     all: bool,
     /// Seconds that the command may take on each host.
-    #[arg(long, default_value_t = 3600, value_name = "SECONDS")]
+    #[arg(long, default_value_t = 3600, value_name = "SECONDS", value_parser = sdtd_model::units::parse_seconds)]
     within: u64,
     /// Seconds to wait for a host that reboots.
-    #[arg(long, default_value_t = 900, value_name = "SECONDS")]
+    #[arg(long, default_value_t = 900, value_name = "SECONDS", value_parser = sdtd_model::units::parse_seconds)]
     back_within: u64,
     /// The command to run as root on each host: `-- reboot`, `-- apt-get -y upgrade`. A single argument is run by the
     /// shell, several are a program and its arguments.

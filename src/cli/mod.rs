@@ -147,7 +147,8 @@ pub struct GlobalArgs {
         global = true,
         hide_short_help = true,
         default_value_t = 0,
-        value_name = "SECONDS"
+        value_name = "SECONDS",
+        value_parser = sdtd_model::units::parse_seconds
     )]
     lock_wait: u64,
     /// Ask for the sudo password even if one is stored, in the secrets or in SDTD_SUDO_PASSWORD.

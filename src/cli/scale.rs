@@ -12,6 +12,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
+use sdtd_model::units::{self, SizeBase};
 use sdtd_run::session::{DataMoveOptions, Request, RequestedAction};
 
 use super::deploy::{RequestedChange, apply_request};
@@ -101,27 +102,10 @@ fn parse_rate(text: &str) -> Result<ByteRate, String> {
     if text == "none" {
         return Ok(ByteRate(None));
     }
-    let at = text
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or(text.len());
-    let (number, unit) = text.split_at(at);
-    let unit = match unit {
-        "" => 1,
-        "K" | "k" => 1 << 10,
-        "M" | "m" => 1 << 20,
-        "G" | "g" => 1 << 30,
-        _ => {
-            return Err(
-                "write a number with the unit K, M or G, such as 20M, or `none`".to_owned(),
-            );
-        }
-    };
-    let number: u64 = number
-        .parse()
-        .map_err(|_| "the number is missing".to_owned())?;
-    match number.checked_mul(unit) {
-        Some(0) | None => Err("the limit must be more than 0".to_owned()),
-        rate => Ok(ByteRate(rate)),
+    match units::parse_rate(text, SizeBase::Binary) {
+        Ok(0) => Err("the limit must be more than 0".to_owned()),
+        Ok(rate) => Ok(ByteRate(Some(rate))),
+        Err(_) => Err("write a number with the unit K, M or G, such as 20M, or `none`".to_owned()),
     }
 }
 

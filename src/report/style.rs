@@ -5,6 +5,7 @@
 use owo_colors::OwoColorize;
 
 pub use sdtd_model::text_for_people::count_noun;
+pub use sdtd_model::units::{format_bytes, format_duration};
 
 /// The mark that begins a line, such as `✓`: done, unchanged, failed, skipped, warning or waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,30 +55,6 @@ pub fn faint(text: &str) -> String {
     }
 }
 
-/// Formats a duration in milliseconds for people: `850ms`, `12.3s`, `2m 05s`, `1h 02m`.
-#[must_use]
-pub fn format_duration(ms: u64) -> String {
-    let seconds = ms / 1000;
-    match seconds {
-        0 => format!("{ms}ms"),
-        1..60 => format!("{seconds}.{}s", ms % 1000 / 100),
-        60..3600 => format!("{}m {:02}s", seconds / 60, seconds % 60),
-        _ => format!("{}h {:02}m", seconds / 3600, seconds % 3600 / 60),
-    }
-}
-
-/// Formats a number of bytes for people: `312 B`, `4.0 KiB`, `112.4 MiB`.
-#[must_use]
-pub fn format_bytes(count: u64) -> String {
-    let (unit, name) = match count {
-        0..1024 => return format!("{count} B"),
-        1024..0x10_0000 => (1024, "KiB"),
-        0x10_0000..0x4000_0000 => (0x10_0000, "MiB"),
-        _ => (0x4000_0000_u64, "GiB"),
-    };
-    format!("{}.{} {name}", count / unit, count % unit * 10 / unit)
-}
-
 /// Pads a text with spaces to a width in characters.
 #[must_use]
 pub fn pad_right(text: &str, width: usize) -> String {
@@ -101,17 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_and_sizes_read_as_people_say_them() {
-        let said: Vec<_> = [0, 850, 12_345, 125_000, 3_725_000]
-            .into_iter()
-            .map(format_duration)
-            .collect();
-        assert_eq!(said, ["0ms", "850ms", "12.3s", "2m 05s", "1h 02m"]);
-        let said: Vec<_> = [312, 4096, 117_860_000, 3 << 30]
-            .into_iter()
-            .map(format_bytes)
-            .collect();
-        assert_eq!(said, ["312 B", "4.0 KiB", "112.4 MiB", "3.0 GiB"]);
+    fn a_count_has_its_noun_in_the_right_number() {
         assert_eq!(count_noun(1, "host"), "1 host");
         assert_eq!(count_noun(0, "batch"), "0 batches");
     }

@@ -51,19 +51,8 @@ fn first_output_line(program: &str, arguments: &[&str]) -> String {
 /// Formats a time (seconds since 1970) in UTC, as in `20261121-144029`.
 #[must_use]
 pub fn format_timestamp(seconds: u64) -> String {
-    let (days, rest) = (seconds / 86_400, seconds % 86_400);
-    // Days are counted from the first of March, so that the leap day is a year's last.
-    let day = days + 719_468;
-    let era = day / 146_097;
-    let of_era = day % 146_097;
-    let year = (of_era - of_era / 1460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let date = of_year - (153 * month + 2) / 5 + 1;
-    let month = if month < 10 { month + 3 } else { month - 9 };
-    let year = era * 400 + year + u64::from(month < 3);
-    let (hour, minute, second) = (rest / 3600, rest / 60 % 60, rest % 60);
-    format!("{year:04}{month:02}{date:02}-{hour:02}{minute:02}{second:02}")
+    let timestamp = jiff::Timestamp::from_second(seconds.cast_signed()).unwrap_or_default();
+    timestamp.strftime("%Y%m%d-%H%M%S").to_string()
 }
 
 #[cfg(test)]

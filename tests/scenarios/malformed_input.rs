@@ -1,19 +1,23 @@
 //! Fuzzing of inventories and of hosts' facts: no mutation causes a panic or a hang, and every
 //! finding has a location. `SDTD_SEED=7` selects a seed.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::cell::Cell;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
+
+use proptest::collection::vec;
+use proptest::prelude::{Strategy, any, proptest};
+use proptest::sample::Index;
 
 use sdtd_facts::FactsRequest;
 use sdtd_inventory::{
     FindingStyle, Findings, InventoryVariables, ReadContext, check_inventory, redact_inventory,
 };
+use sdtd_model::testing::property_config;
 
 use crate::support::golden::project_path;
 use crate::support::plans;
-use crate::support::random::seeded_rng;
 
 /// Fragments that mutations insert.
 const PIECES: &[&str] = &[
@@ -74,31 +78,30 @@ const PIECES: &[&str] = &[
 const TIME_LIMIT: Duration = Duration::from_secs(120);
 
 /// The number of mutations in each test.
-const ITERATIONS: u64 = 10_000;
+const ITERATIONS: u32 = 10_000;
 
-/// Returns the text with one to four random changes.
-fn mutate(text: &str, rng: &mut fastrand::Rng) -> String {
-    let mut chars: Vec<char> = text.chars().collect();
-    for _ in 0..rng.u64(1..5) {
-        let at = |rng: &mut fastrand::Rng, len: usize| rng.usize(..len + 1);
-        let from = at(rng, chars.len());
-        let to = (from + at(rng, 30)).min(chars.len());
-        match rng.u64(0..6) {
-            0 => _ = chars.drain(from..to),
-            1 => {
-                let again = chars[from..to].to_vec();
-                let into = at(rng, chars.len());
-                chars.splice(into..into, again);
-            }
-            2 => chars.truncate(from),
-            3 => chars[from..to].reverse(),
-            _ => {
-                let n = at(rng, PIECES.len() - 1);
-                chars.splice(from..from, PIECES[n].chars());
+/// Generates one of `texts` with one to four random changes.
+fn mutated(texts: &[String]) -> impl Strategy<Value = String> {
+    let change = (0..6, any::<Index>(), 0..=30_usize, any::<Index>());
+    (any::<Index>(), vec(change, 1..=4)).prop_map(move |(which, changes)| {
+        let mut chars: Vec<char> = which.get(texts).chars().collect();
+        for (kind, place, length, choice) in changes {
+            let from = place.index(chars.len() + 1);
+            let to = (from + length).min(chars.len());
+            match kind {
+                0 => _ = chars.drain(from..to),
+                1 => {
+                    let again = chars[from..to].to_vec();
+                    let into = choice.index(chars.len() + 1);
+                    chars.splice(into..into, again);
+                }
+                2 => chars.truncate(from),
+                3 => chars[from..to].reverse(),
+                _ => _ = chars.splice(from..from, choice.get(PIECES).chars()),
             }
         }
-    }
-    chars.into_iter().collect()
+        chars.into_iter().collect()
+    })
 }
 
 /// Returns all inventories of the project, valid and invalid.
@@ -121,12 +124,11 @@ fn read_inventories() -> Vec<String> {
     texts
 }
 
-/// Runs `work`; if it panics or takes too long, fails and shows the input.
-fn assert_no_panic<T>(text: &str, work: impl FnOnce() -> T) -> T {
+fn assert_no_hang<T>(work: impl FnOnce() -> T) -> T {
     let started = Instant::now();
-    let result = catch_unwind(AssertUnwindSafe(work));
-    assert!(started.elapsed() < TIME_LIMIT, "it took too long:\n{text}");
-    result.unwrap_or_else(|_| panic!("it panics on:\n{text}"))
+    let result = work();
+    assert!(started.elapsed() < TIME_LIMIT, "it took too long");
+    result
 }
 
 #[test]
@@ -140,20 +142,16 @@ fn no_inventory_causes_a_panic_and_every_finding_has_a_location() {
         folder,
     };
 
-    let mut rng = seeded_rng();
-    let (mut good, mut bad) = (0, 0);
-    for _ in 0..ITERATIONS {
-        let which = rng.usize(..texts.len());
-        let text = mutate(&texts[which], &mut rng);
-        match assert_no_panic(&text, || check_inventory(&text, &context)) {
+    let good = Cell::new(0);
+    proptest!(property_config(ITERATIONS), |(text in mutated(&texts))| {
+        match assert_no_hang(|| check_inventory(&text, &context)) {
             // An accepted inventory must not make the planner or the redaction panic.
             Ok((cluster, _)) => {
-                good += 1;
-                let _ = assert_no_panic(&text, || plans::bare_plan(&cluster, &catalog, &[].into()));
-                let _ = assert_no_panic(&text, || redact_inventory(&text, &env));
+                good.set(good.get() + 1);
+                let _ = assert_no_hang(|| plans::bare_plan(&cluster, &catalog, &[].into()));
+                let _ = assert_no_hang(|| redact_inventory(&text, &env));
             }
             Err(findings) => {
-                bad += 1;
                 assert!(!findings.is_empty(), "refused without a finding:\n{text}");
                 for finding in &findings {
                     // In YAML, a lone carriage return ends a line.
@@ -163,15 +161,16 @@ fn no_inventory_causes_a_panic_and_every_finding_has_a_location() {
                     assert!(inside, "{finding:?} is outside of:\n{text}");
                 }
                 let findings = Findings::new(path, &text, findings);
-                let shown = assert_no_panic(&text, || findings.render(FindingStyle::Plain));
+                let shown = assert_no_hang(|| findings.render(FindingStyle::Plain));
                 assert!(shown.contains("inventory.yaml:"), "{shown}\n{text}");
             }
         }
-    }
+    });
 
+    let good = good.get();
     assert!(
-        good > 0 && bad > 0,
-        "{good} good, {bad} bad: the mutations are too weak or too strong"
+        good > 0 && good < ITERATIONS,
+        "{good} of {ITERATIONS} are good: the mutations are too weak or too strong"
     );
 }
 
@@ -202,11 +201,12 @@ fn no_facts_output_causes_a_panic() {
     let original = local_facts_output();
     sdtd_facts::parse_facts(&original).expect("the unchanged output parses");
 
-    let mut rng = seeded_rng();
-    let mut refused = 0;
-    for _ in 0..ITERATIONS {
-        let text = mutate(&original, &mut rng);
-        refused += u32::from(assert_no_panic(&text, || sdtd_facts::parse_facts(&text)).is_err());
-    }
-    assert!(refused > 0, "truncated output is refused");
+    let texts = [original];
+    let any_refused = Cell::new(false);
+    proptest!(property_config(ITERATIONS), |(text in mutated(&texts))| {
+        if assert_no_hang(|| sdtd_facts::parse_facts(&text)).is_err() {
+            any_refused.set(true);
+        }
+    });
+    assert!(any_refused.get(), "truncated output is refused");
 }

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use sdtd_host::fake::StepFaultKind;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::security::{CertificateSpec, DAY, SecurityPhase};
+use sdtd_model::security::{CertificateSpec, SecurityPhase};
+use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_security::ClusterSecrets;

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_driver::messaging::{
@@ -15,6 +15,7 @@ use sdtd_model::StopSignal;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
+use sdtd_model::retry::Retry;
 use sdtd_run::session::Session;
 use sdtd_run::verify::Prober;
 
@@ -136,12 +137,11 @@ impl<'a> TopicStore<'a> {
         &self,
         request: impl AsyncFn() -> Result<T, Problem>,
     ) -> Result<T, Problem> {
-        let deadline = Instant::now() + self.time_limit();
+        let mut retry =
+            Retry::new("ask the brokers", Duration::from_secs(1)).within(self.time_limit());
         loop {
             match request().await {
-                Err(_) if Instant::now() < deadline => {
-                    tokio::time::sleep(Duration::from_secs(1)).await;
-                }
+                Err(problem) if retry.pause_after(&problem.cause).await => {}
                 result => return result,
             }
         }

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use sdtd_model::units::OptionalSeconds;
+
 use super::probe::Probe;
 
 /// A role's port behind the load balancer, with the balancer's port, protocol, choice of instance, check and timeout.
@@ -30,7 +32,7 @@ pub struct LoadBalancedEndpoint {
     pub check: Option<Probe>,
     /// Seconds that a long-lived connection, such as a web socket, may be idle. Without it, the load balancer's own
     /// limit applies.
-    #[serde(default)]
+    #[serde(default, with = "OptionalSeconds")]
     pub idle_timeout: Option<u64>,
 }
 

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::RoleName;
+use sdtd_model::units::Seconds;
 
 /// A check of an instance or service by TCP, HTTP, sent text, hook, quorum state or driver, or a combination of these.
 /// An example is `tcp: client`. The answer is yes, not yet or broken, and can have a captured value.
@@ -44,7 +45,7 @@ pub enum Probe {
         /// The hook in the service's folder, such as `hooks/ready.sh`.
         hook: String,
         /// Time limit in seconds.
-        #[serde(default = "default_hook_timeout")]
+        #[serde(default = "default_hook_timeout", with = "Seconds")]
         within: u64,
     },
     /// The role's static quorum is healthy: one leader, and all others follow it in sync.

@@ -5,6 +5,8 @@ use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, schema_for};
 use serde_json::{Map, Value as Json};
 
+use sdtd_model::units::{Mebibytes, Seconds};
+
 use super::ServiceDescriptor;
 use super::filters::FILTERS;
 use super::hook_environment::HOOK_VARIABLES;
@@ -325,6 +327,11 @@ fn describe_value_type(schema: &Json) -> String {
             .map(describe_value_type)
             .collect();
         return kinds.join(" or ");
+    }
+    match schema["format"].as_str() {
+        Some(Seconds::FORMAT) => return "a [duration](reference/units.md)".to_owned(),
+        Some(Mebibytes::FORMAT) => return "a [size](reference/units.md)".to_owned(),
+        _ => {}
     }
     let types: Vec<&str> = match schema.get("type") {
         Some(Json::String(one)) => vec![one],

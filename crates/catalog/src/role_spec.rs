@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_model::security::SecurityPhase;
+use sdtd_model::units::{Mebibytes, Seconds};
 
 use super::client_address::ClientAddressSpec;
 use super::data_folder::DataFolderSpec;
@@ -260,6 +261,7 @@ pub struct MemorySpec {
     #[serde(default)]
     pub cache: Option<MemorySizeRule>,
     /// Memory of the process besides its heap or cache, in MiB. sdtd plans with it, but does not enforce it.
+    #[serde(with = "Mebibytes")]
     pub overhead: u64,
 }
 
@@ -278,8 +280,10 @@ pub struct MemorySizeRule {
     /// The share of the host's memory, in percent.
     pub percent: u64,
     /// The smallest size, in MiB.
+    #[serde(with = "Mebibytes")]
     pub min: u64,
     /// The largest size, in MiB.
+    #[serde(with = "Mebibytes")]
     pub max: u64,
     /// Whether this rule always applies, and the inventory's `heap:` only sets the heap of the service's other roles.
     #[serde(default)]
@@ -362,7 +366,7 @@ pub struct InitStepSpec {
     #[serde(default)]
     pub after_start: bool,
     /// Time limit in seconds.
-    #[serde(default = "default_start_timeout")]
+    #[serde(default = "default_start_timeout", with = "Seconds")]
     pub within: u64,
 }
 
@@ -425,10 +429,10 @@ pub struct ProcessSpec {
     #[serde(default = "default_open_files")]
     pub open_files: u64,
     /// Seconds after which it is killed if it does not stop.
-    #[serde(default = "default_stop_timeout")]
+    #[serde(default = "default_stop_timeout", with = "Seconds")]
     pub stop_within: u64,
     /// Seconds that it may take to become ready after a start.
-    #[serde(default = "default_start_timeout")]
+    #[serde(default = "default_start_timeout", with = "Seconds")]
     pub ready_within: u64,
     /// System units that must start before it, such as `time-sync.target`.
     #[serde(default)]
@@ -466,7 +470,7 @@ pub struct RestartSpec {
     #[serde(default)]
     pub before: Vec<Probe>,
     /// Seconds to wait until `before`, or the role's `ready`, holds.
-    #[serde(default = "default_restart_timeout")]
+    #[serde(default = "default_restart_timeout", with = "Seconds")]
     pub within: u64,
     /// Hooks that move an instance's work to others before it stops, and back after it starts.
     #[serde(default)]
@@ -510,7 +514,7 @@ pub struct DrainHooks {
     #[serde(default)]
     pub before_removal: Option<String>,
     /// Time limit for each, in seconds.
-    #[serde(default = "default_restart_timeout")]
+    #[serde(default = "default_restart_timeout", with = "Seconds")]
     pub within: u64,
 }
 

@@ -4,6 +4,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use sdtd_model::units::Seconds;
+
 use super::probe::Probe;
 use super::release_line::names_version;
 use super::setting_condition::SettingCondition;
@@ -54,6 +56,7 @@ pub struct MigrationUndoHook {
     /// The hook: exit code 0 means done, any other is a failure. It may run more than once.
     pub hook: String,
     /// Time limit in seconds.
+    #[serde(with = "Seconds")]
     pub within: u64,
 }
 

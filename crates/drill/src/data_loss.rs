@@ -11,10 +11,11 @@ use sdtd_driver::PartitionInfo;
 use sdtd_driver::drill::{LoadVerdict, ReadPass};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::unix_time_ms;
 use sdtd_plan_model::{InstanceView, RoleRef};
 use sdtd_run::verify::Prober;
 
-use super::drill_context::{DrillContext, unix_time_ms};
+use super::drill_context::DrillContext;
 use super::drill_host::{DrillHost, HostFault};
 use super::drill_spec::{DrillSpec, FaultSpec};
 use super::load_process::LoadProcess;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -54,12 +54,6 @@ pub struct DrillContext {
     pub stop: StopSignal,
     /// The sink for progress reports.
     pub events: EventSink,
-}
-
-/// Returns the current time in milliseconds since 1970, as in the records of loads.
-pub(super) fn unix_time_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or_default()
 }
 
 /// Returns the milliseconds that have passed since a moment.

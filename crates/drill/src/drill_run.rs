@@ -11,9 +11,10 @@ pub use super::self_invocation::SelfInvocation;
 use sdtd_driver::drill::{LoadCheck, LoadVerdict, TimeWindow};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
+use sdtd_model::unix_time_ms;
 use sdtd_plan_model::InstanceView;
 
-use super::drill_context::{DrillContext, LEAST, elapsed_ms, unix_time_ms};
+use super::drill_context::{DrillContext, LEAST, elapsed_ms};
 use super::drill_spec::{DrillSpec, FaultSpec};
 use super::observer::{self, TargetObserver};
 use super::proof::{FaultObservations, prove_fault};

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_catalog::{Catalog, Probe, upgrade_probe_keys};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::units::Seconds;
 use sdtd_plan_model::RoleRef;
 
 /// The longest that a fault may last, in seconds.
@@ -57,7 +58,7 @@ pub struct DrillSpec {
     #[serde(rename = "do")]
     pub fault: FaultSpec,
     /// How long the fault lasts in seconds, unless it ends by itself.
-    #[serde(default)]
+    #[serde(default, with = "Seconds")]
     pub seconds: u64,
     /// Whether the fault stops writes, so that no message needs to be acknowledged while it lasts.
     #[serde(default)]

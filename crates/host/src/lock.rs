@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -17,6 +17,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
+use sdtd_model::retry::Retry;
 
 pub use super::lock_request::{
     LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response,
@@ -74,7 +75,7 @@ pub async fn acquire_lock(
 ) -> Result<ClusterLock, CommandFailure> {
     let LockWait { timeout, stop } = wait;
     let owner = LockOwner::current_process(run);
-    let until = Instant::now() + timeout;
+    let mut retry = Retry::new("take the lock", TRY_EVERY).within(timeout);
     let mut ties = 0;
     loop {
         let pause = match try_to_acquire(connected_hosts, state_paths, &owner).await? {
@@ -83,10 +84,9 @@ pub async fn acquire_lock(
                 ties += 1;
                 random_pause()
             }
-            LockAttempt::Held(problem) | LockAttempt::Tie(problem) if Instant::now() >= until => {
-                return Err(CommandFailure::new(FailureKind::Locked, problem));
-            }
-            _ => TRY_EVERY,
+            LockAttempt::Held(problem) | LockAttempt::Tie(problem) => retry
+                .next_pause(&problem.cause)
+                .ok_or_else(|| CommandFailure::new(FailureKind::Locked, problem))?,
         };
         tokio::time::sleep(pause).await;
         if stop.is_requested() {
@@ -119,7 +119,7 @@ pub async fn wait_until_unlocked(
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     wait: LockWait<'_>,
 ) -> Result<(), CommandFailure> {
-    let until = Instant::now() + wait.timeout;
+    let mut retry = Retry::new("wait for the lock", TRY_EVERY).within(wait.timeout);
     // A renewal for a run that does not have the lock only names its holder.
     let request = LockRequest::Renew(LockOwner::current_process("nobody"));
     loop {
@@ -132,10 +132,8 @@ pub async fn wait_until_unlocked(
         });
         match held {
             None => return Ok(()),
-            Some(problem) if Instant::now() >= until => {
-                return Err(CommandFailure::new(FailureKind::Locked, problem));
-            }
-            Some(_) => tokio::time::sleep(TRY_EVERY).await,
+            Some(problem) if retry.pause_after(&problem.cause).await => {}
+            Some(problem) => return Err(CommandFailure::new(FailureKind::Locked, problem)),
         }
         if wait.stop.is_requested() {
             return Err(interrupted_wait_failure());
@@ -216,8 +214,7 @@ enum LockAttempt {
 
 /// Returns a random time of up to half a second, so that two runs do not collide again.
 fn random_pause() -> Duration {
-    let [a, b, ..] = uuid::Uuid::new_v4().into_bytes();
-    Duration::from_millis(u64::from(u16::from_le_bytes([a, b])) % 500)
+    Duration::from_millis(fastrand::u64(..500))
 }
 
 /// Returns the largest number of hosts on which one and the same other run holds the lock.

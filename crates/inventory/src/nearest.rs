@@ -1,5 +1,7 @@
 //! Helpers for messages: suggestions for misspelt names, and quoting of lists and user input.
 
+use strsim::osa_distance;
+
 /// Returns the text `did you mean …?` with the most similar known word; `None` if none is similar enough.
 #[must_use]
 pub fn did_you_mean<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<String> {
@@ -24,13 +26,8 @@ pub(super) fn suggest_key(word: &str, known: &[&str]) -> Option<String> {
 /// Returns `did you mean …?` if a known name is similar, else a list of the three nearest; `None` if none is known.
 #[must_use]
 pub fn suggest_names(name: &str, mut known: Vec<&str>) -> Option<String> {
-    let letters: Vec<char> = name.chars().take(80).collect();
-    known.sort_by_cached_key(|other| {
-        (
-            !other.contains(name),
-            edit_distance(&letters, &other.chars().collect::<Vec<_>>()),
-        )
-    });
+    let letters: String = name.chars().take(80).collect();
+    known.sort_by_cached_key(|other| (!other.contains(name), osa_distance(&letters, other)));
     let nearest = known.chunks(3).next()?.join("`, `");
     did_you_mean(name, known).or(Some(format!("nearest names: `{nearest}`")))
 }
@@ -38,39 +35,14 @@ pub fn suggest_names(name: &str, mut known: Vec<&str>) -> Option<String> {
 /// Returns the known word that is most similar to `word`; `None` if none is similar enough.
 #[must_use]
 pub fn find_nearest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    let word: Vec<char> = word.chars().take(80).flat_map(char::to_lowercase).collect();
-    let limit = (word.len() / 3).max(1);
+    let word: String = word.chars().take(80).flat_map(char::to_lowercase).collect();
+    let limit = (word.chars().count() / 3).max(1);
     known
         .into_iter()
-        .map(|known| {
-            (
-                edit_distance(&word, &known.to_lowercase().chars().collect::<Vec<_>>()),
-                known,
-            )
-        })
+        .map(|known| (osa_distance(&word, &known.to_lowercase()), known))
         .filter(|(distance, known)| *distance <= limit && *distance < known.chars().count())
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, known)| known)
-}
-
-/// Counts the letters to change, add, remove or swap to turn one word into the other.
-fn edit_distance(a: &[char], b: &[char]) -> usize {
-    let mut before: Vec<usize> = Vec::new();
-    let mut last: Vec<usize> = (0..=b.len()).collect();
-    for (i, x) in a.iter().enumerate() {
-        let mut row = vec![i + 1];
-        for (j, y) in b.iter().enumerate() {
-            let mut best = (last[j] + usize::from(x != y))
-                .min(last[j + 1] + 1)
-                .min(row[j] + 1);
-            if i > 0 && j > 0 && *x == b[j - 1] && a[i - 1] == *y {
-                best = best.min(before[j - 1] + 1);
-            }
-            row.push(best);
-        }
-        before = std::mem::replace(&mut last, row);
-    }
-    last[b.len()]
 }
 
 /// Formats a list for messages, as in `a`, `b` and `c`, or as `none` if it is empty. It is cut after 24 items.

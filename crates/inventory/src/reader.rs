@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use sdtd_catalog::Catalog;
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::units::{has_unit, parse_mebibytes, parse_seconds};
 
 use super::finding::Finding;
 use super::inventory_keys::InventoryKey;
@@ -228,10 +229,10 @@ impl<'a> InventoryReader<'a> {
         const LEAST: u64 = 16;
         let what = quote_for_message(key);
         let text = self.read_text(node, &what)?;
-        let (cause, help) = match parse_mebibytes(text) {
+        let (cause, help) = match parse_mebibytes(text).ok().filter(|_| has_unit(text)) {
             Some(size) if (LEAST..=1 << 30).contains(&size) => return Some(size),
             Some(_) => ("cannot be", "it must be at least 16M, and at most 1024T"),
-            None if text.parse::<f64>().is_ok() => (
+            None if !has_unit(text) => (
                 "has no unit:",
                 "write `256M` for megabytes or `1G` for gigabytes",
             ),
@@ -255,7 +256,7 @@ impl<'a> InventoryReader<'a> {
     ) -> Option<u64> {
         let what = quote_for_message(key);
         let text = self.read_text(node, &what)?;
-        let cause = match parse_seconds(text) {
+        let cause = match parse_seconds(text).ok().filter(|_| has_unit(text)) {
             Some(time) if (least..=most).contains(&time) => return Some(time),
             Some(_) => format!(
                 "{what} must be at least {least}s and at most {most}s, not {}",
@@ -332,83 +333,5 @@ pub(super) fn describe_value(node: &YamlNode) -> String {
             quote_for_message(scalar.written.as_ref().unwrap_or(&scalar.text))
         }
         _ => node.type_name().to_owned(),
-    }
-}
-
-/// Parses a duration such as `90s`, `10m` or `2h`, and returns it in seconds.
-fn parse_seconds(text: &str) -> Option<u64> {
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
-    let factor = match unit.trim_start() {
-        "s" => 1,
-        "m" => 60,
-        "h" => 60 * 60,
-        "d" => 24 * 60 * 60,
-        _ => return None,
-    };
-    number.parse::<u64>().ok()?.checked_mul(factor)
-}
-
-/// Parses a size such as `256M`, `1G` or `1.5GiB`, and returns it in MiB.
-fn parse_mebibytes(text: &str) -> Option<u64> {
-    let digits = text
-        .find(|c: char| !c.is_ascii_digit() && c != '.')
-        .filter(|at| *at > 0)?;
-    let (number, unit) = text.split_at(digits);
-    let factor: u64 = match unit.trim_start().to_ascii_lowercase().as_str() {
-        "m" | "mb" | "mib" => 1,
-        "g" | "gb" | "gib" => 1 << 10,
-        "t" | "tb" | "tib" => 1 << 20,
-        _ => return None,
-    };
-    let (integer_part, part) = number.split_once('.').unwrap_or((number, "0"));
-    if part.is_empty() || part.len() > 3 {
-        return None;
-    }
-    let thousandths = part.parse::<u64>().ok()? * 10_u64.pow(3 - u32::try_from(part.len()).ok()?);
-    integer_part
-        .parse::<u64>()
-        .ok()?
-        .checked_mul(factor)?
-        .checked_add(thousandths * factor / 1000)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{parse_mebibytes, parse_seconds};
-
-    #[test]
-    fn times_are_read_with_their_unit() {
-        for (text, time) in [("90s", 90), ("10m", 600), ("2 h", 7200), ("1d", 86_400)] {
-            assert_eq!(parse_seconds(text), Some(time), "{text}");
-        }
-        for text in ["90", "m", "", "1w", "1.5h", "-1m", "99999999999999999999d"] {
-            assert_eq!(parse_seconds(text), None, "{text}");
-        }
-    }
-
-    #[test]
-    fn sizes_are_read_as_people_write_them() {
-        for (text, size) in [
-            ("256M", 256),
-            ("1G", 1024),
-            ("1GiB", 1024),
-            ("1.5g", 1536),
-            ("2 GB", 2048),
-        ] {
-            assert_eq!(parse_mebibytes(text), Some(size), "{text}");
-        }
-        for text in [
-            "256",
-            "G",
-            "",
-            "1X",
-            "1.G",
-            ".5G",
-            "-1G",
-            "1.2.3G",
-            "99999999999999999999G",
-        ] {
-            assert_eq!(parse_mebibytes(text), None, "{text}");
-        }
     }
 }

@@ -27,7 +27,7 @@ pub fn inventory_schema(catalog: &Catalog) -> Json {
         "name": { "type": "string", "pattern": "^[a-z]([a-z0-9-]{0,61}[a-z0-9])?$|\\$\\{" },
         "size": {
             "type": "string",
-            "pattern": r"^[0-9]+(\.[0-9]{1,3})? ?([MmGgTt]([Ii]?[Bb])?)$|\$\{",
+            "pattern": r"^[0-9]+(\.[0-9]+)? ?([KkMmGgTt][Ii]?[Bb]?|[Bb])$|\$\{",
             "examples": ["256M", "1G"],
         },
         "hosts": { "type": "array", "items": { "$ref": "#/$defs/name" }, "minItems": 1, "uniqueItems": true },
@@ -87,7 +87,7 @@ fn key_type_schema(takes: InventoryKeyType, catalog: &Catalog) -> Json {
         InventoryKeyType::Size => definition_reference("size"),
         InventoryKeyType::Time => json!({
             "type": "string",
-            "pattern": r"^[0-9]+ ?[smhd]$|\$\{",
+            "pattern": r"^([0-9]+(\.[0-9]+)? ?[a-z]+ ?)+$|\$\{",
             "examples": ["90s", "10m", "2h"],
         }),
         InventoryKeyType::OneOf(values) => or_variable(json!({ "enum": values })),

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use sdtd_catalog::descriptor::ServiceSecuritySpec;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::security::{DAY, SecretsSource};
+use sdtd_model::security::SecretsSource;
+use sdtd_model::units::DAY;
 
 use super::config::matches_key_pattern;
 use super::finding::Finding;

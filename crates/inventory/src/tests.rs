@@ -1,10 +1,16 @@
 //! Tests over files: the sample inventories, and `tests/fixtures/`, where each bad inventory has the findings
 //! that it must give.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use proptest::collection::vec;
+use proptest::prelude::{Strategy, any, proptest};
+use proptest::sample::Index;
+
 use sdtd_catalog::Catalog;
+use sdtd_model::testing::property_config;
 
 use super::yaml_tree::SourceSpan;
 use super::*;
@@ -125,19 +131,6 @@ fn good_inventories_become_the_clusters_beside_them() {
     }
 }
 
-/// A small generator of numbers: the same for the same seed.
-struct Dice(u64);
-
-impl Dice {
-    fn roll(&mut self, sides: usize) -> usize {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.0 >> 33).expect("31 bits fit") % sides.max(1)
-    }
-}
-
 const PIECES: [&str; 24] = [
     "{",
     "}",
@@ -165,26 +158,30 @@ const PIECES: [&str; 24] = [
     "---\n",
 ];
 
-fn mutated(text: &str, dice: &mut Dice) -> String {
-    let mut chars: Vec<char> = text.chars().collect();
-    for _ in 0..=dice.roll(4) {
-        let at = dice.roll(chars.len());
-        let to = (at + dice.roll(20)).min(chars.len());
-        match dice.roll(5) {
-            0 => drop(chars.drain(at..to)),
-            1 => {
-                let copy: Vec<char> = chars[at..to].to_vec();
-                let put = dice.roll(chars.len());
-                chars.splice(put..put, copy);
+/// Generates `text` with one to four random changes.
+fn mutated(text: &str) -> impl Strategy<Value = String> {
+    let change = (0..5, any::<Index>(), 0..20_usize, any::<Index>());
+    vec(change, 1..=4).prop_map(move |changes| {
+        let mut chars: Vec<char> = text.chars().collect();
+        for (kind, place, length, choice) in changes {
+            let at = place.index(chars.len());
+            let to = (at + length).min(chars.len());
+            match kind {
+                0 => drop(chars.drain(at..to)),
+                1 => {
+                    let copy: Vec<char> = chars[at..to].to_vec();
+                    let put = choice.index(chars.len());
+                    chars.splice(put..put, copy);
+                }
+                2 => chars.swap(at, 0),
+                _ => drop(chars.splice(at..at, choice.get(&PIECES).chars())),
             }
-            2 => chars.swap(at, 0),
-            _ => drop(chars.splice(at..at, PIECES[dice.roll(PIECES.len())].chars())),
+            if chars.is_empty() {
+                chars.push('x');
+            }
         }
-        if chars.is_empty() {
-            chars.push('x');
-        }
-    }
-    chars.into_iter().collect()
+        chars.into_iter().collect()
+    })
 }
 
 #[test]
@@ -195,19 +192,17 @@ fn any_text_gives_a_cluster_or_findings_with_a_place() {
         variables: &env,
         folder: Path::new("/"),
     };
-    let mut dice = Dice(7);
-    let mut good = 0;
+    let good = Cell::new(0);
     for path in files("inventories")
         .into_iter()
         .chain(files("crates/inventory/tests/fixtures/good"))
     {
-        let text = std::fs::read_to_string(&path).expect("readable");
-        for _ in 0..600 {
-            let text = mutated(&text, &mut dice);
+        let original = std::fs::read_to_string(&path).expect("readable");
+        proptest!(property_config(600), |(text in mutated(&original))| {
             let found = check_inventory(&text, &context).map_or_else(
                 |findings| findings,
                 |(_, warnings)| {
-                    good += 1;
+                    good.set(good.get() + 1);
                     warnings
                 },
             );
@@ -225,8 +220,9 @@ fn any_text_gives_a_cluster_or_findings_with_a_place() {
             }
             let _ = Findings::new(&path, &text, found).render(FindingStyle::Coloured);
             let _ = edit::set_scalar(&text, &["cluster"], "other");
-        }
+        });
     }
+    let good = good.get();
     assert!(
         good > 100,
         "only {good} mutations left a good inventory: the test has lost its point"

@@ -1,10 +1,23 @@
-//! Reads this machine's clock.
+//! Reads this machine's clock, for times that are recorded or compared with those of other machines.
+//!
+//! The clock can be set, so a time limit takes an `Instant` instead. A clock before 1970 reads as 0.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Returns the current time in seconds since 1970.
 #[must_use]
 pub fn unix_time_seconds() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.unwrap_or_default().as_secs()
+    since_epoch().as_secs()
+}
+
+/// Returns the current time in milliseconds since 1970.
+#[must_use]
+pub fn unix_time_ms() -> u64 {
+    u64::try_from(since_epoch().as_millis()).unwrap_or(u64::MAX)
+}
+
+fn since_epoch() -> Duration {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap_or_default()
 }

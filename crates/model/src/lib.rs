@@ -15,9 +15,12 @@ pub mod retry;
 pub mod secret;
 pub mod security;
 mod stop;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 pub mod text_for_people;
+pub mod units;
 
-pub use clock::unix_time_seconds;
+pub use clock::{unix_time_ms, unix_time_seconds};
 pub use desired_resources::{DesiredJob, DesiredTopic, JobDefinition, TopicKeys};
 pub use outside_address::OutsideAddress;
 pub use stop::StopSignal;

@@ -8,8 +8,6 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The seconds of a day.
-pub const DAY: u64 = 86_400;
 /// The name that every instance's certificate has. sdtd verifies it, since it connects through the instance's host.
 pub const TUNNEL_NAME: &str = "localhost";
 
@@ -156,17 +154,6 @@ impl CertificateSpec {
     #[must_use]
     pub fn expires_at(&self) -> u64 {
         self.issued_at.saturating_add(self.life)
-    }
-}
-
-/// Formats a time in seconds roughly, such as `180 days` or `5 min`.
-#[must_use]
-pub fn format_rough_duration(seconds: u64) -> String {
-    match seconds {
-        0..120 => format!("{seconds} s"),
-        120..7200 => format!("{} min", seconds / 60),
-        _ if seconds < 2 * DAY => format!("{} hours", seconds / 3600),
-        _ => format!("{} days", seconds / DAY),
     }
 }
 

@@ -139,9 +139,11 @@ impl NetworkAccess {
         let has_worked = self.servers().working.contains(&host);
         let tries_again = match &error {
             PackageError::Interrupted { .. } | PackageError::Unreachable { .. } if has_worked => {
-                retries.pause(self.patience, progress).await
+                retries.pause(&error, self.patience, progress).await
             }
-            PackageError::Interrupted { .. } => retries.pause(Duration::ZERO, progress).await,
+            PackageError::Interrupted { .. } => {
+                retries.pause(&error, Duration::ZERO, progress).await
+            }
             _ => false,
         };
         if tries_again {

@@ -48,10 +48,9 @@ impl PackageCache {
 
         let mut retries = Retries::default();
         while was_cut
-            && fetched
-                .as_ref()
-                .is_err_and(PackageError::allows_next_source)
-            && retries.pause(self.net.patience, progress).await
+            && let Err(error) = &fetched
+            && error.allows_next_source()
+            && retries.pause(error, self.net.patience, progress).await
         {
             self.maven_down.store(false, Ordering::Relaxed);
             fetched = self.fetch_from(package_request, source, progress).await;

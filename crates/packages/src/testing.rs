@@ -58,12 +58,8 @@ pub(crate) fn archive(url: String, sha512: Option<String>) -> PackageSource {
 
 /// An archive as upstream makes them, with content that gzip can't make small.
 pub(crate) fn release() -> Vec<u8> {
-    let mut noise = Vec::new();
-    let mut state: u32 = 1;
-    while noise.len() < 600_000 {
-        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-        noise.push((state >> 24) as u8);
-    }
+    let mut noise = vec![0; 600_000];
+    fastrand::Rng::with_seed(1).fill(&mut noise);
     let mut builder = tar::Builder::new(Vec::new());
     let mut header = tar::Header::new_gnu();
     header.set_size(noise.len() as u64);

@@ -13,7 +13,8 @@ use sdtd_catalog::descriptor::{
 use sdtd_facts::{DirFact, PathClaim};
 use sdtd_model::event::Problem;
 use sdtd_model::id::{ClusterName, HostName, InstanceId, RoleName, ServiceName};
-use sdtd_model::security::{CertificateSpec, SecurityState, format_rough_duration};
+use sdtd_model::security::{CertificateSpec, SecurityState};
+use sdtd_model::units::format_rough_duration;
 
 use crate::job_model::JobChange;
 use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterChange};

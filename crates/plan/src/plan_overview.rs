@@ -11,9 +11,8 @@ use indexmap::{IndexMap, IndexSet};
 use sdtd_catalog::hook_environment;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{count_noun, describe_version};
-use sdtd_plan_model::service_change::{
-    ReplicaChange, ServiceChange, format_bytes, format_partition_count,
-};
+use sdtd_model::units::format_rough_bytes;
+use sdtd_plan_model::service_change::{ReplicaChange, ServiceChange, format_partition_count};
 use sdtd_plan_model::{InstanceView, MemoryBudget, Plan, RoleRef, Step, UnitChange, Wave};
 
 /// The width of the labels, such as `Restart`, with the gap after them.
@@ -262,7 +261,7 @@ fn deletion_lines(plan: &Plan) -> Vec<String> {
     let losses = hosts_by_loss.into_lists();
     losses
         .map(|(loss, hosts)| match bytes_by_loss.get(&loss) {
-            Some(bytes) => format!("{loss} on {hosts} ({})", format_bytes(*bytes)),
+            Some(bytes) => format!("{loss} on {hosts} ({})", format_rough_bytes(*bytes)),
             None => format!("{loss} on {hosts}"),
         })
         .chain(external)
@@ -284,7 +283,7 @@ fn move_line(plan: &Plan) -> Option<String> {
     Some(format!(
         "replicas of {}, {} to copy",
         format_partition_count(partitions.len()),
-        format_bytes(bytes)
+        format_rough_bytes(bytes)
     ))
 }
 

@@ -11,6 +11,7 @@ use sdtd_model::error_code::code_suffix;
 use sdtd_model::event::Problem;
 use sdtd_model::secret::mask_line;
 use sdtd_model::text_for_people::{count_noun, describe_plan_size};
+use sdtd_model::units::format_mebibytes;
 use sdtd_plan_model::job_model::JobAction;
 use sdtd_plan_model::{Batch, FolderClaim, Plan, Step, UnitChange, Wave};
 
@@ -353,10 +354,4 @@ pub fn mask_plan(plan: &Plan) -> Plan {
         }
     }
     plan
-}
-
-/// Formats a number of bytes in MiB, with one decimal.
-fn format_mebibytes(bytes: u64) -> String {
-    let tenths = bytes * 10 / (1024 * 1024);
-    format!("{}.{} MiB", tenths / 10, tenths % 10)
 }

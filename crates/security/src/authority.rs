@@ -8,7 +8,8 @@ use rcgen::{
 };
 use serde::{Deserialize, Serialize};
 
-use sdtd_model::security::{AuthorityCertificate, CertificateSpec, DAY};
+use sdtd_model::security::{AuthorityCertificate, CertificateSpec};
+use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
 
 /// The life of an authority in seconds. sdtd has no daemon, so it must outlast a cluster that nobody touches.

@@ -16,7 +16,8 @@ use tokio_rustls::TlsConnector;
 
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::event::Problem;
-use sdtd_model::security::{CertificateSpec, DAY, SecurityState, TUNNEL_NAME};
+use sdtd_model::security::{CertificateSpec, SecurityState, TUNNEL_NAME};
+use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
 
 use crate::authority::IssuedCertificate;

@@ -7,8 +7,9 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use sdtd_model::security::{
-    CertificateSpec, DAY, SecretsSource, SecurityPhase, SecurityState, TUNNEL_NAME,
+    CertificateSpec, SecretsSource, SecurityPhase, SecurityState, TUNNEL_NAME,
 };
+use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
 
 use super::*;

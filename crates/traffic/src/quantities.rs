@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Span, Timestamp, ZonedDateTime, civil};
+use jiff::{Span, Timestamp, ZonedDateTime, civil};
 
 use sdtd_driver::messaging::LogPosition;
+use sdtd_model::units::{self, DAY, SizeBase};
+
+pub use sdtd_model::units::{format_size, format_throughput};
 
 /// Parses `start`, `end`, an offset, `-N` (before the end), `6 hours ago`, or a date with an optional local time.
 ///
@@ -46,16 +49,10 @@ fn parse_time(text: &str) -> Option<Timestamp> {
 /// # Errors
 /// When the text is none, or out of that range.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let parsed = text
-        .parse()
-        .map(SignedDuration::from_secs)
-        .or_else(|_| text.parse::<SignedDuration>());
-    let valid = parsed
+    units::parse_duration(text)
         .ok()
-        .filter(|duration| (1..=30 * 24 * 3600).contains(&duration.as_secs()));
-    Ok(valid
-        .ok_or("write a duration of at least one second, such as 30s, 5m or 2h")?
-        .unsigned_abs())
+        .filter(|duration| (1..=30 * DAY).contains(&duration.as_secs()))
+        .ok_or_else(|| "write a duration of at least one second, such as 30s, 5m or 2h".to_owned())
 }
 
 /// Parses a positive number of bytes with an optional decimal unit, such as `500`, `1K`, `2.5MB` or `100MB/s`.
@@ -63,20 +60,16 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 /// # Errors
 /// When the text is none.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
-    let size = text
-        .trim_end_matches("/s")
-        .parse::<bytesize::ByteSize>()
-        .ok();
-    Ok(size
-        .filter(|size| size.0 > 0)
-        .ok_or("write a number of bytes above 0, such as 500, 20K or 100M")?
-        .0)
+    units::parse_rate(text, SizeBase::Decimal)
+        .ok()
+        .filter(|bytes| *bytes > 0)
+        .ok_or_else(|| "write a number of bytes above 0, such as 500, 20K or 100M".to_owned())
 }
 
-/// Returns the present time in milliseconds since 1970.
+/// Returns the present time as the timestamp of a message: signed milliseconds since 1970.
 #[must_use]
 pub fn now_ms() -> i64 {
-    Timestamp::now().as_millisecond()
+    sdtd_model::unix_time_ms().cast_signed()
 }
 
 /// Formats milliseconds since 1970 as a local date and time, to the second; `?` if out of range.
@@ -89,18 +82,6 @@ pub fn format_local_time(timestamp_ms: i64) -> String {
             .to_string(),
         Err(_) => "?".to_owned(),
     }
-}
-
-/// Formats bytes with a decimal unit, such as `62.0 MB`.
-#[must_use]
-pub fn format_size(bytes: f64) -> String {
-    bytesize::ByteSize(bytes as u64).display().si().to_string()
-}
-
-/// Formats bytes per second with a decimal unit, such as `62.0 MB/s`.
-#[must_use]
-pub fn format_throughput(bytes_per_s: f64) -> String {
-    format_size(bytes_per_s) + "/s"
 }
 
 /// Formats a fraction as a rounded percentage, such as `98%`.

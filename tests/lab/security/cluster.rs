@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use sdtd_model::security::{CertificateSpec, DAY};
+use sdtd_model::security::CertificateSpec;
+use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
 use sdtd_security::ClusterSecrets;
 

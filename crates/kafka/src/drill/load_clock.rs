@@ -1,6 +1,6 @@
 //! The clock for the times in a load's record.
 
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 
 /// A clock that starts at the machine's time and is not affected if that is changed later.
 #[derive(Debug, Clone, Copy)]
@@ -12,11 +12,9 @@ pub struct LoadClock {
 impl LoadClock {
     /// Starts the clock at the machine's current time.
     pub fn start() -> Self {
-        let epoch = SystemTime::now().duration_since(UNIX_EPOCH);
-        let epoch = epoch.unwrap_or_default().as_millis();
         Self {
             began: Instant::now(),
-            epoch: u64::try_from(epoch).unwrap_or_default(),
+            epoch: sdtd_model::unix_time_ms(),
         }
     }
 

@@ -8,9 +8,9 @@ use sdtd_driver::ChangeProgress;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::text_for_people::join_first;
+use sdtd_model::units::format_rough_bytes;
 use sdtd_plan_model::service_change::{
-    MoveBatch, MovedPartition, ReplicaChange, ThrottledReplicas, format_bytes,
-    format_partition_count,
+    MoveBatch, MovedPartition, ReplicaChange, ThrottledReplicas, format_partition_count,
 };
 
 use crate::health::PartitionState;
@@ -221,8 +221,8 @@ pub async fn fetch_move_progress(
     let text = format!(
         "{done} of {} moved, {} of {} copied",
         format_partition_count(batch.moves.len()),
-        format_bytes(total - pending + here),
-        format_bytes(total)
+        format_rough_bytes(total - pending + here),
+        format_rough_bytes(total)
     );
     let left = missing_bytes(client, &seen.pending).await;
     let slow = left
@@ -269,11 +269,11 @@ async fn missing_bytes(client: &KafkaClient, pending: &[PendingPartition<'_>]) -
 
 /// Returns the warning that replicas do not catch up with the producers, with what to do about it.
 fn slow_move_problem(batch: &MoveBatch, left: u64) -> Problem {
-    let left = format_bytes(left);
+    let left = format_rough_bytes(left);
     match &batch.throttle {
         Some(throttle) => Problem::new(ErrorCode::MoveTooSlow, format!(
             "the remaining data ({left}) do not decrease: clients write more than the throttle of {}/s allows to copy, so the move never ends",
-            format_bytes(throttle.rate)
+            format_rough_bytes(throttle.rate)
         ))
         .with_help("stop this run with Ctrl-C (moves that have begun continue), then run the same command with a higher `--throttle`, or `--throttle none`"),
         None => Problem::new(ErrorCode::MoveTooSlow, format!(

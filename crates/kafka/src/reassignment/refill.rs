@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use sdtd_driver::{DriverRequest, RefillChanges, RefillGoal};
 use sdtd_model::event::Problem;
+use sdtd_model::units::format_rough_bytes;
 use sdtd_plan_model::service_change::{
-    MoveBatch, MovedPartition, ReplicaChange, format_bytes, format_partition_count,
+    MoveBatch, MovedPartition, ReplicaChange, format_partition_count,
 };
 use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
 
@@ -106,12 +107,12 @@ fn refill_moves(known_cluster: &KnownCluster, ids: &[i32]) -> Vec<MovedPartition
 fn refill_change(driver_request: DriverRequest<'_>, batch: MoveBatch) -> ResourceChange {
     let limit = batch.throttle.as_ref();
     let limit = limit.map_or_else(String::new, |t| {
-        format!(", at most {}/s", format_bytes(t.rate))
+        format!(", at most {}/s", format_rough_bytes(t.rate))
     });
     let text = format!(
         "wait for all replicas of {} to be back, {}{limit}",
         format_partition_count(batch.moves.len()),
-        format_bytes(batch.copied_bytes())
+        format_rough_bytes(batch.copied_bytes())
     );
     let change = ServiceChange::Replicas(ReplicaChange::Move(batch));
     resource_change(driver_request, text, change)

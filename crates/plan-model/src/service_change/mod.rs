@@ -19,7 +19,7 @@ use sdtd_model::id::{InstanceId, LoginName, ServiceName};
 use sdtd_model::security::LoginPermissions;
 
 pub use replica_change::{
-    MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle, ThrottledReplicas, format_bytes,
+    MoveBatch, MovedPartition, ReplicaChange, ReplicationThrottle, ThrottledReplicas,
     format_partition_count,
 };
 pub use topic_change::{TopicChange, TopicSpec};

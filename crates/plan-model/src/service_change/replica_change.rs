@@ -6,6 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use sdtd_model::text_for_people::{count_noun, join_first};
+use sdtd_model::units::format_rough_bytes;
 
 /// The number of partitions that are named in one line.
 const NAMED: usize = 3;
@@ -155,7 +156,7 @@ impl fmt::Display for ReplicaChange {
                 write!(f, "elect the preferred leaders of {count}")
             }
             Self::SetThrottle(throttle) => {
-                let rate = format_bytes(throttle.rate);
+                let rate = format_rough_bytes(throttle.rate);
                 write!(
                     f,
                     "throttle replication to brokers that start empty to {rate}/s"
@@ -181,14 +182,18 @@ impl fmt::Display for MoveBatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = format_partition_count(self.moves.len());
         if self.moves.iter().any(|m| m.added_brokers().count() > 0) {
-            write!(f, "move {count}, {}", format_bytes(self.copied_bytes()))?;
+            write!(
+                f,
+                "move {count}, {}",
+                format_rough_bytes(self.copied_bytes())
+            )?;
         } else if self.moves.iter().any(|m| m.to.len() < m.from.len()) {
             write!(f, "drop replicas of {count}")?;
         } else {
             write!(f, "change the order of the replicas of {count}")?;
         }
         if let Some(throttle) = &self.throttle {
-            write!(f, ", at most {}/s", format_bytes(throttle.rate))?;
+            write!(f, ", at most {}/s", format_rough_bytes(throttle.rate))?;
         }
         let moves = self.moves.iter().map(ToString::to_string);
         write!(f, ": {}", join_first(moves, NAMED, ", "))
@@ -221,16 +226,4 @@ pub fn format_partition_count(count: usize) -> String {
         1 => "1 partition".to_owned(),
         n => format!("{n} partitions"),
     }
-}
-
-/// Formats a number of bytes for people, such as `12 MiB`.
-#[must_use]
-pub fn format_bytes(bytes: u64) -> String {
-    const UNITS: [(&str, u64); 3] = [("GiB", 30), ("MiB", 20), ("KiB", 10)];
-    for (unit, shift) in UNITS {
-        if bytes >= 10 << shift {
-            return format!("{} {unit}", (bytes + (1 << (shift - 1))) >> shift);
-        }
-    }
-    format!("{bytes} B")
 }

@@ -3,7 +3,7 @@
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::security::{DAY, format_rough_duration};
+use sdtd_model::units::{DAY, format_rough_duration};
 use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
 use crate::certificates::installed_certificate;

@@ -15,6 +15,7 @@ use sdtd_model::JobDefinition;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::count_noun;
+use sdtd_model::units::parse_mebibytes;
 
 use crate::render_context::{RenderContext, ServiceContext};
 
@@ -184,7 +185,7 @@ impl Engine<'_> {
         let [memory, cores, slots] = [&spec.memory, &spec.cores, &spec.slots]
             .map(|template| self.render(template.as_deref().unwrap_or("0"), values));
         let amounts = [
-            parse_mebibytes(&memory?),
+            parse_mebibytes(&memory?).ok(),
             cores?.parse().ok(),
             slots?.parse().ok(),
         ];
@@ -246,20 +247,6 @@ fn sum_amounts(all: &[Amounts]) -> Amounts {
     std::array::from_fn(|n| all.iter().map(|one| one[n]).fold(0, u64::saturating_add))
 }
 
-/// Parses a number of MiB, or a size such as `512m` or `2GB`.
-fn parse_mebibytes(text: &str) -> Option<u64> {
-    let text = text.to_lowercase();
-    let digits = text.trim_end_matches(char::is_alphabetic);
-    let number: u64 = digits.trim().parse().ok()?;
-    match &text[digits.len()..] {
-        "k" | "kb" => Some(number >> 10),
-        "" | "m" | "mb" => Some(number),
-        "g" | "gb" => number.checked_mul(1 << 10),
-        "t" | "tb" => number.checked_mul(1 << 20),
-        _ => None,
-    }
-}
-
 /// Returns a text such as `1 driver (512 MiB, 1 core)`.
 fn describe_processes(processes: &Processes<'_>) -> String {
     let count = usize::try_from(processes.count).unwrap_or(usize::MAX);
@@ -302,14 +289,5 @@ mod tests {
         ] {
             assert_eq!(can_place(&job, workers), fits, "{workers:?}");
         }
-    }
-
-    #[test]
-    fn sizes_are_read_with_and_without_a_unit() {
-        let sizes = ["614", "512m", "2GB", "2048k", "${x}", "1.5g"].map(parse_mebibytes);
-        assert_eq!(
-            sizes,
-            [Some(614), Some(512), Some(2048), Some(2), None, None]
-        );
     }
 }

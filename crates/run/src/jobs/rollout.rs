@@ -15,6 +15,7 @@ use sdtd_model::digest::to_hex;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::JobName;
+use sdtd_model::retry::Retry;
 use sdtd_model::{DesiredJob, JobDefinition};
 use sdtd_plan_model::job_model::{
     JobAction, JobRecord, JobRun, JobStart, JobState, JobStatus, ObservedJob, RolloutPhase,
@@ -372,18 +373,18 @@ impl<A: JobAgent> JobRollout<'_, A> {
 
     /// Fetches the status of a run, and repeats the request while the engine may be electing a leader.
     async fn fetch_status(&mut self, run: &JobRun) -> Result<JobStatus, Problem> {
-        let deadline = Instant::now() + ENGINE_WITHIN * self.patience;
+        let mut retry = Retry::new("ask for a job's status", POLL_INTERVAL)
+            .within(ENGINE_WITHIN * self.patience);
         loop {
-            match self.ask_agent(AgentRequest::Status { run }).await {
-                Err(problem)
-                    if problem.code == Some(ErrorCode::JobRequestFailed)
-                        && Instant::now() < deadline =>
-                {
-                    (self.report_progress)(problem.log.last().unwrap_or(&problem.cause))
-                }
+            let problem = match self.ask_agent(AgentRequest::Status { run }).await {
+                Err(problem) if problem.code == Some(ErrorCode::JobRequestFailed) => problem,
                 answer => return answer,
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            };
+            let Some(pause) = retry.next_pause(&problem.cause) else {
+                return Err(problem);
+            };
+            (self.report_progress)(problem.log.last().unwrap_or(&problem.cause));
+            tokio::time::sleep(pause).await;
         }
     }
 

@@ -1,7 +1,7 @@
 //! Plans how drivers move data and votes when members of roles join or leave, or an interrupted run must be continued.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use sdtd_catalog::descriptor::ScalingSpec;
 use sdtd_driver::{DriverRequest, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal, VoterStatus};
@@ -10,6 +10,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
+use sdtd_model::retry::Retry;
 use sdtd_plan::addresses::lost_voters_problem;
 use sdtd_plan::free_space;
 use sdtd_plan::placement::Placement;
@@ -261,9 +262,11 @@ impl RequestPlanner<'_> {
                 changed.retain(|one| role.includes(&one.member));
                 // A majority kept its addresses, so it will soon elect a leader again.
                 let can_elect = !changed.is_empty() && 2 * changed.len() < running_members.len();
-                let began = Instant::now();
-                while answer.is_err() && can_elect && began.elapsed() < ELECTION {
-                    tokio::time::sleep(TRY_EVERY).await;
+                let mut retry = Retry::new("ask for the voters", TRY_EVERY).within(ELECTION);
+                while can_elect
+                    && let Err(problem) = &answer
+                    && retry.pause_after(&problem.cause).await
+                {
                     answer = driver.voter_status(driver_request, &running_members).await;
                 }
                 if answer.is_err() && !changed.is_empty() {

@@ -10,7 +10,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
-use sdtd_plan_model::service_change::format_bytes;
+use sdtd_model::units::format_rough_bytes;
 use sdtd_plan_model::{Plan, Step};
 
 use super::Session;
@@ -78,7 +78,7 @@ impl Session {
         bytes: Option<&u64>,
     ) -> Problem {
         let size = bytes.map_or(String::new(), |bytes| {
-            format!(" ({})", format_bytes(*bytes))
+            format!(" ({})", format_rough_bytes(*bytes))
         });
         let cause = format!(
             "{service} leaves {host}, which would delete its data in {path}{size}; they are not copied to another host"
