@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use indexmap::IndexMap;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use sdtd_catalog::descriptor::HttpMethod;
 use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan_model::InstanceView;
@@ -21,7 +21,7 @@ use sdtd_monitor::instance_logs::ExitDiagnosis;
 use sdtd_monitor::{
     HostReport, HostSnapshot, InstanceSnapshot, MissingSource, ProcessState, ProcessUsage,
 };
-use sdtd_run::verify::Prober;
+use sdtd_run::verify::{HttpRequest, Prober};
 
 use super::sender_state::SenderState;
 
@@ -32,7 +32,7 @@ const CONNECT_WITHIN: Duration = Duration::from_millis(1500);
 /// How long a dashboard may take to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 /// The most bytes of an answer that are read.
-const ANSWER_LIMIT: u64 = 4 << 20;
+const ANSWER_LIMIT: usize = 4 << 20;
 /// How often the numbers are fetched that only Prometheus gets. They are ten times the rest of a report.
 const EXPORT_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -114,10 +114,14 @@ impl PeerDashboard {
                 )));
             }
         };
-        let request = format!(
-            "GET {path} HTTP/1.0\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\n\r\n"
-        );
-        let report = tokio::time::timeout(ANSWER_WITHIN, request_report(stream, &request)).await;
+        let request = HttpRequest {
+            method: HttpMethod::Get,
+            host: "localhost",
+            path,
+            bearer_token: Some(token),
+            body_limit: ANSWER_LIMIT,
+        };
+        let report = tokio::time::timeout(ANSWER_WITHIN, request_report(stream, request)).await;
         let report = report.unwrap_or_else(|_| Err(io::Error::other("it does not answer")));
         report.map_err(|error| PeerFailure::DashboardFaulty(error.to_string()))
     }
@@ -164,19 +168,13 @@ impl PeerDashboard {
 }
 
 /// Sends an HTTP request, and parses the body of the response; fails with its status line unless that is 200.
-async fn request_report(mut stream: BoxedStream, request: &str) -> io::Result<PeerReport> {
-    stream.write_all(request.as_bytes()).await?;
-    let mut response = String::new();
-    stream
-        .take(ANSWER_LIMIT)
-        .read_to_string(&mut response)
-        .await?;
-    let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
-    let status = head.lines().next().unwrap_or_default();
-    if status.split(' ').nth(1) != Some("200") {
-        return Err(io::Error::other(format!("it answers `{status}`")));
+async fn request_report(stream: BoxedStream, request: HttpRequest<'_>) -> io::Result<PeerReport> {
+    let response = request.send(stream).await?;
+    if response.status != 200 {
+        let cause = format!("it answers `{}`", response.status_line);
+        return Err(io::Error::other(cause));
     }
-    Ok(serde_json::from_str(body)?)
+    Ok(serde_json::from_str(&response.body)?)
 }
 
 /// The dashboards on the other hosts, which are polled until this is dropped.

@@ -17,10 +17,12 @@ use sdtd_model::id::{RoleName, ServiceName};
 use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_security::{ClusterSecrets, Credentials};
 
+use super::http::{HttpRequest, HttpResponse};
+
 /// How long one connection or answer may take.
 const WITHIN: Duration = Duration::from_secs(5);
 /// The most bytes of an answer that are read.
-const ANSWER_LIMIT: u64 = 1 << 20;
+const ANSWER_LIMIT: usize = 1 << 20;
 /// The most bytes of an HTTP body that are shown as the reason of a failed probe.
 const LONGEST_REASON: usize = 500;
 
@@ -133,8 +135,8 @@ impl Prober {
                 pattern,
             } => {
                 let answer = self.request_http(member, port, *method, path).await;
-                answer.map_or_else(ProbeAnswer::NotYet, |text| {
-                    check_http_response(&text, *status, pattern.as_deref())
+                answer.map_or_else(ProbeAnswer::NotYet, |response| {
+                    check_http_response(&response, *status, pattern.as_deref())
                 })
             }
             Probe::Send {
@@ -332,42 +334,66 @@ impl Prober {
         port: &str,
         send: &[u8],
     ) -> Result<String, String> {
-        let mut stream = self.open_port(member, port).await?;
-        let work = async {
-            if member.tls_ports.contains_key(port) {
-                stream = self.credentials.start_tls(stream).await?;
-            }
+        self.talk_to_port(member, port, |mut stream| async move {
             stream.write_all(send).await?;
             stream.flush().await?;
+
             let mut bytes = Vec::new();
-            let mut stream = stream.take(ANSWER_LIMIT);
-            // Some HTTP servers keep the connection open although they are asked to close it.
-            while stream.read_buf(&mut bytes).await? > 0 && !is_complete_http_response(&bytes) {}
-            Ok::<_, io::Error>(String::from_utf8_lossy(&bytes).into_owned())
-        };
-        match tokio::time::timeout(WITHIN * self.patience, work).await {
-            Ok(Ok(text)) if text.is_empty() => Err(format!("port `{port}` sends an empty answer")),
-            Ok(Ok(text)) => Ok(text),
-            Ok(Err(error)) => Err(format!("port `{port}`: {error}")),
-            Err(_) => Err(format!(
-                "port `{port}` does not answer within {} s",
-                (WITHIN * self.patience).as_secs()
-            )),
-        }
+            let mut stream = stream.take(ANSWER_LIMIT as u64);
+            stream.read_to_end(&mut bytes).await?;
+            let text = String::from_utf8_lossy(&bytes).into_owned();
+            Ok((!text.is_empty()).then_some(text))
+        })
+        .await
     }
 
-    /// Requests a path over HTTP from an instance's port, and returns the whole response.
     async fn request_http(
         &self,
         member: &InstanceView,
         port: &str,
         method: HttpMethod,
         path: &str,
-    ) -> Result<String, String> {
-        let host = &member.address;
-        let request =
-            format!("{method} {path} HTTP/1.0\r\nHost: {host}\r\nConnection: close\r\n\r\n");
-        self.send_and_read(member, port, request.as_bytes()).await
+    ) -> Result<HttpResponse, String> {
+        let request = HttpRequest {
+            method,
+            host: &member.address,
+            path,
+            bearer_token: None,
+            body_limit: ANSWER_LIMIT,
+        };
+        self.talk_to_port(member, port, |stream| async move {
+            match request.send(stream).await {
+                Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => Ok(None),
+                response => response.map(Some),
+            }
+        })
+        .await
+    }
+
+    /// Connects to an instance's port, with TLS if it has that, and gives `talk` a limited time.
+    /// `talk` returns `None` if the instance closes the connection without an answer.
+    async fn talk_to_port<T, F: Future<Output = io::Result<Option<T>>>>(
+        &self,
+        member: &InstanceView,
+        port: &str,
+        talk: impl FnOnce(BoxedStream) -> F,
+    ) -> Result<T, String> {
+        let mut stream = self.open_port(member, port).await?;
+        let work = async {
+            if member.tls_ports.contains_key(port) {
+                stream = self.credentials.start_tls(stream).await?;
+            }
+            talk(stream).await
+        };
+        match tokio::time::timeout(WITHIN * self.patience, work).await {
+            Ok(Ok(None)) => Err(format!("port `{port}` sends an empty answer")),
+            Ok(Ok(Some(answer))) => Ok(answer),
+            Ok(Err(error)) => Err(format!("port `{port}`: {error}")),
+            Err(_) => Err(format!(
+                "port `{port}` does not answer within {} s",
+                (WITHIN * self.patience).as_secs()
+            )),
+        }
     }
 
     /// Returns a hook's time limit: `seconds` multiplied by the `--patience` factor.
@@ -418,36 +444,16 @@ pub(super) fn match_pattern(text: &str, pattern: &str) -> Option<ProbeAnswer> {
     Some(ProbeAnswer::Yes(value))
 }
 
-/// Whether these bytes are an HTTP response with a `Content-Length`, and have that much of its body.
-fn is_complete_http_response(bytes: &[u8]) -> bool {
-    let end = bytes.windows(4).position(|window| window == b"\r\n\r\n");
-    let Some(end) = end.filter(|_| bytes.starts_with(b"HTTP/")) else {
-        return false;
-    };
-    let head = String::from_utf8_lossy(&bytes[..end]).to_lowercase();
-    let length = head.lines().find_map(|line| {
-        line.strip_prefix("content-length:")?
-            .trim()
-            .parse::<usize>()
-            .ok()
-    });
-    length.is_some_and(|length| bytes.len() - end - 4 >= length)
-}
-
 /// Returns yes if an HTTP response has this status and its body matches the pattern, else not yet.
-fn check_http_response(text: &str, status: u16, pattern: Option<&str>) -> ProbeAnswer {
-    let first = text.lines().next().unwrap_or_default();
-    let code = first
-        .split(' ')
-        .nth(1)
-        .and_then(|code| code.parse::<u16>().ok());
-    let (head, body) = text.split_once("\r\n\r\n").unwrap_or((text, ""));
-    if code != Some(status) {
+fn check_http_response(response: &HttpResponse, status: u16, pattern: Option<&str>) -> ProbeAnswer {
+    let HttpResponse {
+        status_line, body, ..
+    } = response;
+    if response.status != status {
         // One line of plain text is the service's own reason, which says more than the status.
-        let is_reason = head.to_lowercase().contains("content-type: text/plain")
-            && body.lines().count() == 1
-            && body.len() <= LONGEST_REASON;
-        let answer = if is_reason { body.trim() } else { first };
+        let is_reason =
+            response.is_plain_text && body.lines().count() == 1 && body.len() <= LONGEST_REASON;
+        let answer = if is_reason { body.trim() } else { status_line };
         return ProbeAnswer::NotYet(format!("it answers `{answer}`"));
     }
     match pattern {
@@ -561,27 +567,20 @@ mod tests {
     }
 
     #[test]
-    fn a_response_is_complete_with_the_length_that_it_announces() {
-        let response = b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\nok";
-        for length in 0..=response.len() {
-            assert_eq!(
-                is_complete_http_response(&response[..length]),
-                length == response.len()
-            );
-        }
-        assert!(!is_complete_http_response(b"HTTP/1.0 200 OK\r\n\r\nok"));
-    }
-
-    #[test]
     fn a_line_of_plain_text_is_the_reason_of_a_wrong_status() {
         for (kind, body, shown) in [
             ("plain", "no server\n", "no server"),
             ("plain", "a\nb\n", "HTTP/1.1 503 Down"),
             ("html", "<p>no server</p>", "HTTP/1.1 503 Down"),
         ] {
-            let text = format!("HTTP/1.1 503 Down\r\nContent-Type: text/{kind}\r\n\r\n{body}");
+            let response = HttpResponse {
+                status: 503,
+                status_line: "HTTP/1.1 503 Down".to_owned(),
+                is_plain_text: kind == "plain",
+                body: body.to_owned(),
+            };
             let expected = ProbeAnswer::NotYet(format!("it answers `{shown}`"));
-            assert_eq!(check_http_response(&text, 200, None), expected);
+            assert_eq!(check_http_response(&response, 200, None), expected);
         }
     }
 
