@@ -30,7 +30,7 @@ use crate::dashboard::{
     AccessGuard, AccessOptions, AlertSettings, ClusterConnection, Dashboard, DashboardPlace,
     PeerDashboards, send_alerts_forever, serve_requests,
 };
-use crate::report::notification::AlertChannels;
+use crate::report::notification::AlertSender;
 use crate::report::{hide_secrets, print_note};
 
 use super::dashboard::{FIRST_SAMPLES_WITHIN, SHORTEST_PASSWORD};
@@ -96,12 +96,12 @@ pub(crate) async fn run_serve_dashboard_command(
     tokio::spawn(Arc::clone(&dashboard).refresh_forever());
     if webhook.is_some() {
         let alert_settings = AlertSettings {
-            channels: AlertChannels {
+            sender: AlertSender {
                 webhook,
                 command: None,
+                alert_after: (settings.alert_after_s > 0)
+                    .then(|| Duration::from_secs(settings.alert_after_s)),
             },
-            alert_after: (settings.alert_after_s > 0)
-                .then(|| Duration::from_secs(settings.alert_after_s)),
             messages_file: settings.messages_file.clone(),
         };
         tokio::spawn(send_alerts_forever(Arc::clone(&dashboard), alert_settings));

@@ -6,7 +6,6 @@
 //!    sent again by the next check.
 //! 4. Checks go on during a backup. With `--once` the backup comes first, so that the check reports its failure.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -21,7 +20,9 @@ use sdtd_monitor::{ClusterSnapshot, Collector};
 use sdtd_run::session::{DeployOptions, PackagePolicy, RequestedAction};
 use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
 
-use crate::report::notification::{AlertChannels, AlertNotification};
+use crate::report::notification::{
+    AlertNotification, AlertSender, load_alert_memory, save_alert_memory,
+};
 use crate::report::{print_failure, standard_output};
 
 use super::backup_schedule::BackupSchedule;
@@ -61,11 +62,11 @@ pub struct WatchArgs {
 }
 
 impl WatchArgs {
-    /// Returns where alerts are sent: the webhook and the shell command, each if given.
-    fn alert_channels(&self) -> AlertChannels {
-        AlertChannels {
+    fn alert_sender(&self) -> AlertSender {
+        AlertSender {
             webhook: self.webhook.clone(),
             command: self.command.clone(),
+            alert_after: self.alert_after,
         }
     }
 }
@@ -76,24 +77,6 @@ impl WatchArgs {
 struct WatchMemory {
     tracker: AlertTracker,
     open: OpenAlerts,
-}
-
-impl WatchMemory {
-    /// Reads the file; starts afresh if it is missing or damaged, which at worst repeats an alert.
-    fn load_from(path: &Path) -> Self {
-        let bytes = std::fs::read(path).unwrap_or_default();
-        serde_json::from_slice(&bytes).unwrap_or_default()
-    }
-
-    /// Writes this as JSON to `path`, replacing the file in one step; creates its folder if needed.
-    fn save_to(&self, path: &Path) -> anyhow::Result<()> {
-        let folder = path.parent().unwrap_or(path);
-        std::fs::create_dir_all(folder)?;
-        let file = tempfile::NamedTempFile::new_in(folder)?;
-        serde_json::to_writer(&file, self)?;
-        file.persist(path)?;
-        Ok(())
-    }
 }
 
 /// Runs `sdtd watch`: checks the cluster once or until Ctrl-C, sends alerts, and makes the backups that are due.
@@ -111,9 +94,9 @@ pub(crate) async fn run_watch_command(
         .name;
     if args.test {
         let notification = AlertNotification::for_test(cluster.as_str());
-        let results = args.alert_channels().send_notification(&notification).await;
-        print_notification(global, &notification)?;
-        return Ok(results.into_iter().collect::<Result<(), _>>()?);
+        let delivery = args.alert_sender().send(notification).await;
+        print_notification(global, &delivery.notification)?;
+        return Ok(delivery.result?);
     }
     let global = global.without_questions();
     let back_up = async || Box::pin(args.backups.back_up_if_due(&global, &args.inventory)).await;
@@ -166,7 +149,7 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
         run.session.cluster.name.to_string(),
         run.state_folder().join("watch.json"),
     );
-    let mut memory = WatchMemory::load_from(&path);
+    let mut memory: WatchMemory = load_alert_memory(&path);
     let (facts, _) = run.session.fetch_reachable_facts().await;
     let collector = start_health_collector(&run, &facts);
     let snapshot = wait_for_pending_alerts(&collector, args, &mut memory.tracker).await;
@@ -197,29 +180,18 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> Result<(), Comm
     let has_active_run = snapshot.has_active_run() || collector.snapshot().has_active_run();
     drop(collector);
     run.close().await;
-    let mut changes = memory
-        .open
-        .list_changes(&current, &snapshot, args.alert_after);
-    changes.retain(|change| !(has_active_run && change.alert.kind.is_expected_during_runs()));
+    let sender = args.alert_sender();
     let mut result = Ok(());
-    for change in changes {
-        let notification = AlertNotification::new(&cluster, &change);
-        let results = args.alert_channels().send_notification(&notification).await;
-        // Once one channel has it, sending it again would flood that one.
-        if results.is_empty() || results.iter().any(Result::is_ok) {
+    for change in sender.list_due_changes(&memory.open, &current, &snapshot, has_active_run) {
+        let delivery = sender.send(AlertNotification::new(&cluster, &change)).await;
+        if delivery.is_sent {
             memory.open.record_sent_change(change);
         }
-        let sent = results
-            .into_iter()
-            .collect::<Result<(), _>>()
-            .map_err(CommandFailure::from);
         result = result
-            .and(sent)
-            .and(print_notification(global, &notification));
+            .and(delivery.result.map_err(CommandFailure::from))
+            .and(print_notification(global, &delivery.notification));
     }
-    memory
-        .save_to(&path)
-        .with_context(|| format!("can't write {}", path.display()))?;
+    save_alert_memory(&path, &memory).with_context(|| format!("can't write {}", path.display()))?;
     print_check(global, has_active_run, &memory.open.0)?;
     result?;
     match memory.open.0.is_empty() {

@@ -1,4 +1,4 @@
-//! Sends alerts from the dashboards on the hosts, as `sdtd watch` does from the operator's machine.
+//! Lets the dashboards on the hosts take turns with the [`AlertSender`] that `sdtd watch` has too.
 //!
 //! 1. Every dashboard tracks all alerts. The first one that answers and is willing sends them, one each second.
 //! 2. Each saves and reports what was sent, so one that takes over neither repeats an alert nor forgets its end.
@@ -14,7 +14,7 @@ use sdtd_monitor::ClusterSnapshot;
 use sdtd_monitor::alert_kind::AlertKind;
 use sdtd_monitor::alerts::{AlertChange, AlertTracker, OpenAlerts};
 
-use crate::report::notification::{AlertChannels, AlertNotification};
+use crate::report::notification::{AlertNotification, AlertSender};
 use crate::report::print_note;
 
 use super::peers::PeerDashboards;
@@ -30,10 +30,8 @@ const TREND_WINDOW_S: u64 = 1800;
 
 /// Where a dashboard sends alerts, when, and where it remembers them.
 pub struct AlertSettings {
-    /// Where they are sent.
-    pub channels: AlertChannels,
-    /// The time that replaces the delays of all alerts.
-    pub alert_after: Option<Duration>,
+    /// Where they are sent, and when.
+    pub sender: AlertSender,
     /// The file with the messages that were sent.
     pub messages_file: PathBuf,
 }
@@ -41,17 +39,16 @@ pub struct AlertSettings {
 /// Each second for ever, sends one alert's begin or end if it is this dashboard's turn, and saves what all have sent.
 pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: AlertSettings) {
     let AlertSettings {
-        channels,
-        alert_after,
+        sender,
         messages_file,
     } = settings;
     dashboard
         .sender_state
         .send_replace(SenderState::load_from(&messages_file));
     let mut saved_count = dashboard.sender_state.borrow().count_messages();
-    let mut sender = AlertSender {
+    let mut duty = AlertDuty {
         tracker: AlertTracker::default(),
-        alert_after,
+        sender,
         started: unix_time_seconds(),
         paused_until: Instant::now() + PAUSE,
         turn_began: Instant::now(),
@@ -59,17 +56,13 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
     loop {
         let state = dashboard.current_state();
         if let Some(connection) = &state.connection {
-            let has_turn = sender.update_turn(&dashboard, &connection.peers);
+            let has_turn = duty.update_turn(&dashboard, &connection.peers);
             let open = dashboard.sender_state.borrow().list_open_alerts();
-            match sender.find_next_alert_change(&state.snapshot, &open) {
+            match duty.find_next_alert_change(&state.snapshot, &open) {
                 None => dashboard
                     .sender_state
                     .send_modify(|state| state.failure = None),
-                Some(change) if has_turn => {
-                    sender
-                        .send_alert_change(&dashboard, &channels, change)
-                        .await
-                }
+                Some(change) if has_turn => duty.send_alert_change(&dashboard, change).await,
                 Some(_) => {}
             }
         }
@@ -84,17 +77,17 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
     }
 }
 
-/// The alerts that a dashboard tracks, their delay, and when it started, may send again, and got its turn to send.
-struct AlertSender {
+/// The alerts that a dashboard tracks, and when it started, may send again, and got its turn to send.
+struct AlertDuty {
     tracker: AlertTracker,
-    alert_after: Option<Duration>,
+    sender: AlertSender,
     /// In seconds since 1970.
     started: u64,
     paused_until: Instant,
     turn_began: Instant,
 }
 
-impl AlertSender {
+impl AlertDuty {
     /// Merges the peers' sent alerts, publishes whether this dashboard is ready, and returns whether it may send now.
     fn update_turn(&mut self, dashboard: &Dashboard, peers: &PeerDashboards) -> bool {
         let now = Instant::now();
@@ -127,7 +120,10 @@ impl AlertSender {
         if has_active_run {
             self.tracker.forget_alerts_caused_by_runs();
         }
-        let changes = open.list_changes(self.tracker.current_alerts(), snapshot, self.alert_after);
+        let current = self.tracker.current_alerts();
+        let changes = self
+            .sender
+            .list_due_changes(open, current, snapshot, has_active_run);
         changes.into_iter().find(|AlertChange { alert, is_over }| {
             let is_trend = matches!(
                 alert.kind,
@@ -137,32 +133,25 @@ impl AlertSender {
                 && is_trend
                 && alert.since < self.started
                 && now < self.started + TREND_WINDOW_S;
-            !(is_too_early || has_active_run && alert.kind.is_expected_during_runs())
+            !is_too_early
         })
     }
 
     /// Sends an alert's begin or end, prints a note and records it; a failure is recorded, and pauses sending for 10 s.
-    async fn send_alert_change(
-        &mut self,
-        dashboard: &Dashboard,
-        channels: &AlertChannels,
-        change: AlertChange,
-    ) {
+    async fn send_alert_change(&mut self, dashboard: &Dashboard, change: AlertChange) {
         let notification = AlertNotification::new(&dashboard.cluster, &change);
-        let results = channels.send_notification(&notification).await;
-        let failure = results
-            .into_iter()
-            .find_map(Result::err)
-            .map(|problem| problem.cause);
+        let delivery = self.sender.send(notification).await;
+        let text = delivery.notification.text;
+        let failure = delivery.result.err().map(|problem| problem.cause);
         match &failure {
             None => {
-                print_note(&format!("sent: {}", notification.text));
+                print_note(&format!("sent: {text}"));
                 dashboard
                     .sender_state
                     .send_modify(|state| state.record_sent_change(change));
             }
             Some(cause) => {
-                print_note(&format!("not sent, since {cause}: {}", notification.text));
+                print_note(&format!("not sent, since {cause}: {text}"));
                 self.paused_until = Instant::now() + PAUSE;
             }
         }

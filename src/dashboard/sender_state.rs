@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_monitor::alerts::{Alert, AlertChange, OpenAlerts};
 
+use crate::report::notification::{load_alert_memory, save_alert_memory};
+
 /// A dashboard's state as a sender of alerts, shared with peers: whether it is ready, its failure, and all sent alerts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct SenderState {
@@ -30,19 +32,15 @@ struct LastMessage {
 impl SenderState {
     /// Creates a state with the record of sent alerts from a JSON file; an empty one if the file is missing or damaged.
     pub fn load_from(path: &Path) -> Self {
-        let bytes = std::fs::read(path).unwrap_or_default();
         Self {
-            messages: serde_json::from_slice(&bytes).unwrap_or_default(),
+            messages: load_alert_memory(path),
             ..Self::default()
         }
     }
 
     /// Writes the record of sent alerts to a file as JSON, replacing it atomically.
     pub fn save_to(&self, path: &Path) -> std::io::Result<()> {
-        let file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
-        serde_json::to_writer(&file, &self.messages)?;
-        file.persist(path)?;
-        Ok(())
+        save_alert_memory(path, &self.messages)
     }
 
     /// Returns how many alert messages all dashboards have sent, as far as this one knows.

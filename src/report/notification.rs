@@ -1,16 +1,25 @@
-//! Sends alerts to a webhook or a command, with secrets masked.
+//! Sends alerts to a webhook or a command, for `sdtd watch` and for the dashboards on the hosts.
+//!
+//! 1. An alert is sent once when it has lasted, and once when it is over. Secrets are masked.
+//! 2. While a run of sdtd is active, alerts that a run can cause are held back.
+//! 3. A message that reached no channel stays due, so it is sent again.
 
+use std::io;
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tokio::io::AsyncWriteExt;
+use tracing::debug;
 use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_monitor::alerts::AlertChange;
+use sdtd_monitor::ClusterSnapshot;
+use sdtd_monitor::alerts::{Alert, AlertChange, OpenAlerts};
 
 use super::secret_mask::SecretMask;
 use super::style::remove_control_characters;
@@ -86,44 +95,88 @@ impl AlertNotification {
     }
 }
 
-/// Where alerts are sent: an optional webhook, and an optional shell command.
-pub struct AlertChannels {
+/// What became of a notification.
+pub(crate) struct AlertDelivery {
+    pub notification: AlertNotification,
+    /// Whether it counts as sent. Once one channel has it, sending it again would flood that one.
+    pub is_sent: bool,
+    /// The failure of the first channel that did not take it.
+    pub result: Result<(), Problem>,
+}
+
+/// Decides which alerts are due, and sends them to an optional webhook and an optional command.
+pub struct AlertSender {
     /// The address to which each is posted as JSON.
     pub webhook: Option<reqwest::Url>,
     /// The shell command that is run for each.
     pub command: Option<String>,
+    /// The time that replaces the delays of all alerts.
+    pub alert_after: Option<Duration>,
 }
 
-impl AlertChannels {
-    /// Posts an alert to the webhook, then runs the alert command; returns a result for each of the two that is set.
-    /// Each may take 30 seconds.
-    pub(crate) async fn send_notification(
+impl AlertSender {
+    /// Lists the begins of `current` alerts and the ends of `open` ones that are to be sent now.
+    pub(crate) fn list_due_changes(
         &self,
-        notification: &AlertNotification,
-    ) -> Vec<Result<(), Problem>> {
+        open: &OpenAlerts,
+        current: &[Alert],
+        snapshot: &ClusterSnapshot,
+        has_active_run: bool,
+    ) -> Vec<AlertChange> {
+        let mut changes = open.list_changes(current, snapshot, self.alert_after);
+        changes.retain(|change| !(has_active_run && change.alert.kind.is_expected_during_runs()));
+        changes
+    }
+
+    /// Posts a notification to the webhook, then runs the command. Each may take 30 seconds.
+    pub(crate) async fn send(&self, notification: AlertNotification) -> AlertDelivery {
         let mut results = Vec::new();
         if let Some(url) = &self.webhook {
             results.push(
-                post_to_webhook(url, notification)
+                post_to_webhook(url, &notification)
                     .await
                     .context("the webhook failed"),
             );
         }
         if let Some(command) = &self.command {
             results.push(
-                run_alert_command(command, notification)
+                run_alert_command(command, &notification)
                     .await
                     .context("the command failed"),
             );
         }
-        let results = results.into_iter().map(|result| {
-            result.map_err(|error| {
+
+        let is_sent = results.is_empty() || results.iter().any(Result::is_ok);
+        let result = results.into_iter().collect::<anyhow::Result<()>>();
+        AlertDelivery {
+            notification,
+            is_sent,
+            result: result.map_err(|error| {
                 Problem::new(ErrorCode::AlertNotDelivered, format!("{error:#}"))
                     .with_help("try it with `sdtd watch --test`")
-            })
-        });
-        results.collect()
+            }),
+        }
     }
+}
+
+/// Reads what a sender remembers from a JSON file.
+///
+/// It starts afresh if the file is missing or damaged, which at worst repeats an alert.
+pub(crate) fn load_alert_memory<T: DeserializeOwned + Default>(path: &Path) -> T {
+    std::fs::read(path)
+        .and_then(|bytes| Ok(serde_json::from_slice(&bytes)?))
+        .inspect_err(|error| debug!(?path, %error, "could not read which alerts were sent"))
+        .unwrap_or_default()
+}
+
+/// Writes what a sender remembers to a JSON file, replacing it in one step.
+pub(crate) fn save_alert_memory(path: &Path, memory: &impl Serialize) -> io::Result<()> {
+    let folder = path.parent().unwrap_or(path);
+    std::fs::create_dir_all(folder)?;
+    let file = tempfile::NamedTempFile::new_in(folder)?;
+    serde_json::to_writer(&file, memory)?;
+    file.persist(path)?;
+    Ok(())
 }
 
 /// Posts an alert as JSON to a webhook, without following redirects; fails unless it gets a 2xx within 30 seconds.
@@ -154,6 +207,7 @@ async fn post_to_webhook(
         .await
         .map_err(reqwest::Error::without_url)?
         .status();
+    debug!(%status, "posted an alert to the webhook");
     ensure!(status.is_success(), "it answered {status}");
     Ok(())
 }
