@@ -1,6 +1,7 @@
-//! Reads this machine's clock, for times that are recorded or compared with those of other machines.
+//! Reads this machine's clock, for times that are recorded or shown.
 //!
-//! The clock can be set, so a time limit takes an `Instant` instead. A clock before 1970 reads as 0.
+//! The clock can be set, so a time limit takes an `Instant` instead. A clock before 1970 reads as
+//! 0.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

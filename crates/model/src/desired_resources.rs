@@ -21,7 +21,7 @@ pub struct DesiredTopic {
     pub config: BTreeMap<String, String>,
 }
 
-/// A user's program that a service keeps running: its engine, its local file, its startup time limit and definition.
+/// A user's program that a service keeps running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DesiredJob {
     /// The service that runs it.
@@ -34,7 +34,7 @@ pub struct DesiredJob {
     pub definition: JobDefinition,
 }
 
-/// The file type, checksum, main class, arguments, parallelism and settings of a job; a change of any upgrades the job.
+/// What a job runs, and how. A change of any field upgrades the job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobDefinition {
     /// The extension of its file, such as `sql`.

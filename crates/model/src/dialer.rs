@@ -12,10 +12,10 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 /// A boxed [`ByteStream`].
 pub type BoxedStream = Pin<Box<dyn ByteStream>>;
 
-/// Opens streams to the addresses that the cluster's services advertise, by way of the connected hosts.
+/// Opens streams to the addresses that the cluster's services advertise.
 ///
-/// Over SSH this is a forward through the host's own connection, so brokers behind NAT or with inner
-/// addresses are reached as well.
+/// Over SSH this is a forward through the host's own connection, so brokers behind NAT or with
+/// inner addresses are reached as well.
 #[async_trait::async_trait]
 pub trait Dialer: Send + Sync {
     /// Opens a stream to `port` of `host`, which is a name or address as services advertise it.

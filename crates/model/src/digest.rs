@@ -16,16 +16,17 @@ pub fn sha256_hex(text: &str) -> String {
     to_hex(&Sha256::digest(text.as_bytes()))
 }
 
-/// Hashes a text to an identifier of 22 base64url characters (16 bytes) that never begins with `-`.
+/// Hashes a text to an identifier of 22 base64url characters (16 bytes).
 #[must_use]
 pub fn uuid_from_text(text: &str) -> String {
     let mut bytes = [0; 16];
     bytes.copy_from_slice(&Sha256::digest(text.as_bytes())[..16]);
+    // So it never begins with `-`, which a command line would take for an option.
     bytes[0] &= 0x7f;
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// Whether a text is 16 bytes in base64url and does not begin with `-`, like the result of [`uuid_from_text`].
+/// Whether a text is 16 bytes in base64url and does not begin with `-`.
 #[must_use]
 pub fn is_uuid(text: &str) -> bool {
     let bytes = URL_SAFE_NO_PAD.decode(text);

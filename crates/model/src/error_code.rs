@@ -1,7 +1,9 @@
-//! The codes of problems: one table, of which the enum, the texts and `docs/reference/errors.md` are made.
+//! The codes of problems: one table, of which the enum, the texts and `docs/reference/errors.md`
+//! are made.
 //!
-//! A code never changes its meaning, so that scripts can rely on it. To add one, add an entry to the table with the
-//! next number of its area. To remove one, move its text to [`RETIRED`]: numbers are not used again.
+//! A code never changes its meaning, so that scripts can rely on it. To add one, add an entry to
+//! the table with the next number of its area. To remove one, move its text to [`RETIRED`]: numbers
+//! are not used again.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,7 +17,7 @@ macro_rules! error_codes {
         cause: $cause:literal,
         remedy: $remedy:literal $(,)?
     })*) => {
-        /// The stable code of a kind of problem, such as `SDTD-LOCK-01`, which users and scripts can look up.
+        /// The stable code of a kind of problem, such as `SDTD-LOCK-01`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum ErrorCode {
             $(#[doc = $title] $variant,)*
@@ -1041,7 +1043,6 @@ impl ErrorCode {
 }
 
 impl fmt::Display for ErrorCode {
-    /// Writes the code's stable text, such as `SDTD-LOCK-01`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.as_str())
     }
@@ -1059,7 +1060,6 @@ pub fn code_suffix(code: Option<ErrorCode>) -> String {
 pub struct UnknownErrorCode(pub String);
 
 impl FromStr for ErrorCode {
-    /// The error for an unknown code.
     type Err = UnknownErrorCode;
 
     /// Parses a code such as `SDTD-LOCK-01`, in upper or lower case.
@@ -1072,13 +1072,12 @@ impl FromStr for ErrorCode {
 }
 
 impl Serialize for ErrorCode {
-    /// Writes the code's stable text, such as `SDTD-LOCK-01`.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.as_str())
     }
 }
 
-/// Reads an optional error code from a log or a saved plan; a code that this version does not know becomes `None`.
+/// Reads a code from a log or a saved plan. One that this version does not know becomes `None`.
 pub(crate) fn deserialize_known_code<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<ErrorCode>, D::Error> {

@@ -1,9 +1,9 @@
 //! The channel that carries a run's events to the reporters.
 //!
-//! The channel has no bound. Lifecycle events are a small multiple of the plan and must never be lost, and a
-//! worker must never wait for a slow screen, least of all between two steps of a rolling restart. Only progress
-//! in bytes could grow without limit; it is left out while the reader lags behind, except the last event of each
-//! transfer.
+//! The channel has no bound. Lifecycle events are a small multiple of the plan and must never be
+//! lost, and a worker must never wait for a slow screen, least of all between two steps of a
+//! rolling restart. Only progress in bytes could grow without limit; it is left out while the
+//! reader lags behind, except the last event of each transfer.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,7 +16,7 @@ use crate::event::{Event, EventKind, Problem, SCHEMA};
 /// The number of unread events above which progress events are dropped.
 const LAG: usize = 256;
 
-/// Sends a run's events with their times to the reporters, and counts the unread ones. Clones share the channel.
+/// Sends a run's events with their times to the reporters. Clones share the channel.
 #[derive(Debug, Clone)]
 pub struct EventSink {
     sender: UnboundedSender<Event>,
@@ -51,22 +51,20 @@ impl EventSink {
         event_channel().0
     }
 
-    /// Sends an event without waiting. While the reader lags behind, drops progress events of unfinished transfers.
+    /// Sends an event without waiting. Progress is dropped while the reader lags behind.
     pub fn emit(&self, kind: EventKind) {
         if self.unread.load(Ordering::Relaxed) > LAG && is_replaceable_progress(&kind) {
             return;
         }
-        let at_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+
+        let event = Event {
+            v: SCHEMA,
+            at_ms: u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX),
+            kind,
+        };
         self.unread.fetch_add(1, Ordering::Relaxed);
-        if self
-            .sender
-            .send(Event {
-                v: SCHEMA,
-                at_ms,
-                kind,
-            })
-            .is_err()
-        {
+        if self.sender.send(event).is_err() {
+            // The reader is gone, so `flush` must not wait for it.
             self.unread.store(0, Ordering::Relaxed);
         }
     }
@@ -107,7 +105,8 @@ fn is_replaceable_progress(kind: &EventKind) -> bool {
 }
 
 impl EventReceiver {
-    /// Blocks until the next event, which the caller must mark as handled; `None` when all sinks are dropped.
+    /// Blocks until the next event, which the caller must mark as handled; `None` when all sinks
+    /// are dropped.
     pub fn recv(&mut self) -> Option<Event> {
         self.events.blocking_recv()
     }

@@ -1,4 +1,7 @@
-//! Names of clusters, hosts, services, roles and instances, and CPU architectures. Each is checked when it is created.
+//! Names of clusters, hosts, services, roles and instances, and CPU architectures.
+//!
+//! A name is checked when it is created, also when it is read from a record. It has only letters,
+//! digits and dashes, so it is safe in paths and in the names of units.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,7 +16,6 @@ use serde::{Deserialize, Serialize};
 )]
 pub struct InvalidName(pub String);
 
-/// Returns an error unless the text has 1 to 63 lower-case letters, digits and inner dashes, and begins with a letter.
 fn validate_name(text: &str) -> Result<(), InvalidName> {
     let is_name_char = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let is_valid = text.len() <= 63
@@ -43,32 +45,27 @@ macro_rules! name_type {
         }
 
         impl FromStr for $name {
-            /// The error for an invalid name.
             type Err = InvalidName;
-            /// Parses a name: 1 to 63 lower-case letters, digits and inner dashes, beginning with a letter.
             fn from_str(text: &str) -> Result<Self, InvalidName> {
                 validate_name(text).map(|()| Self(text.to_owned()))
             }
         }
 
         impl TryFrom<String> for $name {
-            /// The error for an invalid name.
             type Error = InvalidName;
-            /// Checks a text and turns it into a name.
             fn try_from(text: String) -> Result<Self, InvalidName> {
                 validate_name(&text).map(|()| Self(text))
             }
         }
 
         impl fmt::Display for $name {
-            /// Writes the name as it is.
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 f.write_str(&self.0)
             }
         }
 
+        // Lets maps be searched by `&str`.
         impl std::borrow::Borrow<str> for $name {
-            /// Returns the name as text, so that maps can be searched by `&str`.
             fn borrow(&self) -> &str {
                 &self.0
             }
@@ -101,7 +98,9 @@ name_type! {
     RoleName
 }
 
-/// The identity of an instance: service, role, host, and its number among the host's instances of that role.
+/// The identity of an instance.
+///
+/// It is written `service.role@host`, or `service.role.2@host` for the second of a role on a host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct InstanceId {
     /// The service.
@@ -115,20 +114,20 @@ pub struct InstanceId {
 }
 
 impl InstanceId {
-    /// Returns the instance's systemd unit without the cluster's prefix and `.service`, such as `db-node-2`.
+    /// Returns its systemd unit without the cluster's prefix and `.service`, such as `db-node-2`.
     #[must_use]
     pub fn unit_name(&self) -> String {
         format!("{}-{}{}", self.service, self.role, self.name_suffix())
     }
 
-    /// Returns the suffix for names that belong to this instance: empty for a host's first of a role, then `-2`.
+    /// Returns the suffix for names that belong to it: empty for the first on its host, then `-2`.
     #[must_use]
     pub fn name_suffix(&self) -> String {
         name_suffix_for(self.copy)
     }
 }
 
-/// Returns the name suffix of the nth instance of a role on its host: empty for the first, then `-2`.
+/// Returns the suffix of the nth instance of a role on its host: empty for the first, then `-2`.
 #[must_use]
 pub fn name_suffix_for(copy: u16) -> String {
     match copy {
@@ -145,7 +144,6 @@ pub fn is_name_suffix(text: &str) -> bool {
 }
 
 impl fmt::Display for InstanceId {
-    /// Writes `service.role@host`, or `service.role.2@host` for the second instance of the role on the host.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
             service,
@@ -153,6 +151,7 @@ impl fmt::Display for InstanceId {
             host,
             copy,
         } = self;
+
         // Without `write!` for the names: each of 200 records lists all instances.
         f.write_str(service.as_str())?;
         f.write_str(".")?;
@@ -166,26 +165,22 @@ impl fmt::Display for InstanceId {
 }
 
 impl FromStr for InstanceId {
-    /// The error for a text that is not `service.role@host`, or has an invalid name.
     type Err = InvalidName;
-    /// Parses `service.role@host`, or `service.role.2@host` for the second instance of the role on the host.
+
     fn from_str(text: &str) -> Result<Self, InvalidName> {
-        let parts = text.split_once('@').and_then(|(what, host)| {
-            let (service, role) = what.split_once('.')?;
-            Some((service, role, host))
-        });
-        let invalid_name_error = || InvalidName(text.to_owned());
-        let (service, role, host) = parts.ok_or_else(invalid_name_error)?;
+        let invalid = || InvalidName(text.to_owned());
+        let (what, host) = text.split_once('@').ok_or_else(invalid)?;
+        let (service, role) = what.split_once('.').ok_or_else(invalid)?;
+
         let (role, copy) = match role.split_once('.') {
             None => (role, 1),
-            Some((role, copy)) => (
-                role,
-                copy.parse()
-                    .ok()
-                    .filter(|n| *n > 1)
-                    .ok_or_else(invalid_name_error)?,
-            ),
+            // The first instance is written without its number, so that each has one spelling.
+            Some((role, copy)) => match copy.parse::<u16>() {
+                Ok(copy @ 2..) => (role, copy),
+                _ => return Err(invalid()),
+            },
         };
+
         Ok(Self {
             service: service.parse()?,
             role: role.parse()?,
@@ -196,14 +191,12 @@ impl FromStr for InstanceId {
 }
 
 impl Serialize for InstanceId {
-    /// Writes the instance as one text, such as `db.node@pi1`.
     fn serialize<S: serde::Serializer>(&self, s: S) -> Result<S::Ok, S::Error> {
         s.collect_str(self)
     }
 }
 
 impl<'de> Deserialize<'de> for InstanceId {
-    /// Reads an instance from a text such as `db.node@pi1`.
     fn deserialize<D: serde::Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
         let text = String::deserialize(d)?;
         text.parse().map_err(serde::de::Error::custom)
@@ -253,7 +246,7 @@ impl CpuArchitecture {
     /// Parses an architecture's name, as either `uname -m` or Debian writes it.
     ///
     /// # Errors
-    /// When it is none that is known.
+    /// A text that lists the supported architectures.
     pub fn parse_any(name: &str) -> Result<Self, String> {
         let known = Self::from_uname(name).or_else(|| Self::from_debian(name));
         known.ok_or_else(|| format!("not one of {}", Self::ALL.map(|a| a.to_string()).join(", ")))
@@ -292,7 +285,6 @@ impl CpuArchitecture {
 }
 
 impl fmt::Display for CpuArchitecture {
-    /// Writes the architecture's name in the inventory, such as `x86_64`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::X86_64 => "x86_64",

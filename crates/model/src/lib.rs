@@ -1,4 +1,18 @@
-//! What all other crates share: names, events, errors, and the writers of file formats.
+//! What all other crates share. It knows no service, and talks to no host.
+//!
+//! | topic | modules |
+//! |---|---|
+//! | what things are called | [`id`], [`digest`] |
+//! | what is asked for | [`DesiredTopic`], [`DesiredJob`], [`OutsideAddress`], [`security`] |
+//! | what happens in a run | [`event`], [`event_sink`], [`StopSignal`] |
+//! | what goes wrong | [`error`], [`error_code`], [`retry`] |
+//! | text for users | [`units`], [`text_for_people`], [`secret`] |
+//! | text for services | [`mod@format`] |
+//! | what a driver connects through | [`dialer`] |
+//! | the time | [`unix_time_seconds`], [`unix_time_ms`] |
+//!
+//! Every crate is built again when this one changes, so only what several of them need belongs
+//! here.
 
 mod clock;
 mod desired_resources;

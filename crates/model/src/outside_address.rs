@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The address at which clients outside the cluster's network reach a host, with an optional port.
+/// The address at which clients outside the cluster's network reach a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutsideAddress {
     /// A name or an IPv4 address.
@@ -15,7 +15,9 @@ pub struct OutsideAddress {
 }
 
 impl OutsideAddress {
-    /// Returns the outside `address:port` of a host's nth instance (from 1): `port + nth - 1`, or else `listen_port`.
+    /// Returns the outside `address:port` of a host's nth instance, counted from 1.
+    ///
+    /// Instances get the ports from [`Self::port`] on. Without that, the port is `listen_port`.
     #[must_use]
     pub fn endpoint_of_instance(&self, listen_port: u16, nth: u16) -> String {
         let given = self.port.map(|first| first.saturating_add(nth.max(1) - 1));
@@ -24,7 +26,6 @@ impl OutsideAddress {
 }
 
 impl fmt::Display for OutsideAddress {
-    /// Writes `address:port`, or only the address if no port is given.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.port {
             Some(port) => write!(f, "{}:{port}", self.address),

@@ -1,4 +1,8 @@
 //! Recognizes secret settings by their names, and hides their values in texts.
+//!
+//! Secrets are found in two ways. The `mask_…` functions and [`star_out_secrets`] go by the words
+//! around a value, and need to know no secret. [`secret_values`] and [`secret_parts`] collect the
+//! values themselves, so that they can be masked wherever else they turn up.
 
 use std::sync::LazyLock;
 
@@ -25,13 +29,14 @@ static INNER: LazyLock<Regex> = LazyLock::new(|| {
         r#"(?i)(?:{SECRET_WORDS})\w*\s*[=:]\s*(?:"([^"]+)"|'([^']+)'|([^"';\s]+))|://[^/\s:@]*:([^/\s@]+)@"#
     ))
 });
-/// A quoted word of a command line or an environment, such as `"DB_PASSWORD=x y"` or `'-Dmy.token=x'`.
+/// A quoted word of a command line or an environment: `"DB_PASSWORD=x y"`, `'-Dmy.token=x'`.
 static QUOTED: LazyLock<Regex> = LazyLock::new(|| {
     compile_pattern(&format!(
         r#"(?i)"[^"=]*(?:{SECRET_WORDS})[^"=]*=((?:[^"\\]|\\.)*)"|'[^'=]*(?:{SECRET_WORDS})[^'=]*=((?:[^']|'\\'')*)'"#
     ))
 });
-/// A secret key of an inventory and its value, also on a line with others; and the password of a login in an address.
+/// A secret key of an inventory and its value, also on a line with others; and the password of a
+/// login in an address.
 static IN_YAML: LazyLock<Regex> = LazyLock::new(|| {
     compile_pattern(&format!(
         r#"(?i)(?:{SECRET_WORDS})[\w.\-]*["']?\s*[=:]\s*("(?:[^"\\]|\\.)*"|'[^']*'|[^\s,}}\]#][^,}}\]#\n]*)|://[^/\s:@]*:([^/\s@]+)@"#
@@ -46,7 +51,6 @@ static ELEMENT: LazyLock<Regex> = LazyLock::new(|| {
 /// A user and a password in an address.
 static LOGIN: LazyLock<Regex> = LazyLock::new(|| compile_pattern(r"://[^/\s@]+@"));
 
-/// Compiles a fixed regular expression; panics if it is invalid.
 fn compile_pattern(text: &str) -> Regex {
     Regex::new(text).expect("the patterns of this module are good")
 }
@@ -57,7 +61,9 @@ pub fn is_secret_key(name: &str) -> bool {
     NAME.is_match(name)
 }
 
-/// Replaces the secrets in a line of a configuration file with dots; after a secret key, the whole rest of the line.
+/// Replaces the secrets in a line of a configuration file with dots.
+///
+/// After a secret key, that is the whole rest of the line.
 #[must_use]
 pub fn mask_line(line: &str) -> String {
     // XML comes first: a `=` or `:` in its value does not end a key.
@@ -65,6 +71,7 @@ pub fn mask_line(line: &str) -> String {
     if let Some(at) = find_secret_value(&line) {
         return format!("{}{DOTS}", &line[..at]);
     }
+
     let line = mask_groups(&QUOTED, &line);
     mask_groups(&INNER, &line)
 }
@@ -84,44 +91,49 @@ fn mask_groups(pattern: &Regex, line: &str) -> String {
     out
 }
 
-/// Returns the byte offset after a line's first `=` or `:` if the text before it names a secret; else `None`.
+/// Returns the byte offset at which a line's value begins, if its key names a secret.
 fn find_secret_value(line: &str) -> Option<usize> {
     let at = line.find(['=', ':'])?;
     is_secret_key(&line[..at]).then_some(at + 1)
 }
 
-/// Replaces everything that looks like a secret with dots: passwords, private keys, logins in addresses.
+/// Replaces all that looks like a secret with dots: passwords, private keys, logins in addresses.
 #[must_use]
 pub fn mask_all(text: &str) -> String {
-    let mut inside = false;
-    let lines = text.split('\n').map(|line| {
-        let begins = line.contains("-----BEGIN") && line.contains("PRIVATE KEY");
-        inside |= begins;
-        let hidden = inside;
-        inside &= !line.contains("-----END");
-        if hidden {
-            return DOTS.to_owned();
+    let mut masked = Vec::new();
+    let mut is_in_key = false;
+    for line in text.split('\n') {
+        is_in_key |= line.contains("-----BEGIN") && line.contains("PRIVATE KEY");
+        if is_in_key {
+            masked.push(DOTS.to_owned());
+            is_in_key = !line.contains("-----END");
+            continue;
         }
+
         let line = mask_line(line);
         let line = GIVEN.replace_all(&line, format!("${{1}}{DOTS}"));
-        LOGIN.replace_all(&line, format!("://{DOTS}@")).into_owned()
-    });
-    lines.collect::<Vec<_>>().join("\n")
+        masked.push(LOGIN.replace_all(&line, format!("://{DOTS}@")).into_owned());
+    }
+    masked.join("\n")
 }
 
-/// Replaces the values of secret keys and passwords in URLs in YAML text with as many stars, so positions stay valid.
+/// Replaces the secrets in YAML text with as many stars as they have bytes.
+///
+/// So the positions of findings in that text stay valid.
 #[must_use]
 pub fn star_out_secrets(lines: &str) -> String {
     let mut out = lines.to_owned();
-    let found = IN_YAML.captures_iter(lines);
-    for secret in found.flat_map(|found| found.iter().skip(1).flatten().collect::<Vec<_>>()) {
-        out.replace_range(secret.range(), &"*".repeat(secret.len()));
+    for found in IN_YAML.captures_iter(lines) {
+        for secret in found.iter().skip(1).flatten() {
+            out.replace_range(secret.range(), &"*".repeat(secret.len()));
+        }
     }
     out
 }
 
-/// Lists the values of secret keys in a configuration file, as written and unescaped, and the passwords inside them.
-/// Omits booleans, short numbers and masked texts. Values in XML are only listed unescaped.
+/// Lists the [`secret_parts`] of each secret value in a configuration file.
+///
+/// A value is listed both as it is written and unescaped; in XML only unescaped.
 #[must_use]
 pub fn secret_values(text: &str) -> Vec<String> {
     let mut values = Vec::new();
@@ -134,14 +146,16 @@ pub fn secret_values(text: &str) -> Vec<String> {
                 values.extend(secret_parts(&meant));
             }
         }
+
         let elements = ELEMENT.captures_iter(line).filter_map(|found| found.get(1));
         values.extend(elements.flat_map(|value| secret_parts(&xml::unescape(value.as_str()))));
     }
     values
 }
 
-/// Lists the texts to mask for a secret: itself without quotes, and passwords inside it; no booleans or short numbers.
-/// Texts that are masked already are omitted too.
+/// Lists the texts to mask for a secret: itself without quotes, and the passwords inside it.
+///
+/// Booleans, short numbers and texts that are masked already are left out.
 #[must_use]
 pub fn secret_parts(value: &str) -> Vec<String> {
     let inner = INNER.captures_iter(value).filter_map(|found| {
@@ -155,7 +169,7 @@ pub fn secret_parts(value: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether a secret is worth masking in other texts: not a boolean, `none`, `null`, up to 5 digits or masked already.
+/// Masking `true` or `3600` in every text would hide much that is no secret.
 fn is_searchable_secret(value: &str) -> bool {
     let is_truth = matches!(
         value.to_lowercase().as_str(),

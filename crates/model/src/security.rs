@@ -1,5 +1,7 @@
-//! A cluster's security: its phase, authorities, certificates and permissions, and where its secrets are kept.
-//! No keys are here. Times are seconds since 1970. See `docs/design/security.md`.
+//! A cluster's security: its phase, authorities, certificates and permissions.
+//!
+//! These types are in plans and records, so they hold no keys. Times are seconds since 1970. See
+//! `docs/design/security.md`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,11 +10,12 @@ use std::path::PathBuf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The name that every instance's certificate has. sdtd verifies it, since it connects through the instance's host.
+/// The name that every instance's certificate has. sdtd verifies this one, since it connects
+/// through the instance's host.
 pub const TUNNEL_NAME: &str = "localhost";
 
-/// How far a cluster has come to TLS: plaintext only, TLS accepted too, TLS between instances, or plaintext refused.
-/// Instances in two neighboring phases work together.
+/// How far a cluster has come to TLS: plaintext only, TLS accepted too, TLS between instances, or
+/// plaintext refused. Instances in two neighboring phases work together.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
 )]
@@ -49,7 +52,6 @@ impl SecurityPhase {
 }
 
 impl fmt::Display for SecurityPhase {
-    /// Writes the phase's name, such as `moved`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Plain => "plain",
@@ -60,7 +62,7 @@ impl fmt::Display for SecurityPhase {
     }
 }
 
-/// The certificate of a certificate authority as PEM, with its ID and expiry time, but without its key.
+/// The certificate of a certificate authority, without its key.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AuthorityCertificate {
     /// The random ID in its subject.
@@ -71,12 +73,13 @@ pub struct AuthorityCertificate {
     pub pem: String,
 }
 
-/// The TLS phase with which all instances run, the trusted certificate authorities, and which of them issues.
+/// The phase with which all instances run, and the authorities that they trust.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SecurityState {
     /// The phase.
     pub phase: SecurityPhase,
-    /// The trusted authorities, oldest first: none in the phase `plain`, two while one replaces the other.
+    /// The trusted authorities, oldest first: none in the phase `plain`, two while one replaces the
+    /// other.
     pub authorities: Vec<AuthorityCertificate>,
     /// The index of the authority that issues certificates.
     pub issuer: usize,
@@ -107,7 +110,7 @@ impl SecurityState {
     }
 }
 
-/// A cluster's security state as hosts record it, with the previous one until all instances have left that.
+/// A cluster's security state as hosts record it, with the previous one while any instance has it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct SecurityRecord {
     /// The state that instances have or are getting.
@@ -124,7 +127,8 @@ impl SecurityRecord {
         self.state.is_plain() && self.previous.is_none()
     }
 
-    /// Returns the current or previous state that works with all instances: earlier phase, then fewer authorities.
+    /// Returns the state that works with all instances: of the two, that with the earlier phase, or
+    /// else with fewer authorities.
     #[must_use]
     pub fn common_state(&self) -> &SecurityState {
         let both = [&self.state].into_iter().chain(&self.previous);
@@ -134,6 +138,7 @@ impl SecurityRecord {
 }
 
 /// What a certificate says: its subject, host names, issuer, time of issue and lifetime.
+///
 /// Plans and hosts keep this instead of the certificate, which lies in a file with its key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateSpec {
@@ -157,8 +162,7 @@ impl CertificateSpec {
     }
 }
 
-/// The topics that a login may read and write, and the consumer groups and transactional IDs that it may use.
-/// Each entry is a name, a prefix followed by `*`, or `*` for all.
+/// What a login may use. Each entry is a name, a prefix followed by `*`, or `*` for all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoginPermissions {
     /// The topics that it may read.
@@ -171,7 +175,7 @@ pub struct LoginPermissions {
     pub transactions: BTreeSet<String>,
 }
 
-/// Where the operator keeps a cluster's secrets: in a file, or behind shell commands that print and store them.
+/// Where the operator keeps a cluster's secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SecretsSource {
     /// In a private file.
@@ -188,10 +192,10 @@ pub enum SecretsSource {
 }
 
 impl fmt::Display for SecretsSource {
-    /// Writes the file's path, or a fixed phrase for commands, since their text may contain a passphrase.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(path) => write!(f, "{}", path.display()),
+            // The text of a command may contain a passphrase.
             Self::Command { .. } => f.write_str("the store behind `secrets.command`"),
         }
     }

@@ -52,7 +52,7 @@ pub fn has_unit(text: &str) -> bool {
     text.trim().parse::<f64>().is_err()
 }
 
-/// Parses a size such as `500K`, `10MB` or `1.5GiB` into bytes, rounded down. A bare number is bytes.
+/// Parses a size such as `500K` or `1.5GiB` into bytes, rounded down. A bare number is bytes.
 ///
 /// # Errors
 /// [`UnitError::NotASize`].

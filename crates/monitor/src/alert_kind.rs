@@ -1,6 +1,7 @@
-//! The kinds of alerts: one table with their texts, delays and Prometheus expressions.
+//! The kinds of alerts: one table with their texts and delays.
 //!
 //! The thresholds follow Strimzi's rules and those of the node exporter's mixin.
+//! `prometheus/rules.rs` says the same in PromQL.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,8 +12,9 @@ pub(crate) const FORECAST_DISK_FRACTION: f64 = 0.4;
 /// The busy fraction of a CPU from which a host is overloaded.
 pub(crate) const BUSY_CPU_FRACTION: f64 = 0.85;
 
-/// An alert's kind: a failed host or instance, bad partitions, a high metric, disk, lag, CPU, drift or a failed backup.
-/// Causes come before their symptoms.
+/// What an alert is about.
+///
+/// The order matters: causes come before their symptoms, and outages before all others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum AlertKind {
     /// A host does not answer.
@@ -46,7 +48,7 @@ pub enum AlertKind {
     BackupFailed,
 }
 
-/// A kind of alert's message and advice, with `{subject}` and `{value}` to fill in, and the delay before it is sent.
+/// The texts and the delay of a kind of alert. The texts have `{subject}` and `{value}` to fill in.
 #[derive(Debug, Clone, Copy)]
 pub struct AlertDefinition {
     /// What is wrong.
@@ -76,7 +78,7 @@ impl AlertKind {
         Self::BackupFailed,
     ];
 
-    /// Returns this kind's message, its advice, and how long the condition must hold before somebody is notified.
+    /// Returns its texts and its delay.
     #[must_use]
     pub fn definition(self) -> AlertDefinition {
         let (delay_s, sentence, help) = match self {
@@ -158,13 +160,13 @@ impl AlertKind {
         }
     }
 
-    /// Whether a run of sdtd can cause this kind, so that nobody is notified meanwhile: true for all but `DiskFilling`.
+    /// Whether a run of sdtd can cause it, so that nobody is notified meanwhile.
     #[must_use]
     pub fn is_expected_during_runs(self) -> bool {
         self != Self::DiskFilling
     }
 
-    /// Whether it is about a host or an instance that does not work, rather than about a consequence or a trend.
+    /// Whether a host or an instance does not work; the other kinds are consequences or trends.
     #[must_use]
     pub fn is_outage(self) -> bool {
         self <= Self::InstanceUnhealthy

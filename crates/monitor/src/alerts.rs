@@ -1,8 +1,12 @@
 //! Finds what is wrong in snapshots, and remembers since when.
 //!
-//! 1. A cause hides its symptoms: the instances of a dead host and the peers of a dead instance raise no alert.
+//! 1. A cause hides its symptoms: the instances of a dead host and the peers of a dead instance
+//!    raise no alert.
 //! 2. An instance has one alert however it fails, so a restart loop is one alert.
 //! 3. An alert ends only in a snapshot that could have shown it.
+//!
+//! [`AlertTracker`] knows what is wrong now, and [`OpenAlerts`] what somebody was told. Their
+//! difference is what is to be sent.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use sdtd_model::format::shell::quote_if_needed;
 use sdtd_model::id::HostName;
 use sdtd_model::text_for_people::{group_digits, join_first};
+use sdtd_model::units::DAY;
 
 use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LOW_DISK_FRACTION};
 use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
@@ -25,7 +30,7 @@ const DISK_SAMPLE_INTERVAL_S: u64 = 240;
 /// The seconds over which a disk's free space is extrapolated; half of them must be known.
 const DISK_WINDOW_S: u64 = 3600;
 
-/// Something that is wrong with the cluster: its kind, subject, host, measured value, cause and start time.
+/// Something that is wrong with the cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Alert {
     /// Its kind.
@@ -56,7 +61,7 @@ impl Alert {
         }
     }
 
-    /// Returns the key that identifies the alert across snapshots: kind and subject, with all outages as one kind.
+    /// Returns the key that identifies the alert across snapshots. All outages count as one kind.
     #[must_use]
     pub fn key(&self) -> String {
         match self.kind.is_outage() {
@@ -86,13 +91,14 @@ impl Alert {
         now >= self.since + delay_s
     }
 
-    /// Returns the seconds for which the condition must hold before it is sent: `alert_after`, or else its kind's delay.
+    /// Returns the seconds for which the condition must hold before it is sent: `alert_after`, or
+    /// else the delay of its kind.
     #[must_use]
     pub fn effective_delay_s(&self, alert_after: Option<Duration>) -> u64 {
         alert_after.map_or(self.kind.definition().delay_s, |delay| delay.as_secs())
     }
 
-    /// Whether a snapshot can't tell if the alert is over: data is missing, or its instance is not known to be healthy.
+    /// Whether a snapshot lacks the data that would tell if the alert is over.
     #[must_use]
     pub fn is_undecidable_in(&self, snapshot: &ClusterSnapshot) -> bool {
         let instance = snapshot
@@ -103,6 +109,7 @@ impl Alert {
             .hosts
             .iter()
             .filter(|host| self.host.as_ref() == Some(&host.name));
+
         match self.kind {
             AlertKind::PartitionsOffline | AlertKind::ReplicasMissing => {
                 snapshot.topics.is_empty() && !snapshot.missing.is_empty()
@@ -111,15 +118,13 @@ impl Alert {
             AlertKind::MetricAboveLimit => {
                 instance.is_some_and(|instance| instance.metrics.is_empty())
             }
-            // Its failed probes raise no alert while a peer is down.
             _ => {
-                hosts.any(|host| host.usage.is_none())
-                    || instance.is_some_and(|instance| {
-                        instance
-                            .status
-                            .as_ref()
-                            .is_none_or(|status| !status.is_healthy)
-                    })
+                // Failed probes raise no alert while a peer is down, so only health ends one.
+                let may_be_unhealthy = instance.is_some_and(|instance| {
+                    let status = instance.status.as_ref();
+                    status.is_none_or(|status| !status.is_healthy)
+                });
+                may_be_unhealthy || hosts.any(|host| host.usage.is_none())
             }
         }
     }
@@ -139,7 +144,8 @@ pub struct AlertChange {
 pub struct OpenAlerts(pub Vec<Alert>);
 
 impl OpenAlerts {
-    /// Lists the current alerts that have lasted and were not sent yet, and the open ones that are over.
+    /// Lists the current alerts that have lasted and were not sent, and open ones that are over.
+    ///
     /// `alert_after` replaces the delays of all alerts.
     #[must_use]
     pub fn list_changes(
@@ -149,34 +155,40 @@ impl OpenAlerts {
         alert_after: Option<Duration>,
     ) -> Vec<AlertChange> {
         let now = sdtd_model::unix_time_seconds();
-        let begun = current.iter().filter(|alert| {
-            alert.has_lasted(alert.effective_delay_s(alert_after), now)
-                && self.0.iter().all(|open| open.key() != alert.key())
-        });
-        let ended = self.0.iter().filter(|alert| {
-            !alert.is_undecidable_in(snapshot)
-                && current.iter().all(|current| current.key() != alert.key())
-        });
-        let begun = begun.map(|alert| AlertChange {
-            alert: alert.clone(),
-            is_over: false,
-        });
-        begun
-            .chain(ended.map(|alert| AlertChange {
-                alert: alert.clone(),
-                is_over: true,
-            }))
-            .collect()
+        let mut changes = Vec::new();
+
+        for alert in current {
+            let is_open = self.0.iter().any(|open| open.key() == alert.key());
+            if !is_open && alert.has_lasted(alert.effective_delay_s(alert_after), now) {
+                changes.push(AlertChange {
+                    alert: alert.clone(),
+                    is_over: false,
+                });
+            }
+        }
+
+        for alert in &self.0 {
+            let is_current = current.iter().any(|current| current.key() == alert.key());
+            if !is_current && !alert.is_undecidable_in(snapshot) {
+                changes.push(AlertChange {
+                    alert: alert.clone(),
+                    is_over: true,
+                });
+            }
+        }
+        changes
     }
 
-    /// Records that a change was sent: adds or replaces an alert that has begun, and removes one that is over.
+    /// Records that a change was sent, so that it is not listed again.
     pub fn record_sent_change(&mut self, change: AlertChange) {
         self.0.retain(|open| open.key() != change.alert.key());
-        self.0.extend((!change.is_over).then_some(change.alert));
+        if !change.is_over {
+            self.0.push(change.alert);
+        }
     }
 }
 
-/// A consumer group's lag and end offsets at the moment from which it must catch up, and whether its alert has fired.
+/// Where a consumer group stood at the moment from which it must catch up.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct LagBaseline {
     /// In seconds since 1970.
@@ -188,7 +200,7 @@ struct LagBaseline {
     has_fired: bool,
 }
 
-/// Keeps the current alerts with their start times, the recent free space of disks, and each group's lag baseline.
+/// The current alerts, and as much of the past as it takes to see trends.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct AlertTracker {
     /// The alerts of the last snapshot.
@@ -209,7 +221,7 @@ impl AlertTracker {
         &self.alerts
     }
 
-    /// Replaces the alerts by those of a snapshot, and tracks disk space and lags; continuing alerts keep their start.
+    /// Replaces the alerts by those of a snapshot. An alert that goes on keeps its start.
     pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, now: u64) {
         let mut alerts = list_outages(snapshot);
         alerts.extend(list_partition_alerts(snapshot));
@@ -221,11 +233,15 @@ impl AlertTracker {
                 .filter(|cpu| *cpu >= BUSY_CPU_FRACTION);
             alerts.extend(cpu.map(|cpu| host_alert(AlertKind::HostOverloaded, host, cpu)));
         }
+
         for alert in &mut alerts {
             let key = alert.key();
             let earlier = self.alerts.iter().find(|earlier| earlier.key() == key);
             alert.since = earlier.map_or(now, |earlier| earlier.since);
         }
+
+        // Groups come after that, since their alerts bring their own start. A group is forgotten
+        // only if it is known to be gone.
         self.lag_baselines.retain(|name, _| {
             !snapshot.has_all_groups() || snapshot.groups.iter().any(|group| group.name == *name)
         });
@@ -238,11 +254,12 @@ impl AlertTracker {
             ];
             alerts.extend(both.into_iter().flatten().min_by_key(|alert| alert.since));
         }
+
         alerts.sort_by_key(|alert| alert.kind);
         self.alerts = alerts;
     }
 
-    /// Forgets the alerts that a run of sdtd can cause and all lag baselines, so that their delays begin again.
+    /// Forgets the alerts that a run of sdtd can cause, so that their delays begin again.
     pub fn forget_alerts_caused_by_runs(&mut self) {
         self.alerts
             .retain(|alert| !alert.kind.is_expected_during_runs());
@@ -250,7 +267,8 @@ impl AlertTracker {
         self.stalls.clear();
     }
 
-    /// Moves a group's baseline once it has read that far; returns an alert if its lag is above the baseline's.
+    /// Returns an alert if a group has not read up to its baseline, and its lag has grown since.
+    ///
     /// Rates can't tell that: a group that commits every 30 seconds stands still most of the time.
     fn track_group_lag(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
         let lag = group.lag?;
@@ -269,6 +287,7 @@ impl AlertTracker {
             .lag_baselines
             .entry(group.name.clone())
             .or_insert(present);
+
         // An alert that has fired lasts as long as the lag is higher.
         let has_fired = baseline.has_fired && lag > baseline.lag;
         if end - lag >= baseline.end && !has_fired {
@@ -276,6 +295,7 @@ impl AlertTracker {
         }
         baseline.has_fired =
             now >= baseline.time + AlertKind::GroupFallsBehind.definition().delay_s;
+
         (lag > baseline.lag).then(|| Alert {
             value: lag.unsigned_abs(),
             since: baseline.time,
@@ -284,6 +304,7 @@ impl AlertTracker {
     }
 
     /// Returns an alert if a running group does not advance in a partition with unread messages.
+    ///
     /// The sum of its lags can't tell that: it need not grow, and other partitions may be busy.
     fn track_stalls(&mut self, group: &GroupSnapshot, now: u64) -> Option<Alert> {
         let lag = group.lag?;
@@ -308,13 +329,14 @@ impl AlertTracker {
         })
     }
 
-    /// Records the free space of a host's data disk; returns an alert if it is low or will be gone within a day.
+    /// Returns an alert if the free space of a host's data disk is low, or will be gone in a day.
     fn track_free_space(&mut self, host: &HostSnapshot, now: u64) -> Option<Alert> {
         let usage = host
             .usage
             .as_ref()
             .filter(|usage| usage.disk_size_bytes > 0)?;
         let free = usage.disk_free_bytes?;
+
         let samples = self.free_space.entry(host.name.clone()).or_default();
         samples.retain(|(time, _)| time + DISK_WINDOW_S >= now);
         if samples
@@ -323,15 +345,16 @@ impl AlertTracker {
         {
             samples.push_back((now, free));
         }
+
         let (first_time, first_free) = *samples.front()?;
-        let (seconds, used) = (
-            now.saturating_sub(first_time),
-            first_free.saturating_sub(free),
-        );
-        let is_full_in_a_day = seconds >= DISK_WINDOW_S / 2 && used * 86_400 / seconds > free;
+        let seconds = now.saturating_sub(first_time);
+        let used = first_free.saturating_sub(free);
+        let is_full_in_a_day = seconds >= DISK_WINDOW_S / 2 && used * DAY / seconds > free;
+
         let fraction = free as f64 / usage.disk_size_bytes as f64;
-        (fraction < LOW_DISK_FRACTION || is_full_in_a_day && fraction < FORECAST_DISK_FRACTION)
-            .then(|| host_alert(AlertKind::DiskFilling, host, fraction))
+        let is_filling =
+            fraction < LOW_DISK_FRACTION || (is_full_in_a_day && fraction < FORECAST_DISK_FRACTION);
+        is_filling.then(|| host_alert(AlertKind::DiskFilling, host, fraction))
     }
 }
 
@@ -344,7 +367,6 @@ fn host_alert(kind: AlertKind, host: &HostSnapshot, fraction: f64) -> Alert {
     }
 }
 
-/// Creates an alert about an instance, with its host and a cause.
 fn instance_alert(kind: AlertKind, instance: &InstanceSnapshot, cause: &str) -> Alert {
     Alert {
         host: Some(instance.id.host.clone()),
@@ -353,10 +375,10 @@ fn instance_alert(kind: AlertKind, instance: &InstanceSnapshot, cause: &str) -> 
     }
 }
 
-/// Lists alerts for silent hosts, and for instances on the other hosts that are down, frozen or unhealthy.
-/// Failed health probes raise no alert while a peer of the same role is down.
+/// Lists silent hosts, and the instances on other hosts that are down, frozen or unhealthy.
 fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
-    let (mut alerts, mut dead_hosts) = (Vec::new(), Vec::new());
+    let mut alerts = Vec::new();
+    let mut dead_hosts = Vec::new();
     for host in &snapshot.hosts {
         let cause = snapshot.find_silence_cause(host.name.as_str());
         if cause.is_some() || host.usage_age > SILENCE {
@@ -373,6 +395,7 @@ fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
             });
         }
     }
+
     let (running, stopped): (Vec<_>, Vec<_>) = snapshot
         .instances
         .iter()
@@ -388,7 +411,9 @@ fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
         };
         alerts.push(instance_alert(kind, instance, ""));
     }
+
     for instance in running {
+        // Health probes often ask about the whole role, so they fail while a peer is down.
         let has_stopped_peer = stopped
             .iter()
             .filter(|peer| peer.process.is_some() || dead_hosts.contains(&&peer.id.host))
@@ -397,6 +422,7 @@ fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
             .status
             .as_ref()
             .filter(|status| !status.is_healthy && !has_stopped_peer);
+
         let cause = snapshot.find_silence_cause(&instance.id.to_string());
         let cause = cause.or(status.map(|status| status.health.as_str()));
         alerts.extend(
@@ -406,7 +432,6 @@ fn list_outages(snapshot: &ClusterSnapshot) -> Vec<Alert> {
     alerts
 }
 
-/// Returns an alert for the partitions without a leader and one for those that lack replicas, if there are any.
 fn list_partition_alerts(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Alert> {
     let offline = find_partition_alert(snapshot, AlertKind::PartitionsOffline, |partition| {
         partition.offsets.is_none()
@@ -417,7 +442,6 @@ fn list_partition_alerts(snapshot: &ClusterSnapshot) -> impl Iterator<Item = Ale
     offline.into_iter().chain(degraded)
 }
 
-/// Returns an alert with the number of affected partitions and up to five of their topics; `None` if there are none.
 fn find_partition_alert(
     snapshot: &ClusterSnapshot,
     kind: AlertKind,
@@ -438,12 +462,14 @@ fn find_partition_alert(
     })
 }
 
-/// Returns an alert that names the gauges of an instance that are above their limits; `None` if there are none.
 fn find_metric_alert(instance: &InstanceSnapshot) -> Option<Alert> {
     let mut excesses = Vec::new();
     for (name, limit) in &instance.limits {
-        let value = instance.metrics.get(name).filter(|value| *value > limit);
-        excesses.extend(value.map(|value| format!("{name} {value} > {limit}")));
+        if let Some(value) = instance.metrics.get(name)
+            && value > limit
+        {
+            excesses.push(format!("{name} {value} > {limit}"));
+        }
     }
     (!excesses.is_empty())
         .then(|| instance_alert(AlertKind::MetricAboveLimit, instance, &excesses.join(", ")))

@@ -1,6 +1,9 @@
-//! Samples one broker: everything every 5 to 20 seconds, and only the end offsets of its partitions in between.
+//! Samples one broker: everything every 5 to 20 seconds, and in between only the end offsets of the
+//! partitions that it leads.
 
 use std::sync::Arc;
+
+use tracing::debug;
 
 use sdtd_driver::messaging::{
     BrokerAddress, BrokerSample, LogPosition, MessageClient, PartitionOffsets,
@@ -9,7 +12,7 @@ use sdtd_model::event::Problem;
 
 use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, sampling_timer};
 
-/// A broker's address with its last full samples and the last end offsets of the partitions that it leads.
+/// A broker and its samples so far.
 pub(crate) struct BrokerSampler {
     pub broker: BrokerAddress,
     /// The last three full samples.
@@ -19,7 +22,6 @@ pub(crate) struct BrokerSampler {
 }
 
 impl BrokerSampler {
-    /// Creates a sampler without samples.
     pub fn new(broker: &BrokerAddress) -> Self {
         Self {
             broker: broker.clone(),
@@ -28,35 +30,42 @@ impl BrokerSampler {
         }
     }
 
-    /// Samples the broker for ever: end offsets every 1 to 4 seconds, everything every 5 to 20; records failures too.
     pub async fn sample_forever(self: Arc<Self>, client: Arc<dyn MessageClient>) {
         let mut timer = sampling_timer(FAST_INTERVAL);
+        // Half an interval earlier, so that no tick falls on the border between two seconds.
         let started = tokio::time::Instant::now() - FAST_INTERVAL / 2;
         let mut last_round = 0;
         loop {
-            // All brokers take their full samples at the same moments, since a lag combines the answers of two.
+            // Each round begins with a full sample. All brokers take it at the same moment, since a
+            // lag combines the answers of two.
             let seconds = (timer.tick().await - started).as_secs();
             let intervals = seconds / SLOW_INTERVAL.as_secs();
-            // Rounding up puts the second sample after 5 seconds in any cluster, so that rates are known soon.
-            let round = intervals.next_multiple_of(self.slowdown_factor());
-            if round > 0 && round <= last_round && !seconds.is_multiple_of(self.slowdown_factor()) {
+            // Rounding up puts the second sample after 5 seconds in any cluster, so that rates are
+            // known soon.
+            let slowdown = self.slowdown_factor();
+            let round = intervals.next_multiple_of(slowdown);
+            let is_new_round = round > last_round;
+            if round > 0 && !is_new_round && !seconds.is_multiple_of(slowdown) {
                 continue;
             }
-            let end_offsets = match self
-                .history
-                .current_window()
-                .filter(|_| round <= last_round)
-            {
-                Some(window) => {
+            last_round = round;
+
+            let end_offsets = match self.history.current_window() {
+                Some(window) if !is_new_round => {
                     let led: Vec<_> = window.newest.offsets.keys().cloned().collect();
                     client
                         .find_offsets(self.broker.id, &led, LogPosition::End)
                         .await
                 }
-                None => self.record_full_sample(&*client).await,
+                _ => self.record_full_sample(&*client).await,
             };
-            last_round = round;
+
             if let Err(problem) = &end_offsets {
+                debug!(
+                    broker = self.broker.id,
+                    cause = problem.cause,
+                    "could not sample"
+                );
                 self.history.record_result(Err(problem.cause.clone()));
             }
             self.end_offsets
@@ -64,7 +73,8 @@ impl BrokerSampler {
         }
     }
 
-    /// Returns the factor by which all sampling intervals are longer: one more for every 60 partitions, 4 at most.
+    /// Returns the factor by which all sampling intervals are longer in a large cluster.
+    ///
     /// A sample costs a broker CPU time for each partition and committed offset.
     fn slowdown_factor(&self) -> u64 {
         let Some(window) = self.history.current_window() else {
@@ -79,7 +89,7 @@ impl BrokerSampler {
         (1 + partitions as u64 / 60).min(4)
     }
 
-    /// Asks the broker for its topics, offsets and groups, records that sample, and returns the end offsets in it.
+    /// Returns the end offsets in the new sample.
     async fn record_full_sample(
         &self,
         client: &dyn MessageClient,

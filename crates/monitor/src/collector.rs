@@ -21,7 +21,7 @@ use crate::service_metrics::MetricsSampler;
 use crate::status_sampler::StatusSampler;
 use crate::topic_snapshots::{BrokerWindows, GroupSnapshot, PartitionSnapshot, TopicSnapshot};
 
-/// The hosts, instances, topics and groups of a cluster as last sampled, and the sources that do not answer.
+/// A cluster as it was last sampled.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct ClusterSnapshot {
     /// The hosts, in the inventory's order.
@@ -47,7 +47,7 @@ impl ClusterSnapshot {
         usages.any(|usage| usage.is_locked)
     }
 
-    /// Returns the recorded reason why the host or instance of this name does not answer; `None` if it is not missing.
+    /// Returns why the host or instance of this name does not answer; `None` if it answers.
     #[must_use]
     pub fn find_silence_cause(&self, source: &str) -> Option<&str> {
         let missing = self.missing.iter().find(|missing| missing.source == source);
@@ -59,7 +59,8 @@ impl ClusterSnapshot {
         self.topics.iter().flat_map(|topic| &topic.partitions)
     }
 
-    /// Whether no group can be missing: all sources answer, or at least the leaders of the topics that store groups.
+    /// Whether no group can be missing: all sources answer, or at least the leaders of the topics
+    /// that store groups.
     #[must_use]
     pub fn has_all_groups(&self) -> bool {
         let mut internal = self.topics.iter().filter(|topic| topic.is_internal);
@@ -93,7 +94,7 @@ impl HostSnapshot {
     }
 }
 
-/// An instance with the usage of its processes, its descriptor's metrics and their limits, and its role and health.
+/// An instance as it was last sampled.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct InstanceSnapshot {
     /// Its ID.
@@ -145,7 +146,9 @@ pub struct HostReport {
     pub missing: Vec<MissingSource>,
 }
 
-/// Samples hosts, instances and brokers in background tasks until it is dropped, and builds snapshots of the cluster.
+/// Samples a cluster in background tasks, until it is dropped.
+///
+/// A new one samples nothing. Each `watch_…` method adds sources.
 #[derive(Default)]
 pub struct Collector {
     hosts: Vec<Arc<HostSampler>>,
@@ -155,16 +158,21 @@ pub struct Collector {
 }
 
 impl Collector {
-    /// Starts to sample all hosts of the session and their instances' metrics; unreachable hosts once they answer.
+    /// Starts to sample all hosts of the session, and the metrics of their instances.
+    ///
+    /// A host that is unreachable now is sampled as soon as it answers.
     pub fn watch_hosts(&mut self, session: &Session, prober: &Prober) {
-        let (paths, view) = (session.host_state_paths(), &prober.view);
+        let paths = session.host_state_paths();
+        let view = &prober.view;
         let metrics = RoleMetrics::collect_from_catalog(&session.catalog, view);
+
         for (name, host) in &session.cluster.hosts {
             let sampler = Arc::new(HostSampler::new(name, &paths[name].state, view, &metrics));
             if let Some((_, error)) = session.missing.iter().find(|(missing, _)| missing == name) {
                 sampler.history.record_host_error(error);
             }
             self.hosts.push(Arc::clone(&sampler));
+
             let connection = connect_prober_to_host(
                 Arc::clone(&sampler),
                 prober.clone(),
@@ -193,7 +201,9 @@ impl Collector {
         self.tasks.spawn(sampler.sample_forever(prober.clone()));
     }
 
-    /// Starts to sample the role and health of the instances on those watched hosts to which the prober is connected.
+    /// Starts to sample the role and health of instances.
+    ///
+    /// Call it after the hosts are watched: it covers those of them to which `prober` is connected.
     pub fn watch_statuses(&mut self, prober: &Prober) {
         let connected = self
             .hosts
@@ -215,56 +225,52 @@ impl Collector {
         }
     }
 
-    /// Waits until every source has answered or failed once, and returns a snapshot. Most rates are still unknown.
+    /// Waits until every source has answered or failed once. Most rates are still unknown then.
     pub async fn first_snapshot(&self) -> ClusterSnapshot {
         self.snapshot_after(1).await
     }
 
-    /// Waits until every source has failed or answered twice, which takes 5 seconds, and returns a snapshot.
+    /// Waits until every source has failed or answered twice, which takes 5 seconds.
     pub async fn snapshot_with_rates(&self) -> ClusterSnapshot {
         self.snapshot_after(2).await
     }
 
-    /// Waits until every source has given `count` samples or is failing, and returns a snapshot.
     async fn snapshot_after(&self, count: usize) -> ClusterSnapshot {
-        loop {
-            let live_hosts = self
-                .hosts
-                .iter()
-                .filter(|host| host.history.current_window().is_some());
-            if self
-                .hosts
-                .iter()
-                .all(|host| host.history.has_samples_or_error(count))
-                && live_hosts
-                    .flat_map(|host| &host.metrics)
-                    .all(|metrics| metrics.history.has_samples_or_error(count))
-                && self
-                    .brokers
-                    .iter()
-                    .all(|broker| broker.history.has_samples_or_error(count))
-                && self
-                    .statuses
-                    .iter()
-                    .all(|status| status.history.has_samples_or_error(1))
-            {
-                return self.snapshot();
-            }
+        while !self.has_samples_or_errors(count) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
+        self.snapshot()
     }
 
-    /// Returns the last samples of all hosts, instances, topics and groups, without asking any host.
+    fn has_samples_or_errors(&self, count: usize) -> bool {
+        let hosts_are_ready = self.hosts.iter().all(|host| {
+            // The metrics of a host that was never reached are not sampled at all.
+            let is_silent = host.history.current_window().is_none();
+            let mut metrics = host.metrics.iter();
+            host.history.has_samples_or_error(count)
+                && (is_silent || metrics.all(|one| one.history.has_samples_or_error(count)))
+        });
+
+        let mut brokers = self.brokers.iter();
+        let mut statuses = self.statuses.iter();
+        hosts_are_ready
+            && brokers.all(|broker| broker.history.has_samples_or_error(count))
+            // A status has no rates, so one sample is enough.
+            && statuses.all(|status| status.history.has_samples_or_error(1))
+    }
+
+    /// Returns the last samples, without asking any host.
     #[must_use]
     pub fn snapshot(&self) -> ClusterSnapshot {
         self.snapshot_with_reports(self.report_hosts())
     }
 
-    /// Returns what has been sampled so far of each watched host, with the roles and health of its running instances.
+    /// Returns the last samples of each watched host and its instances.
     #[must_use]
     pub fn report_hosts(&self) -> Vec<HostReport> {
         let mut reports: Vec<HostReport> =
             self.hosts.iter().map(|host| report_host(host)).collect();
+
         let instances = reports.iter_mut().flat_map(|report| &mut report.instances);
         for instance in instances.filter(|instance| instance.is_running()) {
             let sampler = self
@@ -277,8 +283,9 @@ impl Collector {
         reports
     }
 
-    /// Builds a snapshot from these host reports and the brokers' samples: topics, groups, and metrics of each broker.
-    /// These metrics are `led_partitions` and `messages/s`.
+    /// Builds a snapshot from these host reports and the samples of the brokers.
+    ///
+    /// This is for a dashboard on a host, which gets the reports of other hosts from its peers.
     #[must_use]
     pub fn snapshot_with_reports(&self, reports: Vec<HostReport>) -> ClusterSnapshot {
         let windows = BrokerWindows::collect(&self.brokers);
@@ -287,77 +294,72 @@ impl Collector {
             groups: windows.build_group_snapshots(),
             ..ClusterSnapshot::default()
         };
+
         for report in reports {
             snapshot.hosts.push(report.host);
             snapshot.instances.extend(report.instances);
             snapshot.missing.extend(report.missing);
         }
+
         for sampler in &self.brokers {
+            let id = &sampler.broker.instance;
             snapshot.brokers.push(sampler.broker.clone());
-            snapshot
-                .missing
-                .extend(sampler.history.as_missing(&sampler.broker.instance));
-            let instance = snapshot
-                .instances
-                .iter_mut()
-                .find(|instance| instance.id == sampler.broker.instance);
-            if let (Some(instance), Some(window)) = (instance, sampler.end_offsets.current_window())
-            {
-                let rates = window
-                    .newest
-                    .keys()
-                    .filter_map(|id| window.rate_of(|ends| Some(*ends.get(id)? as f64)));
-                instance
-                    .metrics
-                    .insert("led_partitions".to_owned(), window.newest.len() as f64);
-                instance.metrics.extend(
-                    rates
-                        .reduce(|a, b| a + b)
-                        .map(|rate| ("messages/s".to_owned(), rate)),
-                );
+            snapshot.missing.extend(sampler.history.as_missing(id));
+            if let Some(instance) = snapshot.instances.iter_mut().find(|one| one.id == *id) {
+                add_broker_metrics(instance, sampler);
             }
         }
         snapshot
     }
 }
 
-/// Returns the last samples of a host and its instances, and lists those of them as missing that do not answer.
+/// Adds `led_partitions` and `messages/s` to the metrics that the broker's descriptor defines.
+fn add_broker_metrics(instance: &mut InstanceSnapshot, sampler: &BrokerSampler) {
+    let Some(window) = sampler.end_offsets.current_window() else {
+        return;
+    };
+    let led = window.newest.len() as f64;
+    instance.metrics.insert("led_partitions".to_owned(), led);
+
+    let rates = window
+        .newest
+        .keys()
+        .filter_map(|id| window.rate_of(|ends| Some(*ends.get(id)? as f64)));
+    // Without any rate the total is unknown, where `sum` would make it 0.
+    if let Some(rate) = rates.reduce(|a, b| a + b) {
+        instance.metrics.insert("messages/s".to_owned(), rate);
+    }
+}
+
 fn report_host(sampler: &HostSampler) -> HostReport {
     let window = sampler.history.current_window();
     let usage = window
         .as_ref()
         .map(|window| HostUsage::clone(&window.newest));
     let mut missing = Vec::from_iter(sampler.history.as_missing(&sampler.host));
+
     let mut instances = Vec::new();
     for instance in &sampler.instances {
-        let sources = sampler
-            .metrics
-            .iter()
-            .filter(|metrics| metrics.instance.id == instance.id && usage.is_some());
-        missing.extend(
-            sources
-                .clone()
-                .find_map(|metrics| metrics.history.as_missing(&instance.id)),
-        );
-        instances.push(InstanceSnapshot {
-            id: instance.id.clone(),
-            process: usage
-                .as_ref()
-                .and_then(|usage| usage.units.get(&instance.unit).copied()),
-            limits: sources
-                .clone()
-                .flat_map(MetricsSampler::gauge_limits)
-                .collect(),
-            exported: sources
-                .clone()
-                .flat_map(MetricsSampler::exported_values)
-                .collect(),
-            status: None,
-            metrics: sources
-                .flat_map(|metrics| metrics.current_values())
-                .collect(),
-        });
+        let mut snapshot = InstanceSnapshot::unsampled(instance.id.clone());
+
+        // A silent host is missing as a whole, so its instances are not listed too.
+        if let Some(usage) = &usage {
+            snapshot.process = usage.units.get(&instance.unit).copied();
+
+            let mut first_failure = None;
+            for metrics in &sampler.metrics {
+                if metrics.instance.id == instance.id {
+                    snapshot.metrics.extend(metrics.current_values());
+                    snapshot.limits.extend(metrics.gauge_limits());
+                    snapshot.exported.extend(metrics.exported_values());
+                    first_failure = first_failure.or(metrics.history.as_missing(&instance.id));
+                }
+            }
+            missing.extend(first_failure);
+        }
+        instances.push(snapshot);
     }
+
     let samples = sampler.history.samples();
     let host = HostSnapshot {
         name: sampler.host.clone(),

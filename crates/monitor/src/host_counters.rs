@@ -1,4 +1,7 @@
-//! Parses the output of `sample.sh`. The fields are those of proc(5) and of the kernel's `iostats.rst`.
+//! Parses the output of `sample.sh`.
+//!
+//! Most lines are `PATH:TEXT`, as `grep -H` prints them. Their fields are those of proc(5) and of
+//! the kernel's `iostats.rst`. A line that is not known is ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,8 +10,7 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// The bytes of a sector in `/proc/diskstats`, whatever the disk's own size is.
 const SECTOR_BYTES: f64 = 512.0;
 
-/// The raw counters of a host at one moment: CPU, memory, temperature, disks, network, processes and the lock's age.
-/// Times are in seconds, sizes in bytes.
+/// The raw counters of a host at one moment. Times are in seconds, sizes in bytes.
 #[derive(Debug, Default)]
 pub(crate) struct HostCounters {
     pub uptime: f64,
@@ -46,7 +48,7 @@ pub(crate) struct DiskCounters {
     pub busy: f64,
 }
 
-/// The bytes that a network interface has received and sent, and its speed in bytes per second if known.
+/// The bytes that a network interface has moved, and its speed in bytes per second if known.
 #[derive(Debug, Default)]
 pub(crate) struct LinkCounters {
     pub received: f64,
@@ -62,26 +64,22 @@ pub(crate) struct ProcessCounters {
     pub pages: f64,
 }
 
-/// The whitespace-separated fields of a line.
+/// The whitespace-separated fields of a line. One that is missing is empty, or 0.
 struct LineFields<'a>(Vec<&'a str>);
 
 impl<'a> LineFields<'a> {
-    /// Splits a text at whitespace.
     fn split(text: &'a str) -> Self {
         Self(text.split_whitespace().collect())
     }
 
-    /// Returns the field at an index; empty if there is none.
     fn text_at(&self, index: usize) -> &'a str {
         self.0.get(index).copied().unwrap_or_default()
     }
 
-    /// Returns the field at an index as a number; 0 if it is missing or none.
     fn number_at(&self, index: usize) -> f64 {
         self.text_at(index).parse().unwrap_or(0.0)
     }
 
-    /// Returns the field after the first one that equals `label`; `None` if there is none.
     fn field_after(&self, label: &str) -> Option<&'a str> {
         self.0
             .iter()
@@ -92,14 +90,15 @@ impl<'a> LineFields<'a> {
 }
 
 impl HostCounters {
-    /// Parses a line of the sampling script (CPU, memory, disk, network, process) into the counters, or ignores it.
     pub fn add_line(&mut self, line: &str) {
         let Some((source, text)) = line.split_once(':') else {
             return;
         };
         let fields = LineFields::split(text);
         let path: Vec<&str> = source.trim_start_matches('/').split('/').collect();
+
         match (path.as_slice(), fields.text_at(0)) {
+            // The script's own lines.
             (["page"], _) => self.page_size = fields.number_at(0),
             (["device"], number) => self
                 .data_devices
@@ -113,17 +112,17 @@ impl HostCounters {
             }
             (["lock"], _) => self.lock_age = Some(fields.number_at(0)),
             (["unit"], unit) => {
-                _ = self.units.insert(
-                    unit.to_owned(),
-                    fields.0.iter().skip(1).map(ToString::to_string).collect(),
-                )
+                let pids = fields.0.iter().skip(1).map(ToString::to_string);
+                self.units.insert(unit.to_owned(), pids.collect());
             }
+
             (["proc", "uptime"], _) => self.uptime = fields.number_at(0),
             (["proc", "stat"], "cpu") => {
+                // The fields after the eighth are the time of guests, which the first two include.
                 self.cpu_total =
                     (1..=8).map(|index| fields.number_at(index)).sum::<f64>() / TICKS_PER_SECOND;
-                self.cpu_busy =
-                    self.cpu_total - (fields.number_at(4) + fields.number_at(5)) / TICKS_PER_SECOND;
+                let idle_and_iowait = fields.number_at(4) + fields.number_at(5);
+                self.cpu_busy = self.cpu_total - idle_and_iowait / TICKS_PER_SECOND;
             }
             (["proc", "stat"], name) if name.starts_with("cpu") => self.cpu_count += 1.0,
             (["proc", "meminfo"], "MemTotal:") => self.memory_total = fields.number_at(1) * 1024.0,
@@ -136,17 +135,16 @@ impl HostCounters {
                     written: fields.number_at(9) * SECTOR_BYTES,
                     busy: fields.number_at(12) / 1e3,
                 };
-                self.disks.insert(
-                    (fields.number_at(0) as u64, fields.number_at(1) as u64),
-                    disk,
-                );
+                let device = (fields.number_at(0) as u64, fields.number_at(1) as u64);
+                self.disks.insert(device, disk);
             }
             (["proc", "net", "dev"], name) if name.ends_with(':') && name != "lo:" => {
                 let link = self
                     .links
                     .entry(name.trim_end_matches(':').to_owned())
                     .or_default();
-                (link.received, link.sent) = (fields.number_at(1), fields.number_at(9));
+                link.received = fields.number_at(1);
+                link.sent = fields.number_at(9);
             }
             (["proc", pid, "stat"], _) => {
                 // The program's name, in parentheses, may contain anything.
@@ -156,19 +154,27 @@ impl HostCounters {
                 process.cpu = (fields.number_at(11) + fields.number_at(12)) / TICKS_PER_SECOND;
             }
             (["proc", pid, "statm"], _) => {
-                self.processes.entry((*pid).to_owned()).or_default().pages =
-                    fields.number_at(1) - fields.number_at(2)
+                // Resident pages, less those that belong to files.
+                let process = self.processes.entry((*pid).to_owned()).or_default();
+                process.pages = fields.number_at(1) - fields.number_at(2);
             }
+
             ([.., link, "speed"], _) => self.limit_link_speed(link, fields.number_at(0) * 1e6),
             ([.., "temp"], _) => self.temperature_c = Some(fields.number_at(0) / 1e3),
+
+            // A container's CPU, in cgroups of version 2. A quota of `max` reads as 0.
             ([.., "cpu.max"], _) => {
-                (self.cgroup_quota, self.cgroup_period) =
-                    (fields.number_at(0) / 1e6, fields.number_at(1) / 1e6)
+                self.cgroup_quota = fields.number_at(0) / 1e6;
+                self.cgroup_period = fields.number_at(1) / 1e6;
             }
             ([.., "cpu.stat"], "usage_usec") => self.cgroup_cpu = fields.number_at(1) / 1e6,
+
+            // The same in version 1.
             ([.., "cpu.cfs_quota_us"], _) => self.cgroup_quota = fields.number_at(0) / 1e6,
             ([.., "cpu.cfs_period_us"], _) => self.cgroup_period = fields.number_at(0) / 1e6,
             ([.., "cpuacct.usage"], _) => self.cgroup_cpu = fields.number_at(0) / 1e9,
+
+            // Traffic shaping, as `tc qdisc show` prints it.
             (_, "dev") if source.starts_with("qdisc") => {
                 let rate = fields
                     .field_after("rate")
@@ -182,7 +188,7 @@ impl HostCounters {
         }
     }
 
-    /// Lowers the known speed of a link to this one. A speed of 0 or less means unknown, and changes nothing.
+    /// Lowers the known speed of a link to this one. A speed of 0 or less means unknown.
     fn limit_link_speed(&mut self, link: &str, bits_per_second: f64) {
         if bits_per_second > 0.0 {
             let speed = &mut self.links.entry(link.to_owned()).or_default().speed;
@@ -199,7 +205,7 @@ fn split_device_number(device: u64) -> (u64, u64) {
     )
 }
 
-/// Parses a rate as `tc` prints it, such as `16Mbit`, into bits per second; `None` for other texts.
+/// Parses a rate as `tc` prints it, such as `16Mbit`, into bits per second.
 fn parse_bit_rate(text: &str) -> Option<f64> {
     let mut units = [("Gbit", 1e9), ("Mbit", 1e6), ("Kbit", 1e3)].into_iter();
     units.find_map(|(unit, factor)| Some(text.strip_suffix(unit)?.parse::<f64>().ok()? * factor))

@@ -1,18 +1,21 @@
-//! Samples one host with a script that keeps running there, and the metrics of its instances.
+//! Samples one host, and the metrics of its instances.
+//!
+//! One script keeps running on the host, since a new SSH session with `sudo` costs far more than a
+//! sample. It prints the counters once for each line that it is sent.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tracing::debug;
 
 use sdtd_catalog::hook_environment;
-use sdtd_plan_model::{ClusterView, InstanceView};
-
 use sdtd_host::{HostError, InteractiveScript, RemoteHost};
 use sdtd_inventory::Host;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_plan::cluster_description::RoleMetrics;
+use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::session::HostConnector;
 use sdtd_run::verify::Prober;
 
@@ -49,7 +52,7 @@ pub(crate) struct HostSampler {
 }
 
 impl HostSampler {
-    /// Creates the sampler of a host that keeps the cluster's lock in `state_folder`, without samples.
+    /// Creates the sampler of a host that keeps the cluster's lock in `state_folder`.
     pub fn new(
         host: &HostName,
         state_folder: &str,
@@ -61,11 +64,13 @@ impl HostSampler {
             .filter(|instance| instance.id.host == *host)
             .cloned()
             .collect();
+
         let mut metrics = Vec::new();
         for instance in &instances {
             let specs = role_metrics.specs_of_instance(&instance.id);
             metrics.extend(specs.map(|spec| MetricsSampler::new(instance, spec)));
         }
+
         let tracking = match view.roots.contains_key(host) {
             true => ProcessTracking::PidFiles,
             false => ProcessTracking::Systemd,
@@ -79,33 +84,34 @@ impl HostSampler {
         }
     }
 
-    /// Samples the host and its instances' metrics for ever; after a failure, records it, reconnects and starts again.
-    /// The prober must be connected to the host.
+    /// Samples the host and its instances' metrics. The prober must be connected to the host.
     pub async fn sample_forever(self: Arc<Self>, prober: Prober) {
         let remote = &prober.connected_hosts[&self.host];
-        let usage = async {
-            loop {
-                let Err(error) = self.sample_until_failure(remote).await;
-                self.history.record_host_error(&error);
-                tokio::time::sleep(FAST_INTERVAL).await;
-                let answer = remote.run_script(":", DEADLINE, &mut |_| {}).await;
-                if answer.is_err_and(|error| error.is_out_of_reach()) {
-                    let _ = remote.reconnect().await;
-                }
-            }
-        };
-        tokio::join!(
-            usage,
-            join_all(
-                self.metrics
-                    .iter()
-                    .map(|metrics| metrics.sample_forever(&prober))
-            )
-        );
+        let metrics = self.metrics.iter().map(|one| one.sample_forever(&prober));
+        tokio::join!(self.sample_usage_forever(remote), join_all(metrics));
     }
 
-    /// Waits for `work` however long it takes, and marks the host as missing once `deadline` has passed.
-    /// An overloaded host answers late, and SSH ends the connection to a dead one.
+    async fn sample_usage_forever(&self, remote: &RemoteHost) {
+        loop {
+            let Err(error) = self.sample_until_failure(remote).await;
+            debug!(host = %self.host, %error, "sampling has stopped, starting again");
+            self.history.record_host_error(&error);
+            tokio::time::sleep(FAST_INTERVAL).await;
+
+            // The script also ends on a good connection, at the end of its lifetime.
+            let answer = remote.run_script(":", DEADLINE, &mut |_| {}).await;
+            if answer.is_err_and(|error| error.is_out_of_reach())
+                && let Err(error) = remote.reconnect().await
+            {
+                debug!(host = %self.host, %error, "could not reconnect");
+            }
+        }
+    }
+
+    /// Waits for `work` however long it takes, and marks the host as missing after `deadline`.
+    ///
+    /// There is no need to give up: an overloaded host answers late, and SSH ends the connection to
+    /// a dead one.
     async fn mark_missing_if_late<T>(
         &self,
         work: impl Future<Output = T>,
@@ -115,12 +121,12 @@ impl HostSampler {
         if let Ok(result) = tokio::time::timeout(deadline, &mut work).await {
             return result;
         }
+
         self.history
             .record_result(Err("it is overloaded, off or cut off".to_owned()));
         work.await
     }
 
-    /// Starts the script and records a sample each second; returns only when the script or its connection ends.
     async fn sample_until_failure(
         &self,
         remote: &RemoteHost,
@@ -132,6 +138,8 @@ impl HostSampler {
         let mut previous = self
             .mark_missing_if_late(read_counters(&mut script), START_DEADLINE)
             .await?;
+
+        // Usage is the difference of two samples, so the second must not follow at once.
         let mut timer = sampling_timer(FAST_INTERVAL);
         timer.reset();
         loop {
@@ -147,7 +155,8 @@ impl HostSampler {
     }
 }
 
-/// Tries every 5 seconds to connect to a host, and returns a prober for it alone; `prober` if that is connected.
+/// Returns `prober` if it is connected to the host. Otherwise tries to connect every 5 seconds, and
+/// returns a prober for this host alone.
 pub(crate) async fn connect_prober_to_host(
     sampler: Arc<HostSampler>,
     mut prober: Prober,
@@ -160,6 +169,7 @@ pub(crate) async fn connect_prober_to_host(
         for (_, error) in &failed {
             sampler.history.record_host_error(error);
         }
+
         let secrets = prober.credentials.secrets.clone();
         prober = Prober::new(prober.view, Arc::new(connected), prober.drivers, secrets)
             .with_patience(prober.patience);
@@ -167,7 +177,6 @@ pub(crate) async fn connect_prober_to_host(
     prober
 }
 
-/// Asks the sampling script that runs on a host for its present counters, and parses them; fails if it has ended.
 async fn read_counters(script: &mut InteractiveScript) -> Result<HostCounters, HostError> {
     script.send_lines("\n").await?;
     let mut counters = HostCounters::default();
@@ -179,12 +188,10 @@ async fn read_counters(script: &mut InteractiveScript) -> Result<HostCounters, H
     }
 }
 
-/// Returns the error of a host on which the sampling script no longer runs.
 fn script_ended() -> HostError {
     HostError::Lost("the script that samples it has ended".to_owned())
 }
 
-/// Returns the script that samples a host, set to these instances' units and data folders (or else `state_folder`).
 fn build_sampling_script(
     instances: &[InstanceView],
     state_folder: &str,
@@ -194,25 +201,26 @@ fn build_sampling_script(
         .iter()
         .map(|instance| instance.unit.as_str())
         .collect();
+
     let lists = instances
         .iter()
         .filter_map(|instance| instance.env.get(hook_environment::DATA));
     let mut folders: Vec<String> = lists
         .flat_map(|list| list.split_terminator(':'))
-        .map(|folder| quote(folder).to_string())
+        .map(quote)
         .collect();
     if folders.is_empty() {
-        folders.push(quote(state_folder).to_string());
+        folders.push(quote(state_folder));
     }
+
+    let has_pid_files = match tracking {
+        ProcessTracking::PidFiles => "yes",
+        ProcessTracking::Systemd => "",
+    };
     format!(
-        "units={} state={} has_pid_files={}\nset -- {}\n{}",
+        "units={} state={} has_pid_files={has_pid_files}\nset -- {}\n{}",
         quote(&units.join(" ")),
         quote(state_folder),
-        if tracking == ProcessTracking::PidFiles {
-            "yes"
-        } else {
-            ""
-        },
         folders.join(" "),
         include_str!("sample.sh")
     )

@@ -8,7 +8,7 @@ use sdtd_host::LEASE;
 
 use crate::host_counters::{DiskCounters, HostCounters};
 
-/// How busy a host's CPU, memory, data disk and network were between two samples. Fractions go from 0 to 1.
+/// How busy a host was between two samples. Fractions go from 0 to 1.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct HostUsage {
     /// The busy fraction of all cores, or of the quota in a container that has one.
@@ -32,7 +32,8 @@ pub struct HostUsage {
     pub received_bytes_per_s: f64,
     /// What that interface sent.
     pub sent_bytes_per_s: f64,
-    /// The speed of that interface, or the rate of its traffic shaping; `None` if unknown, as with Wi-Fi.
+    /// The speed of that interface, or the rate of its traffic shaping; `None` if unknown, as with
+    /// Wi-Fi.
     pub link_bytes_per_s: Option<f64>,
     /// The temperature in degrees Celsius, if the host has a sensor.
     pub temperature_c: Option<f64>,
@@ -69,7 +70,7 @@ pub struct ProcessUsage {
 }
 
 impl HostUsage {
-    /// Computes the usage of CPU, memory, disk, network and units between two samples; `None` unless `after` is later.
+    /// Computes the usage between two samples; `None` unless `after` is later.
     pub(crate) fn between(before: &HostCounters, after: &HostCounters) -> Option<Self> {
         let seconds = Some(after.uptime - before.uptime).filter(|seconds| *seconds > 0.0)?;
         let mut usage = Self {
@@ -84,11 +85,14 @@ impl HostUsage {
             temperature_c: after.temperature_c,
             ..Self::default()
         };
+
+        // A container with a quota is at its limit long before the machine's cores are.
         if after.cgroup_quota > 0.0 && after.cgroup_quota < after.cgroup_period * after.cpu_count {
             usage.cores = after.cgroup_quota / after.cgroup_period;
             usage.cpu = (after.cgroup_cpu - before.cgroup_cpu) / seconds / usage.cores;
         }
         usage.cpu = usage.cpu.clamp(0.0, 1.0);
+
         for (device, disk) in data_disks(after) {
             let earlier = before.disks.get(device).unwrap_or(disk);
             let busy = ((disk.busy - earlier.busy) / seconds).min(1.0);
@@ -97,20 +101,18 @@ impl HostUsage {
                 usage.disk_write_bytes_per_s = (disk.written - earlier.written).max(0.0) / seconds;
             }
         }
+
         for (name, link) in &after.links {
             let earlier = before.links.get(name).unwrap_or(link);
-            let (received, sent) = (
-                (link.received - earlier.received) / seconds,
-                (link.sent - earlier.sent) / seconds,
-            );
+            let received = (link.received - earlier.received) / seconds;
+            let sent = (link.sent - earlier.sent) / seconds;
             if received + sent > usage.received_bytes_per_s + usage.sent_bytes_per_s {
-                (
-                    usage.received_bytes_per_s,
-                    usage.sent_bytes_per_s,
-                    usage.link_bytes_per_s,
-                ) = (received, sent, link.speed);
+                usage.received_bytes_per_s = received;
+                usage.sent_bytes_per_s = sent;
+                usage.link_bytes_per_s = link.speed;
             }
         }
+
         for (unit, pids) in &after.units {
             usage
                 .units
@@ -119,17 +121,16 @@ impl HostUsage {
         Some(usage)
     }
 
-    /// Returns the used fraction of the link in its busier direction; `None` if its speed is unknown.
+    /// Returns the used fraction of the link in its busier direction; `None` without its speed.
     #[must_use]
     pub fn link_busy(&self) -> Option<f64> {
-        Some(
-            (self.received_bytes_per_s.max(self.sent_bytes_per_s) / self.link_bytes_per_s?)
-                .min(1.0),
-        )
+        let busier = self.received_bytes_per_s.max(self.sent_bytes_per_s);
+        Some((busier / self.link_bytes_per_s?).min(1.0))
     }
 }
 
-/// Returns the disks under the data folders, or all real disks if the file system hides them (btrfs, overlayfs).
+/// Returns the disks under the data folders, or all real disks if the file system hides them, as
+/// btrfs and overlayfs do.
 fn data_disks(counters: &HostCounters) -> impl Iterator<Item = (&(u64, u64), &DiskCounters)> {
     let are_known = counters
         .data_devices
@@ -146,10 +147,10 @@ fn data_disks(counters: &HostCounters) -> impl Iterator<Item = (&(u64, u64), &Di
         })
 }
 
-/// Sums the CPU and memory of these live processes between two samples, and tells if they run, are frozen or are gone.
 fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -> ProcessUsage {
     let mut sum = ProcessUsage::default();
     for pid in pids {
+        // In proc(5), the state `Z` is a zombie, and `T` is stopped by a signal.
         let Some(process) = after
             .processes
             .get(pid)
@@ -157,6 +158,7 @@ fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -
         else {
             continue;
         };
+
         let earlier = before.processes.get(pid).unwrap_or(process);
         sum.cpu_cores += (process.cpu - earlier.cpu).max(0.0) / (after.uptime - before.uptime);
         sum.memory_bytes += (process.pages * after.page_size) as u64;

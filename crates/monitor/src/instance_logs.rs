@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use sdtd_model::format::shell::quote;
 use sdtd_plan_model::InstanceView;
@@ -14,7 +15,8 @@ pub const READ_FACTOR: usize = 20;
 /// How long a host may take to answer.
 const DEADLINE: Duration = Duration::from_secs(3);
 
-/// The results that systemd records for a unit (`Result` in org.freedesktop.systemd1(5)), each with its sentence.
+/// The results that systemd records for a unit (`Result` in org.freedesktop.systemd1(5)), each with
+/// its sentence.
 pub const EXIT_CAUSES: [(&str, &str); 5] = [
     ("oom-kill", "It ran out of memory."),
     ("signal", "It was killed."),
@@ -32,7 +34,8 @@ pub struct ExitDiagnosis {
     pub log: Vec<String>,
 }
 
-/// Returns a line of shell that sets `log` to an instance's log file, or to its `.out` file if the log does not exist.
+/// Returns a line of shell that sets `log` to an instance's log file, or to its `.out` file if the
+/// log does not exist.
 #[must_use]
 pub fn log_choice_script(instance: &InstanceView) -> String {
     // A local host has no journal: the standard output is in a file beside the log.
@@ -40,7 +43,7 @@ pub fn log_choice_script(instance: &InstanceView) -> String {
     format!("log={path}; [ -e \"$log\" ] || log=${{log%.log}}.out")
 }
 
-/// Returns a script that prints the last lines of an instance's log file, or of its journal if it has no file.
+/// Returns a script that prints the end of an instance's log file, or else of its journal.
 #[must_use]
 pub fn log_tail_script(instance: &InstanceView, lines: usize) -> String {
     format!(
@@ -51,7 +54,7 @@ pub fn log_tail_script(instance: &InstanceView, lines: usize) -> String {
     )
 }
 
-/// Fetches at most the last `count` lines of an instance's log, without those that sdtd's probes cause.
+/// Fetches the last `count` lines of an instance's log, without those that sdtd's probes cause.
 ///
 /// # Errors
 /// A sentence that says why the host did not answer within 3 seconds.
@@ -63,36 +66,51 @@ pub async fn fetch_log_lines(
     let role = prober.view.role_view(&instance.id);
     let hidden = compile_patterns(role.map_or(&[], |role| &role.hidden_log_lines));
     let factor = if hidden.is_empty() { 1 } else { READ_FACTOR };
+
     let script = log_tail_script(instance, count * factor);
     let mut lines = fetch_script_output(prober, instance, &script).await?;
+
     lines.retain(|line| !hidden.iter().any(|pattern| pattern.is_match(line)));
     Ok(lines.split_off(lines.len().saturating_sub(count)))
 }
 
-/// Asks systemd how an instance ended, and picks a few telling lines of its log; omits what the host does not answer.
+/// Asks systemd how an instance ended, and picks a few telling lines of its log.
+///
+/// What the host does not answer is left out.
 pub async fn diagnose_exit(prober: &Prober, instance: &InstanceView) -> ExitDiagnosis {
-    let mut diagnosis = ExitDiagnosis::default();
-    let is_local_host = prober.view.roots.contains_key(&instance.id.host);
-    if !is_local_host {
-        let script = format!(
-            "systemctl show -p LoadState -p Result {}",
-            quote(&instance.unit)
-        );
-        let lines = fetch_script_output(prober, instance, &script)
-            .await
-            .unwrap_or_default();
-        if lines.iter().any(|line| line == "LoadState=loaded") {
-            let result = lines.iter().find_map(|line| line.strip_prefix("Result="));
-            let known = EXIT_CAUSES.iter().find(|(name, _)| result == Some(name));
-            diagnosis.cause = known.map(|(_, sentence)| (*sentence).to_owned());
-        }
+    let cause = fetch_exit_cause(prober, instance).await;
+    let log = fetch_log_lines(prober, instance, 50)
+        .await
+        .inspect_err(|error| debug!(instance = %instance.id, %error, "could not read the log"))
+        .unwrap_or_default();
+    ExitDiagnosis {
+        cause,
+        log: select_log_lines(&log, &[], 5),
     }
-    let log = fetch_log_lines(prober, instance, 50).await;
-    diagnosis.log = select_log_lines(&log.unwrap_or_default(), &[], 5);
-    diagnosis
 }
 
-/// Runs a script on the host of an instance, and returns its lines; fails if that takes more than 3 seconds.
+async fn fetch_exit_cause(prober: &Prober, instance: &InstanceView) -> Option<String> {
+    let is_local_host = prober.view.roots.contains_key(&instance.id.host);
+    if is_local_host {
+        return None;
+    }
+
+    let unit = quote(&instance.unit);
+    let script = format!("systemctl show -p LoadState -p Result {unit}");
+    let lines = fetch_script_output(prober, instance, &script)
+        .await
+        .inspect_err(|error| debug!(instance = %instance.id, %error, "could not ask systemd"))
+        .ok()?;
+
+    // systemd has the result `success` even for a unit that it does not know.
+    if !lines.iter().any(|line| line == "LoadState=loaded") {
+        return None;
+    }
+    let result = lines.iter().find_map(|line| line.strip_prefix("Result="))?;
+    let (_, sentence) = EXIT_CAUSES.iter().find(|(name, _)| *name == result)?;
+    Some((*sentence).to_owned())
+}
+
 async fn fetch_script_output(
     prober: &Prober,
     instance: &InstanceView,
@@ -101,13 +119,11 @@ async fn fetch_script_output(
     let host = &instance.id.host;
     let silence = format!("{host} does not answer");
     let remote = prober.connected_hosts.get(host).ok_or(&silence)?;
+
     let mut lines = Vec::new();
     let mut keep_line = |line: &str| lines.push(line.to_owned());
-    let result = tokio::time::timeout(
-        DEADLINE,
-        remote.run_script(script, DEADLINE, &mut keep_line),
-    );
-    result
+    let run = remote.run_script(script, DEADLINE, &mut keep_line);
+    tokio::time::timeout(DEADLINE, run)
         .await
         .or(Err(silence))?
         .map_err(|error| error.to_string())?;

@@ -1,11 +1,22 @@
 //! Samples a running cluster: hosts, instances, topics and consumer groups. It changes nothing.
 //!
-//! 1. Each host, broker and source of metrics is sampled by itself with a deadline, so a dead one delays no other.
+//! 1. Each host, broker and source of metrics is sampled by itself with a deadline, so a dead one
+//!    delays no other.
 //! 2. Samples go into ring buffers of fixed size.
-//! 3. [`Collector::snapshot`] reads only these buffers. What does not answer is listed as missing, never shown as zero.
+//! 3. [`Collector::snapshot`] reads only these buffers. What does not answer is listed as missing,
+//!    never shown as zero.
 //! 4. Alerts, charts and Prometheus' metrics are computed from snapshots alone.
 //!
-//! See `docs/design/live-cluster.md`.
+//! | step | modules |
+//! |---|---|
+//! | sample a host | `host_sampler` runs `sample.sh`; `host_counters` and `host_usage` read it |
+//! | sample a service | `service_metrics`, `status_sampler`, `broker_sampler` |
+//! | keep samples | `sample_history` |
+//! | make a [`ClusterSnapshot`] | `collector`, `topic_snapshots` |
+//! | use it | [`alerts`] with [`alert_kind`], [`timeline`], [`prometheus`] |
+//!
+//! [`instance_logs`] stands apart: it asks a host only when somebody wants to know why an instance
+//! is down. `docs/design/live-cluster.md` has the reasons for the design.
 
 pub mod alert_kind;
 pub mod alerts;

@@ -1,4 +1,6 @@
 //! Ring buffers for the samples of one source, and the rhythm in which they are filled.
+//!
+//! A source that fails keeps its samples, but shows none of them as current until it answers again.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -12,17 +14,18 @@ use sdtd_host::HostError;
 
 /// How often hosts and end offsets are sampled.
 pub(crate) const FAST_INTERVAL: Duration = Duration::from_secs(1);
-/// How often groups, sizes and the metrics of services are sampled. Most consumers commit every 5 seconds.
+/// How often groups, sizes and the metrics of services are sampled. Most consumers commit every 5
+/// seconds.
 pub(crate) const SLOW_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Returns a timer that ticks at once and then after each `period`, and skips ticks that were missed.
+/// Returns a timer that ticks at once and then after each `period`. Missed ticks are skipped.
 pub(crate) fn sampling_timer(period: Duration) -> Interval {
     let mut timer = tokio::time::interval(period);
     timer.set_missed_tick_behavior(MissedTickBehavior::Skip);
     timer
 }
 
-/// A host, broker or instance that does not answer, with the cause and the time since its last answer.
+/// A host, broker or instance that does not answer.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct MissingSource {
     /// The name of the host or instance.
@@ -37,7 +40,6 @@ pub struct MissingSource {
 }
 
 impl fmt::Display for MissingSource {
-    /// Writes a sentence with the source, the time since its last answer, and the cause.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.silent_for_s {
             _ if self.is_refusal => write!(f, "{}: {}", self.source, self.cause),
@@ -61,7 +63,7 @@ pub(crate) struct SampleWindow<T> {
 }
 
 impl<T> SampleWindow<T> {
-    /// Returns by how much a counter grew per second; `None` without two values, or if it went down.
+    /// Returns by how much a counter grew per second; `None` without two values, or after a reset.
     pub fn rate_of(&self, counter: impl Fn(&T) -> Option<f64>) -> Option<f64> {
         let growth = counter(&self.newest)? - counter(&self.oldest)?;
         (self.seconds > 0.0 && growth >= 0.0).then(|| growth / self.seconds)
@@ -94,14 +96,20 @@ impl<T> SampleHistory<T> {
         }
     }
 
-    /// Adds a sample and drops the oldest if the buffer is full; an error marks the source as failing until the next.
+    /// Adds a sample. An error marks the source as failing until its next sample.
     pub fn record_result(&self, result: Result<T, String>) {
         let mut content = self.lock();
-        content.error = result.as_ref().err().cloned();
         content.is_refusal = false;
-        content
-            .samples
-            .extend(result.map(|sample| (Instant::now(), Arc::new(sample))));
+        match result {
+            Ok(sample) => {
+                content.error = None;
+                content
+                    .samples
+                    .push_back((Instant::now(), Arc::new(sample)));
+            }
+            Err(error) => content.error = Some(error),
+        }
+
         if content.samples.len() > self.capacity {
             content.samples.pop_front();
         }
@@ -117,11 +125,11 @@ impl<T> SampleHistory<T> {
     /// Returns the oldest and the newest sample; `None` if there is none or the source is failing.
     pub fn current_window(&self) -> Option<SampleWindow<T>> {
         let content = self.lock();
-        let (oldest_at, oldest) = content
-            .samples
-            .front()
-            .filter(|_| content.error.is_none())?
-            .clone();
+        if content.error.is_some() {
+            return None;
+        }
+
+        let (oldest_at, oldest) = content.samples.front()?.clone();
         let (newest_at, newest) = content.samples.back()?.clone();
         Some(SampleWindow {
             oldest,
@@ -146,7 +154,7 @@ impl<T> SampleHistory<T> {
         content.samples.len() >= count || content.error.is_some()
     }
 
-    /// Returns the source as missing, with this name, the error and its last sample's age, if it fails; else `None`.
+    /// Returns the source as missing under this name; `None` unless it is failing.
     pub fn as_missing(&self, name: &dyn fmt::Display) -> Option<MissingSource> {
         let content = self.lock();
         Some(MissingSource {
@@ -157,7 +165,6 @@ impl<T> SampleHistory<T> {
         })
     }
 
-    /// Locks the buffer, also after a panic in another thread.
     fn lock(&self) -> MutexGuard<'_, HistoryContent<T>> {
         self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }

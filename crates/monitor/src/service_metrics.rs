@@ -11,7 +11,7 @@ use sdtd_run::verify::Prober;
 
 use crate::sample_history::{SLOW_INTERVAL, SampleHistory, sampling_timer};
 
-/// The numbers in one answer of a probe, by name: the gauges and counters, and those to export to Prometheus.
+/// The numbers in one answer of a probe, by name.
 pub(crate) struct MetricsSample {
     /// The gauges and counters.
     values: IndexMap<String, f64>,
@@ -19,7 +19,7 @@ pub(crate) struct MetricsSample {
     exported: IndexMap<String, f64>,
 }
 
-/// Samples one instance's metrics with a probe that its role defines under `metrics:`, and keeps the last two samples.
+/// One probe under `metrics:` on one instance, with its last two samples.
 pub(crate) struct MetricsSampler {
     pub instance: InstanceView,
     pub history: SampleHistory<MetricsSample>,
@@ -27,9 +27,9 @@ pub(crate) struct MetricsSampler {
 }
 
 impl MetricsSampler {
-    /// Creates a sampler without samples. An HTTP probe without a pattern is made to capture the entire body.
     pub fn new(instance: &InstanceView, spec: &MetricsSpec) -> Self {
         let mut spec = spec.clone();
+        // A probe's answer is only what its pattern captures, and the metrics need the whole body.
         if let Probe::Http { pattern, .. } = &mut spec.probe {
             pattern.get_or_insert_with(|| "(?s).*".to_owned());
         }
@@ -40,22 +40,18 @@ impl MetricsSampler {
         }
     }
 
-    /// Runs the probe every 5 seconds for ever, and records the numbers in its answer or its failure.
     pub async fn sample_forever(&self, prober: &Prober) {
         let mut timer = sampling_timer(SLOW_INTERVAL);
         loop {
             timer.tick().await;
-            self.history.record_result(
-                match prober
-                    .probe_instance(&self.spec.probe, &self.instance)
-                    .await
-                {
-                    ProbeAnswer::Yes(text) => {
-                        extract_metrics(&self.spec, &text.unwrap_or_default())
-                    }
-                    ProbeAnswer::NotYet(cause) | ProbeAnswer::Broken(cause) => Err(cause),
-                },
-            );
+            let answer = prober
+                .probe_instance(&self.spec.probe, &self.instance)
+                .await;
+            let sample = match answer {
+                ProbeAnswer::Yes(text) => extract_metrics(&self.spec, &text.unwrap_or_default()),
+                ProbeAnswer::NotYet(cause) | ProbeAnswer::Broken(cause) => Err(cause),
+            };
+            self.history.record_result(sample);
         }
     }
 
@@ -64,34 +60,34 @@ impl MetricsSampler {
         self.spec.limits.clone()
     }
 
-    /// Returns the newest numbers that Prometheus gets under the service's own names; nothing while the probe fails.
+    /// Returns the numbers that Prometheus gets under their own names; none while the probe fails.
     pub fn exported_values(&self) -> IndexMap<String, f64> {
         let window = self.history.current_window();
         window.map_or_else(IndexMap::new, |window| window.newest.exported.clone())
     }
 
-    /// Returns the newest gauges, and the rates of counters as `NAME/s`; nothing while the probe fails.
+    /// Returns the gauges, and the rates of counters as `NAME/s`; none while the probe fails.
     pub fn current_values(&self) -> IndexMap<String, f64> {
         let Some(window) = self.history.current_window() else {
             return IndexMap::new();
         };
-        let gauges = self
-            .spec
-            .gauges
-            .keys()
-            .filter_map(|name| Some((name.clone(), *window.newest.values.get(name)?)));
-        let rates = self.spec.counters.keys().filter_map(|name| {
-            Some((
-                format!("{name}/s"),
-                window.rate_of(|sample| sample.values.get(name).copied())?,
-            ))
-        });
-        gauges.chain(rates).collect()
+
+        let mut values = IndexMap::new();
+        for name in self.spec.gauges.keys() {
+            if let Some(value) = window.newest.values.get(name) {
+                values.insert(name.clone(), *value);
+            }
+        }
+        for name in self.spec.counters.keys() {
+            if let Some(rate) = window.rate_of(|sample| sample.values.get(name).copied()) {
+                values.insert(format!("{name}/s"), rate);
+            }
+        }
+        values
     }
 }
 
-/// Sums the numbers that each metric's pattern captures, and collects those of `export`; fails for an invalid pattern.
-/// Metrics without a match are left out.
+/// A metric is the sum of all numbers that its pattern captures. Without a match it is left out.
 fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<MetricsSample, String> {
     let mut values = IndexMap::new();
     for (name, pattern) in spec.gauges.iter().chain(&spec.counters) {
@@ -104,6 +100,7 @@ fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<MetricsSample, Stri
             *values.entry(name.clone()).or_default() += number;
         }
     }
+
     let mut exported = IndexMap::new();
     if let Some(pattern) = &spec.export {
         let pattern = Regex::new(pattern)
@@ -115,5 +112,6 @@ fn extract_metrics(spec: &MetricsSpec, text: &str) -> Result<MetricsSample, Stri
                 .then_some((found.get(1)?.as_str().to_owned(), number))
         }));
     }
+
     Ok(MetricsSample { values, exported })
 }

@@ -10,7 +10,8 @@ use crate::sample_history::{SLOW_INTERVAL, SampleHistory};
 
 /// The longest pause between two samples.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// How many times as long as the probes took a healthy instance is left alone. Some probes start a program on the host.
+/// How many times as long as its probes took a healthy instance is left alone. Some probes start a
+/// program on the host.
 const PAUSE_FACTOR: u32 = 20;
 
 /// Probes an instance's role and health again and again, and keeps the last result.
@@ -20,7 +21,6 @@ pub(crate) struct StatusSampler {
 }
 
 impl StatusSampler {
-    /// Creates a sampler without samples.
     pub fn new(instance: &InstanceView) -> Self {
         Self {
             instance: instance.clone(),
@@ -28,7 +28,7 @@ impl StatusSampler {
         }
     }
 
-    /// Probes the instance for ever: every 5 seconds, or less often while it is healthy and its probes are slow.
+    /// Probes every 5 seconds, or less often while the instance is healthy and its probes are slow.
     pub async fn sample_forever(self: Arc<Self>, prober: Prober) {
         let mut previous_duration = Duration::ZERO;
         loop {
@@ -37,6 +37,7 @@ impl StatusSampler {
                 .with_shared_answers()
                 .probe_status(&self.instance)
                 .await;
+
             // Probes that were slow only once, as during an election, must not delay the next ones.
             let duration = started.elapsed().min(previous_duration);
             previous_duration = started.elapsed();
@@ -44,6 +45,7 @@ impl StatusSampler {
                 true => (duration * PAUSE_FACTOR).clamp(SLOW_INTERVAL, LONGEST_PAUSE),
                 false => SLOW_INTERVAL,
             };
+
             self.history.record_result(Ok(status));
             tokio::time::sleep(pause).await;
         }

@@ -1,4 +1,5 @@
-//! The last 15 minutes of a cluster: a point of each chart for each second, and the restarts and elections.
+//! The last 15 minutes of a cluster: a point of each chart for each second, and the restarts and
+//! elections.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -6,7 +7,7 @@ use serde::Serialize;
 
 use sdtd_model::id::InstanceId;
 
-use crate::collector::ClusterSnapshot;
+use crate::collector::{ClusterSnapshot, InstanceSnapshot};
 use crate::host_usage::{HostUsage, ProcessState};
 
 /// The number of points that are kept.
@@ -14,7 +15,7 @@ const POINT_CAPACITY: usize = 900;
 /// The number of events that are kept.
 const EVENT_CAPACITY: usize = 100;
 
-/// The charts' values in one second: message rate, lag, network, disk writes, busiest CPU and disk; `None` if unknown.
+/// The values of all charts in one second; `None` where they are unknown.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct ChartPoint {
     /// The time in seconds since 1970.
@@ -42,11 +43,13 @@ impl ChartPoint {
                 .find_silence_cause(&broker.instance.to_string())
                 .is_none()
         });
+
         let topics = snapshot.topics.iter().filter(|topic| !topic.is_internal);
         let partitions = topics.flat_map(|topic| &topic.partitions);
         let messages: f64 = partitions
             .filter_map(|partition| partition.messages_per_s)
             .sum();
+
         let mut lags = snapshot
             .groups
             .iter()
@@ -58,6 +61,7 @@ impl ChartPoint {
             })
             .map(|group| group.lag);
         let lag = lags.try_fold(0, |sum, lag| Some(sum + lag?));
+
         Self {
             time,
             messages: has_broker.then_some(messages.round() as u64),
@@ -70,7 +74,7 @@ impl ChartPoint {
     }
 }
 
-/// Combines one value of each host that answers, and rounds the result; `None` if no host answers.
+/// Combines one value of each host that answers; `None` if no host does.
 fn combine_hosts(
     snapshot: &ClusterSnapshot,
     value_of: fn(&HostUsage) -> f64,
@@ -83,7 +87,7 @@ fn combine_hosts(
         .map(|value| value.round() as u64)
 }
 
-/// What can happen to an instance between two snapshots: it starts, stops, freezes, is lost, or gets another role.
+/// What can happen to an instance between two snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum TransitionKind {
@@ -109,7 +113,7 @@ impl TransitionKind {
         Self::Role,
     ];
 
-    /// Returns its sentence, in which `{subject}` stands for the instance and `{role}` for the new role.
+    /// Returns its sentence, with `{subject}` for the instance and `{role}` for the new role.
     #[must_use]
     pub fn sentence(self) -> &'static str {
         match self {
@@ -147,52 +151,63 @@ pub struct ClusterTimeline {
 }
 
 impl ClusterTimeline {
-    /// Adds instances' changes of state or role, and at most one chart point per second; drops the oldest when full.
+    /// Adds the transitions since the last snapshot, and at most one chart point per second.
     pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, time: u64) {
         if self.points.back().is_none_or(|point| point.time < time) {
             self.points
                 .push_back(ChartPoint::of_snapshot(snapshot, time));
         }
+
         for instance in &snapshot.instances {
-            let state = instance.process.map(|process| process.state);
-            let is_starting_up = state.is_none()
-                && snapshot
-                    .find_silence_cause(instance.id.host.as_str())
-                    .is_none();
-            if is_starting_up {
-                continue;
+            // Before its host's first sample nothing is known of an instance, but it is not lost.
+            let silence = snapshot.find_silence_cause(instance.id.host.as_str());
+            if instance.process.is_some() || silence.is_some() {
+                self.add_transitions(instance, time);
             }
-            let (previous_state, role) = self
-                .previous
-                .entry(instance.id.clone())
-                .or_insert((state, String::new()));
-            let mut kinds = Vec::new();
-            if std::mem::replace(previous_state, state) != state {
-                kinds.push(match state {
-                    Some(ProcessState::Running) => TransitionKind::Started,
-                    Some(ProcessState::Down) => TransitionKind::Stopped,
-                    Some(ProcessState::Frozen) => TransitionKind::Frozen,
-                    None => TransitionKind::Lost,
-                });
-            }
-            let status = instance.status.as_ref();
-            if let Some(status) =
-                status.filter(|status| !["", "-", role].contains(&status.role.as_str()))
-            {
-                kinds.extend((!role.is_empty()).then_some(TransitionKind::Role));
-                role.clone_from(&status.role);
-            }
-            self.transitions
-                .extend(kinds.into_iter().map(|kind| InstanceTransition {
-                    time,
-                    kind,
-                    instance: instance.id.clone(),
-                    role: role.clone(),
-                }));
         }
+
         self.points
             .drain(..self.points.len().saturating_sub(POINT_CAPACITY));
         self.transitions
             .drain(..self.transitions.len().saturating_sub(EVENT_CAPACITY));
+    }
+
+    fn add_transitions(&mut self, instance: &InstanceSnapshot, time: u64) {
+        let state = instance.process.map(|process| process.state);
+        let (previous_state, role) = self
+            .previous
+            .entry(instance.id.clone())
+            .or_insert((state, String::new()));
+
+        let mut kinds = Vec::new();
+        if *previous_state != state {
+            *previous_state = state;
+            kinds.push(match state {
+                Some(ProcessState::Running) => TransitionKind::Started,
+                Some(ProcessState::Down) => TransitionKind::Stopped,
+                Some(ProcessState::Frozen) => TransitionKind::Frozen,
+                None => TransitionKind::Lost,
+            });
+        }
+
+        if let Some(status) = &instance.status
+            && !matches!(status.role.as_str(), "" | "-")
+            && status.role != *role
+        {
+            // The first role that is seen is no change.
+            if !role.is_empty() {
+                kinds.push(TransitionKind::Role);
+            }
+            role.clone_from(&status.role);
+        }
+
+        for kind in kinds {
+            self.transitions.push_back(InstanceTransition {
+                time,
+                kind,
+                instance: instance.id.clone(),
+                role: role.clone(),
+            });
+        }
     }
 }

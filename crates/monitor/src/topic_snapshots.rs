@@ -1,4 +1,6 @@
 //! Combines the samples of all brokers into topics and consumer groups with rates and lags.
+//!
+//! A broker knows the offsets of the partitions that it leads, and the groups that it coordinates.
 //! A value is `None` if a broker that it depends on does not answer.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +41,7 @@ pub struct TopicSnapshot {
     pub partitions: Vec<PartitionSnapshot>,
 }
 
-/// A partition with its leader and replicas, whether it is healthy, its stored offsets and its rate of new messages.
+/// A partition with its health, its stored offsets and its rate of new messages.
 #[derive(Debug, Clone, Serialize)]
 pub struct PartitionSnapshot {
     /// Its index, leader and replicas.
@@ -104,9 +106,10 @@ impl GroupSnapshot {
     }
 }
 
-/// The recent samples of all brokers that answer; the broker with the newest full sample is first.
+/// The recent samples of all brokers that answer.
 pub(crate) struct BrokerWindows {
     answering: BTreeSet<i32>,
+    /// The broker with the newest sample is first, so its word counts where two disagree.
     full: Vec<SampleWindow<BrokerSample>>,
     end_offsets: Vec<SampleWindow<PartitionOffsets>>,
 }
@@ -133,7 +136,7 @@ impl BrokerWindows {
         }
     }
 
-    /// Returns all topics of the newest sample, with the offsets and rates that their leaders report.
+    /// Returns the topics of the newest sample, with the offsets and rates of their leaders.
     pub fn build_topic_snapshots(&self) -> Vec<TopicSnapshot> {
         let topics = self
             .full
@@ -143,30 +146,13 @@ impl BrokerWindows {
         topics.map(|topic| self.topic_snapshot(topic)).collect()
     }
 
-    /// Builds a topic's snapshot from its metadata and the brokers' samples: offsets, rates, size and partition health.
     fn topic_snapshot(&self, topic: &TopicInfo) -> TopicSnapshot {
-        let mut partitions = Vec::new();
-        for info in &topic.partitions {
-            let id = TopicPartition::new(&topic.name, info.index);
-            let newest_end = self
-                .end_offsets
-                .iter()
-                .find_map(|window| window.newest.get(&id).copied());
-            partitions.push(PartitionSnapshot {
-                info: info.clone(),
-                is_healthy: self.stored_offsets(&id).is_some()
-                    && info.replicas.iter().all(|broker| {
-                        info.in_sync.contains(broker) && self.answering.contains(broker)
-                    }),
-                offsets: self
-                    .stored_offsets(&id)
-                    .map(|range| range.start..newest_end.unwrap_or(range.end)),
-                messages_per_s: self
-                    .end_offsets
-                    .iter()
-                    .find_map(|window| window.rate_of(|ends| Some(*ends.get(&id)? as f64))),
-            });
-        }
+        let partitions: Vec<PartitionSnapshot> = topic
+            .partitions
+            .iter()
+            .map(|info| self.partition_snapshot(&topic.name, info))
+            .collect();
+
         let mut replicas = topic
             .partitions
             .iter()
@@ -175,6 +161,7 @@ impl BrokerWindows {
             .full
             .iter()
             .filter_map(|window| window.newest.topic_bytes.get(&topic.name));
+
         TopicSnapshot {
             name: topic.name.clone(),
             is_internal: topic.internal,
@@ -198,7 +185,33 @@ impl BrokerWindows {
         }
     }
 
-    /// Returns the groups of all coordinators that answer, sorted by name, with their lags and rates.
+    fn partition_snapshot(&self, topic: &str, info: &PartitionInfo) -> PartitionSnapshot {
+        let id = TopicPartition::new(topic, info.index);
+        let stored = self.stored_offsets(&id);
+        let are_replicas_healthy = info
+            .replicas
+            .iter()
+            .all(|broker| info.in_sync.contains(broker) && self.answering.contains(broker));
+
+        // End offsets are sampled more often than the rest.
+        let newest_end = self
+            .end_offsets
+            .iter()
+            .find_map(|window| window.newest.get(&id).copied());
+        let messages_per_s = self
+            .end_offsets
+            .iter()
+            .find_map(|window| window.rate_of(|ends| Some(*ends.get(&id)? as f64)));
+
+        PartitionSnapshot {
+            info: info.clone(),
+            is_healthy: stored.is_some() && are_replicas_healthy,
+            offsets: stored.map(|range| range.start..newest_end.unwrap_or(range.end)),
+            messages_per_s,
+        }
+    }
+
+    /// Returns the groups of all coordinators that answer, sorted by name.
     pub fn build_group_snapshots(&self) -> Vec<GroupSnapshot> {
         let mut groups = BTreeMap::new();
         for window in &self.full {
@@ -213,7 +226,6 @@ impl BrokerWindows {
         groups.into_values().collect()
     }
 
-    /// Computes the lags and rates of a group from the samples of its coordinator and of the partitions' leaders.
     fn group_snapshot(
         &self,
         group: &ConsumerGroup,
@@ -225,12 +237,15 @@ impl BrokerWindows {
         for id in list_partitions_of(group, &coordinator.newest.topics) {
             let committed = group.committed.get(&id).copied();
             let stored = self.stored_offsets(&id);
+
             let before = earlier.map(|earlier| earlier.committed.get(&id).copied());
             let read = match (before, committed) {
                 (Some(Some(before)), Some(now)) if now >= before => Some(now - before),
                 (Some(None), None) => Some(0),
+                // Its offset was reset, or is new: that says nothing about its speed.
                 _ => None,
             };
+
             partitions.push(GroupPartition {
                 committed,
                 end: stored.map(|range| range.end),
@@ -249,6 +264,7 @@ impl BrokerWindows {
         let read_per_s: Option<f64> = partitions.iter().map(|one| one.read_per_s).sum();
         let written_per_s: Option<f64> =
             partitions.iter().map(|one| self.write_rate(&one.id)).sum();
+
         let is_running = !group.members.is_empty() || read_per_s.is_some_and(|read| read > 0.0);
         // Each partition by itself: a busy one must not hide one that is stuck.
         let keeps_up = partitions.iter().all(|one| {
@@ -266,6 +282,7 @@ impl BrokerWindows {
             }
             _ => None,
         };
+
         GroupSnapshot {
             name: group.name.clone(),
             state: group.state.clone(),
@@ -278,21 +295,21 @@ impl BrokerWindows {
         }
     }
 
-    /// Returns the stored offsets of a partition in its leader's last full sample; `None` if no leader answers.
+    /// Returns `None` if no leader of the partition answers.
     fn stored_offsets(&self, id: &TopicPartition) -> Option<&Range<i64>> {
         self.full
             .iter()
             .find_map(|window| window.newest.offsets.get(id))
     }
 
-    /// Returns the offset after a partition's newest message, if markers of transactions follow it.
+    /// Returns the offset after the newest message, if markers of transactions follow it.
     fn message_end(&self, id: &TopicPartition) -> Option<i64> {
         let mut samples = self.full.iter().map(|window| &window.newest);
         let of_leader = samples.find(|sample| sample.offsets.contains_key(id))?;
         of_leader.message_ends.get(id).copied()
     }
 
-    /// Returns a partition's new messages per second between its leader's full samples; `None` without two of them.
+    /// Returns the new messages per second between full samples, the span of a group's own rate.
     fn write_rate(&self, id: &TopicPartition) -> Option<f64> {
         self.full
             .iter()

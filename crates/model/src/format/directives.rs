@@ -1,15 +1,17 @@
-//! Writes values into files of `keyword argument argument` lines, such as a load balancer's configuration.
-//! Blanks separate the arguments, quotes and backslashes keep them together, and `#` begins a comment.
+//! Writes values into files of `keyword argument argument` lines, such as a load balancer's.
+//!
+//! Blanks separate the arguments, quotes and backslashes keep them together, and `#` begins a
+//! comment.
 
 use super::UnwritableValue;
 
 const FORMAT: &str = "a line of this file";
 const BLANKS: [char; 2] = [' ', '\t'];
 
-/// Formats a text as one argument of a configuration line: unchanged if valid, else quoted. Rejects line breaks.
+/// Formats a text as one argument: unchanged if it is one already, else quoted.
 ///
 /// # Errors
-/// When the text has a line break.
+/// When the text has a line break or a zero byte.
 pub fn write_argument(text: &str) -> Result<String, UnwritableValue> {
     reject_line_breaks(text)?;
     let has_outer_blanks = text.starts_with(BLANKS) || text.ends_with(BLANKS);
@@ -19,12 +21,11 @@ pub fn write_argument(text: &str) -> Result<String, UnwritableValue> {
     })
 }
 
-/// Formats the arguments of a configuration line: unchanged if valid, else split at blanks and quoted where necessary.
-///
-/// Rejects line breaks.
+/// Formats a text as several arguments: unchanged if its syntax is valid, else split at blanks and
+/// quoted where necessary.
 ///
 /// # Errors
-/// When the text has a line break.
+/// When the text has a line break or a zero byte.
 pub fn write_arguments(text: &str) -> Result<String, UnwritableValue> {
     reject_line_breaks(text)?;
     if count_arguments(text).is_some() {
@@ -44,18 +45,17 @@ fn quote_argument(text: &str) -> String {
     }
 }
 
-/// Returns an error if the text has a line break or a zero byte.
 fn reject_line_breaks(text: &str) -> Result<(), UnwritableValue> {
-    let ends_line = |c: &char| matches!(c, '\n' | '\r' | '\0');
-    match text.chars().find(ends_line) {
+    match text.chars().find(|c| matches!(c, '\n' | '\r' | '\0')) {
         Some(c) => Err(UnwritableValue::for_character(FORMAT, c)),
         None => Ok(()),
     }
 }
 
-/// Counts the arguments of a line; `None` if it has a comment or a syntax error, such as an open quote.
+/// Returns `None` if the line has a comment or a syntax error, such as an open quote.
 fn count_arguments(text: &str) -> Option<usize> {
-    let (mut count, mut is_inside) = (0, false);
+    let mut count = 0;
+    let mut is_inside = false;
     let mut open_quote = None;
     let mut rest = text.chars();
     while let Some(c) = rest.next() {
@@ -65,8 +65,10 @@ fn count_arguments(text: &str) -> Option<usize> {
         }
         count += usize::from(!is_inside);
         is_inside = true;
+
         match (c, open_quote) {
             ('\'', Some('\'')) | ('"', Some('"')) => open_quote = None,
+            // Nothing else is special within single quotes.
             (_, Some('\'')) => {}
             ('\\', _) => match rest.next()? {
                 'x' => {
@@ -79,7 +81,9 @@ fn count_arguments(text: &str) -> Option<usize> {
             ('$', Some('"')) => {
                 let next = rest.as_str().chars().next()?;
                 let begins_name = next.is_ascii_alphabetic() || matches!(next, '_' | '{');
-                begins_name.then_some(())?;
+                if !begins_name {
+                    return None;
+                }
             }
             ('\'' | '"', None) => open_quote = Some(c),
             ('#', None) => return None,

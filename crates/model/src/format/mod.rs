@@ -1,9 +1,11 @@
 //! Writes values into the file formats that services read, one writer per format.
 //!
-//! Each writer escapes what its format would read as something else, so that the service gets exactly the text that
-//! the inventory holds. A value that needs no escaping is written unchanged: a file that differs restarts its
-//! service. The tests read files back with each format's own reader (`tests/catalog/formats.rs`). Words of a shell are
-//! always quoted by [`crate::format::shell::quote`].
+//! Each writer escapes what its format would read as something else, so that the service gets
+//! exactly the text that the inventory holds. A value that needs no escaping is written unchanged:
+//! a file that differs restarts its service. Words of a shell are always quoted by
+//! [`shell::quote`].
+//!
+//! The tests read files back with each format's own reader (`tests/catalog/formats.rs`).
 
 pub mod directives;
 pub mod properties;
@@ -23,7 +25,6 @@ pub struct UnwritableValue {
 }
 
 impl UnwritableValue {
-    /// Creates the error that `format` can't hold `what`.
     fn new(format: &'static str, what: impl Into<String>) -> Self {
         Self {
             format,
@@ -31,7 +32,6 @@ impl UnwritableValue {
         }
     }
 
-    /// Creates the error that `format` can't hold a character, described in words.
     fn for_character(format: &'static str, c: char) -> Self {
         let what = match c {
             '\n' | '\r' => "a line break".to_owned(),
@@ -44,7 +44,7 @@ impl UnwritableValue {
     }
 }
 
-/// Lists a text's escaped forms in properties, XML, shell, directives, JSON, YAML and systemd, except unchanged ones.
+/// Lists what the writers of all formats make of a text, except where they leave it unchanged.
 #[must_use]
 pub fn list_written_forms(text: &str) -> Vec<String> {
     let mut forms = vec![
@@ -54,11 +54,13 @@ pub fn list_written_forms(text: &str) -> Vec<String> {
     ];
     forms.extend(directives::write_argument(text));
     forms.extend(directives::write_arguments(text));
+
     // The template filter `tojson` also escapes what HTML would misread.
     let mut json = serde_json::Value::from(text).to_string();
     for special in ['&', '<', '>', '\''] {
         json = json.replace(special, &format!("\\u{:04x}", u32::from(special)));
     }
+
     // Without the quotes around them.
     for quoted in [
         json,
@@ -68,11 +70,12 @@ pub fn list_written_forms(text: &str) -> Vec<String> {
     ] {
         forms.push(quoted[1..quoted.len() - 1].to_owned());
     }
+
     forms.retain(|form| form != text);
     forms
 }
 
-/// Whether the text of a file contains a value, as it is or escaped for any of the file formats.
+/// Whether the text of a file contains a value, as it is or escaped for any format.
 #[must_use]
 pub fn contains_in_any_form(text: &str, value: &str) -> bool {
     text.contains(value)

@@ -1,7 +1,10 @@
-//! Writes and reads Java properties files as `java.util.Properties` does with a stream: Latin-1 with backslash escapes.
+//! Writes and reads Java properties files as `java.util.Properties` does with a stream: Latin-1
+//! with backslash escapes.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+
+const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// Escapes a value of a properties file, so that Java reads exactly this text.
 #[must_use]
@@ -51,7 +54,7 @@ fn push_escaped(out: &mut String, c: char) {
     }
 }
 
-/// Parses a Java properties file into unescaped keys and values. If a key is repeated, its last value counts.
+/// Parses a properties file into unescaped keys and values. Of a repeated key, the last counts.
 #[must_use]
 pub fn parse(text: &str) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
@@ -61,18 +64,18 @@ pub fn parse(text: &str) -> BTreeMap<String, String> {
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
+
         while is_continued(&line) {
             line.pop();
             let Some(next) = lines.next() else { break };
             line.push_str(next.trim_start_matches(BLANKS));
         }
+
         let (key, value) = split_entry(&line);
         values.insert(unescape(key), unescape(value));
     }
     values
 }
-
-const BLANKS: [char; 3] = [' ', '\t', '\u{c}'];
 
 /// Whether a line ends in a backslash that is not escaped itself.
 fn is_continued(line: &str) -> bool {
@@ -80,7 +83,7 @@ fn is_continued(line: &str) -> bool {
     backslashes % 2 == 1
 }
 
-/// Splits a properties line into (key, value), both still escaped, at the first unescaped `=`, `:` or blank.
+/// Splits a line at the first unescaped `=`, `:` or blank. Key and value are still escaped.
 fn split_entry(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
     let end = line.find(|c: char| {
@@ -88,6 +91,7 @@ fn split_entry(line: &str) -> (&str, &str) {
         is_escaped = c == '\\' && !is_escaped;
         ends
     });
+
     let (key, rest) = line.split_at(end.unwrap_or(line.len()));
     let rest = rest.trim_start_matches(BLANKS);
     let rest = rest.strip_prefix(['=', ':']).unwrap_or(rest);
@@ -97,12 +101,12 @@ fn split_entry(line: &str) -> (&str, &str) {
 /// Resolves the escapes in a key or a value of a properties file.
 #[must_use]
 pub fn unescape(text: &str) -> String {
+    // Java escapes UTF-16 units, so one character may be two escapes.
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut rest = text.chars();
     while let Some(c) = rest.next() {
-        let c = match (c, c == '\\') {
-            (c, false) => c,
-            (_, true) => match rest.next() {
+        let c = match c {
+            '\\' => match rest.next() {
                 Some('t') => '\t',
                 Some('n') => '\n',
                 Some('r') => '\r',
@@ -120,6 +124,7 @@ pub fn unescape(text: &str) -> String {
                 Some(other) => other,
                 None => break,
             },
+            c => c,
         };
         units.extend_from_slice(c.encode_utf16(&mut [0; 2]));
     }

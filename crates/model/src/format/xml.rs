@@ -10,10 +10,10 @@ pub fn escape(text: &str) -> String {
     text.replace('>', "&gt;").replace('\r', "&#13;")
 }
 
-/// Escapes a text for the content of an XML element; fails for characters that XML does not allow.
+/// Like [`escape`], but checks the text first.
 ///
 /// # Errors
-/// When there is such a character.
+/// When it has a character that XML does not allow, not even escaped.
 pub fn try_escape(text: &str) -> Result<String, UnwritableValue> {
     let is_forbidden = |c: char| {
         let control = c < ' ' && !matches!(c, '\t' | '\n' | '\r');

@@ -2,8 +2,9 @@
 
 use std::fmt::Write as _;
 
-/// Writes a YAML scalar: plain if it is a simple word or an unsigned number other than `null`, else in double quotes.
-/// Booleans get no quotes.
+/// Writes a YAML scalar: plain if it is a simple word or an unsigned number, else in double quotes.
+///
+/// `null` gets quotes, but `true` and `false` get none.
 #[must_use]
 pub fn write_scalar(text: &str) -> String {
     let is_plain_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '/');
@@ -28,7 +29,8 @@ pub fn write_quoted(text: &str) -> String {
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
-            // Not printable, or taken for a line break or a byte order mark (YAML 1.2, section 5.1).
+            // Not printable, or taken for a line break or a byte order mark (YAML 1.2, section
+            // 5.1).
             c if c.is_control()
                 || matches!(
                     c,

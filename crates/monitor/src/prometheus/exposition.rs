@@ -9,11 +9,11 @@ use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
 use crate::host_usage::ProcessState;
 use crate::topic_snapshots::{GroupSnapshot, TopicSnapshot};
 
-/// Prometheus text under construction: the lines of each metric by its name, since the format wants them together.
+/// The lines of each metric by its name, since the format wants them together.
 #[derive(Default)]
 struct MetricFamilies(IndexMap<String, String>);
 
-/// Adds Prometheus samples that share their labels and a name prefix to the text under construction.
+/// Adds samples that share their labels and the prefix of their names.
 struct SampleWriter<'a> {
     families: &'a mut MetricFamilies,
     prefix: &'a str,
@@ -21,7 +21,6 @@ struct SampleWriter<'a> {
 }
 
 impl MetricFamilies {
-    /// Returns a writer for samples with these labels whose names begin with `prefix`.
     fn writer_for<'a>(&'a mut self, prefix: &'a str, labels: &[(&str, &str)]) -> SampleWriter<'a> {
         let mut pairs = Vec::new();
         for (name, value) in labels {
@@ -43,13 +42,16 @@ impl MetricFamilies {
 }
 
 impl SampleWriter<'_> {
-    /// Adds a sample unless its value is `None`; a metric's first sample also gets its `HELP` and `TYPE` lines.
+    /// Adds a sample unless its value is `None`. A metric's first sample brings `HELP` and `TYPE`.
     fn add_sample(&mut self, name: &str, help: &str, value: impl Into<Option<f64>>) {
         let Some(value) = value.into() else { return };
         let name = format!("{}{name}", self.prefix);
-        // Prometheus reserves these endings for summaries, and a service's own numbers may be counters.
+
+        // Prometheus reserves this ending for summaries, and a service's own numbers may be
+        // counters.
         let is_untyped = self.prefix.is_empty() || name.ends_with("_sum");
         let kind = if is_untyped { "untyped" } else { "gauge" };
+
         let lines = self.families.0.entry(name.clone());
         let lines =
             lines.or_insert_with(|| format!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
@@ -66,12 +68,14 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
         "Whether a run of sdtd holds the cluster's lock",
         f64::from(snapshot.has_active_run()),
     );
+
     for host in &snapshot.hosts {
         add_host_metrics(&mut families, host, snapshot);
     }
     for instance in &snapshot.instances {
         add_instance_metrics(&mut families, instance);
     }
+
     if let Some(broker) = snapshot.brokers.first() {
         let prefix = format!("{}_", broker.instance.service).replace('-', "_");
         add_broker_metrics(&mut families, &prefix, snapshot);
@@ -82,10 +86,10 @@ pub fn format_metrics(snapshot: &ClusterSnapshot) -> String {
             add_group_metrics(&mut families, &prefix, group);
         }
     }
+
     families.0.into_values().collect()
 }
 
-/// Adds metrics for whether a host answers and, if it does, for its CPU, memory, disk, network and temperature.
 fn add_host_metrics(
     families: &mut MetricFamilies,
     host: &HostSnapshot,
@@ -97,6 +101,7 @@ fn add_host_metrics(
         "Whether the host answers",
         f64::from(snapshot.find_silence_cause(host.name.as_str()).is_none()),
     );
+
     let Some(usage) = &host.usage else { return };
     #[rustfmt::skip]
     let samples = [
@@ -116,11 +121,11 @@ fn add_host_metrics(
     }
 }
 
-/// Adds the state and usage of an instance, and the metrics of its descriptor; nothing if its host does not answer.
 fn add_instance_metrics(families: &mut MetricFamilies, instance: &InstanceSnapshot) {
     let Some(process) = instance.process else {
         return;
     };
+
     let id = instance.id.to_string();
     // Prometheus itself sets the label `instance`.
     let labels = [("member", id.as_str()), ("host", instance.id.host.as_str())];
@@ -140,6 +145,7 @@ fn add_instance_metrics(families: &mut MetricFamilies, instance: &InstanceSnapsh
     for (name, help, value) in samples {
         writer.add_sample(name, help, value);
     }
+
     for (name, value) in &instance.metrics {
         let mut writer =
             families.writer_for("sdtd_instance_", &[labels[0], labels[1], ("name", name)]);
@@ -150,13 +156,13 @@ fn add_instance_metrics(families: &mut MetricFamilies, instance: &InstanceSnapsh
             instance.limits.get(name).copied(),
         );
     }
+
     let mut writer = families.writer_for("", &labels);
     for (name, value) in &instance.exported {
         writer.add_sample(name, "As the service reports it", *value);
     }
 }
 
-/// Adds the brokers that answer and their number, and the number of partitions without a leader.
 fn add_broker_metrics(families: &mut MetricFamilies, prefix: &str, snapshot: &ClusterSnapshot) {
     let mut count = 0.0;
     for broker in &snapshot.brokers {
@@ -165,10 +171,8 @@ fn add_broker_metrics(families: &mut MetricFamilies, prefix: &str, snapshot: &Cl
             .is_none()
         {
             count += 1.0;
-            let (address, id) = (
-                format!("{}:{}", broker.address, broker.port),
-                broker.id.to_string(),
-            );
+            let address = format!("{}:{}", broker.address, broker.port);
+            let id = broker.id.to_string();
             let mut writer = families.writer_for(prefix, &[("address", &address), ("id", &id)]);
             writer.add_sample("broker_info", "A broker that answers", 1.0);
         }
@@ -176,6 +180,7 @@ fn add_broker_metrics(families: &mut MetricFamilies, prefix: &str, snapshot: &Cl
     families
         .writer_for(prefix, &[])
         .add_sample("brokers", "Brokers that answer", count);
+
     let offline = snapshot
         .all_partitions()
         .filter(|partition| partition.offsets.is_none());
@@ -186,7 +191,6 @@ fn add_broker_metrics(families: &mut MetricFamilies, prefix: &str, snapshot: &Cl
     );
 }
 
-/// Adds a topic's number of partitions and size on disk, and the offsets, leader and replicas of each partition.
 fn add_topic_metrics(families: &mut MetricFamilies, prefix: &str, topic: &TopicSnapshot) {
     let label = ("topic", topic.name.as_str());
     let count = topic.partitions.len() as f64;
@@ -201,9 +205,11 @@ fn add_topic_metrics(families: &mut MetricFamilies, prefix: &str, topic: &TopicS
         "Size of all its replicas",
         size,
     );
+
     let prefix = format!("{prefix}topic_partition_");
     for partition in &topic.partitions {
-        let (info, offsets) = (&partition.info, partition.offsets.as_ref());
+        let info = &partition.info;
+        let offsets = partition.offsets.as_ref();
         let mut writer =
             families.writer_for(&prefix, &[("partition", &info.index.to_string()), label]);
         let is_preferred = info.leader.is_some() && info.leader.as_ref() == info.replicas.first();
@@ -223,7 +229,6 @@ fn add_topic_metrics(families: &mut MetricFamilies, prefix: &str, topic: &TopicS
     }
 }
 
-/// Adds a consumer group's number of members, and its committed offsets and lags by partition and by topic.
 fn add_group_metrics(families: &mut MetricFamilies, prefix: &str, group: &GroupSnapshot) {
     let prefix = format!("{prefix}consumergroup_");
     let label = ("consumergroup", group.name.as_str());
@@ -231,10 +236,12 @@ fn add_group_metrics(families: &mut MetricFamilies, prefix: &str, group: &GroupS
     families
         .writer_for(&prefix, &[label])
         .add_sample("members", "Members of the group", members);
+
     let mut sums: BTreeMap<&str, (f64, Option<f64>)> = BTreeMap::new();
     for partition in &group.partitions {
         let offset = partition.committed.map(|offset| offset as f64);
-        let (id, lag) = (&partition.id, partition.lag.map(|lag| lag as f64));
+        let lag = partition.lag.map(|lag| lag as f64);
+        let id = &partition.id;
         let labels = [
             label,
             ("partition", &id.partition.to_string()),
@@ -247,10 +254,13 @@ fn add_group_metrics(families: &mut MetricFamilies, prefix: &str, group: &GroupS
             offset,
         );
         writer.add_sample("lag", "Unread messages in the partition", lag);
+
+        // One unknown lag makes the sum unknown.
         let (offset_sum, lag_sum) = sums.entry(&id.topic).or_insert((0.0, Some(0.0)));
         *offset_sum += offset.unwrap_or(0.0);
         *lag_sum = lag_sum.zip(lag).map(|(sum, lag)| sum + lag);
     }
+
     for (topic, (offset_sum, lag_sum)) in sums {
         let mut writer = families.writer_for(&prefix, &[label, ("topic", topic)]);
         writer.add_sample(

@@ -17,19 +17,20 @@ const PANELS: [[&str; 4]; 10] = [
     ["Network out", "Bps", "sdtd_host_transmit_bytes_per_second", "{{host}}"],
 ];
 
-/// Formats a dashboard as JSON that Grafana imports; without a `service` that has topics, omits the panels about them.
+/// Formats a dashboard as JSON that Grafana imports.
+///
+/// Without a `service` that has topics, the panels about them are left out.
 #[must_use]
 pub fn format_grafana_dashboard(cluster: &str, service: Option<&str>) -> String {
     let source = json!({ "type": "prometheus", "uid": "${source}" });
+
     let mut panels: Vec<Value> = Vec::new();
     for [title, unit, query, legend] in PANELS {
         if query.contains("SERVICE") && service.is_none() {
             continue;
         }
-        let (index, query) = (
-            panels.len(),
-            query.replace("SERVICE", service.unwrap_or_default()),
-        );
+        let index = panels.len();
+        let query = query.replace("SERVICE", service.unwrap_or_default());
         panels.push(json!({
             "id": index + 1, "type": "timeseries", "title": title, "datasource": source,
             "gridPos": { "x": index % 2 * 12, "y": index / 2 * 8, "w": 12, "h": 8 },
@@ -37,6 +38,7 @@ pub fn format_grafana_dashboard(cluster: &str, service: Option<&str>) -> String 
             "targets": [{ "refId": "A", "expr": query, "legendFormat": legend }],
         }));
     }
+
     let runs = json!({
         "name": "Runs of sdtd", "datasource": source, "enable": true, "iconColor": "blue",
         "expr": "sdtd_run_active == 1", "titleFormat": "A run of sdtd",

@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LOW_DISK_FRACTION};
 
-/// The beginning of the file, with the rule for a dashboard that is gone: all other alerts then seem to be over.
+/// The beginning of the file. It has the rule for a dashboard that is gone, since all other alerts
+/// then seem to be over.
 const BEGINNING: &str = "groups:
   - name: sdtd
     rules:
@@ -19,9 +20,9 @@ const BEGINNING: &str = "groups:
           description: Run `sdtd dashboard`.
 ";
 
-/// Formats Prometheus' alerting rules, most of them silent during runs; `topic_service` adds those for its topics.
+/// Formats Prometheus' alerting rules. Most of them are silent during runs of sdtd.
 ///
-/// `delay_s` replaces the delays of all rules.
+/// `topic_service` adds the rules for its topics, and `delay_s` replaces the delays of all rules.
 #[must_use]
 pub fn format_alerting_rules(topic_service: Option<&str>, delay_s: Option<u64>) -> String {
     let mut text = BEGINNING.to_owned();
@@ -31,10 +32,12 @@ pub fn format_alerting_rules(topic_service: Option<&str>, delay_s: Option<u64>) 
         let Some((condition, label)) = format_promql_condition(kind, topic_service, delay_s) else {
             continue;
         };
+
         let subject = format!("{{{{ $labels.{label} }}}}");
         let summary = definition.sentence.replace("{subject}", &subject);
         let summary = summary.replace("{value}", r#"{{ $value | printf "%.0f" }}"#);
         let is_critical = kind.is_outage() || kind == AlertKind::PartitionsOffline;
+
         let expression = match kind.is_expected_during_runs() {
             true => format!("({condition}) unless on (job, instance) sdtd_run_active == 1"),
             false => condition,
@@ -45,6 +48,7 @@ pub fn format_alerting_rules(topic_service: Option<&str>, delay_s: Option<u64>) 
         } else {
             delay_s
         };
+
         // A JSON string is a YAML string too.
         let _ = write!(
             text,
@@ -61,7 +65,8 @@ pub fn format_alerting_rules(topic_service: Option<&str>, delay_s: Option<u64>) 
     text
 }
 
-/// Returns the PromQL condition of a kind of alert, and the label with its subject; `None` if no metric shows it.
+/// Returns the PromQL condition of a kind of alert, and the label with its subject; `None` if no
+/// metric shows it.
 fn format_promql_condition(
     kind: AlertKind,
     service: Option<&str>,
@@ -84,39 +89,8 @@ fn format_promql_condition(
             "sdtd_instance_metric > sdtd_instance_metric_limit".to_owned(),
             "member",
         ),
-        AlertKind::DiskFilling => {
-            let (free, percent) = (
-                "sdtd_host_disk_free_bytes",
-                "100 * sdtd_host_disk_free_bytes / sdtd_host_disk_size_bytes",
-            );
-            let (low, forecast) = (LOW_DISK_FRACTION * 100.0, FORECAST_DISK_FRACTION * 100.0);
-            let is_full_in_a_day =
-                format!("predict_linear({free}[1h], 86400) < 0 and {free} offset 30m");
-            (
-                format!(
-                    "{percent} < {low:.0} or ({percent} < {forecast:.0} and {is_full_in_a_day})"
-                ),
-                "host",
-            )
-        }
-        AlertKind::GroupFallsBehind => {
-            let [lag, committed] = ["lag", "current_offset"]
-                .map(|name| format!("{}_consumergroup_{name}_sum", service.unwrap_or_default()));
-            let (earlier_lag, progress) = (
-                format!("{lag} offset {delay_s}s"),
-                format!("{committed} - {committed} offset {delay_s}s"),
-            );
-            let group = format!("{}_consumergroup", service.unwrap_or_default());
-            let is_stuck = format!(
-                "{lag} and on (consumergroup, topic) (min_over_time({group}_lag[{delay_s}s]) > 0 \
-                 and {group}_lag offset {delay_s}s unless changes({group}_current_offset[{delay_s}s]) > 0) \
-                 and on (consumergroup) {group}_members > 0"
-            );
-            service.and(Some((
-                format!("({lag} > {earlier_lag} and {progress} < {earlier_lag}) or ({is_stuck})"),
-                "consumergroup",
-            )))?
-        }
+        AlertKind::DiskFilling => (format_disk_condition(), "host"),
+        AlertKind::GroupFallsBehind => (format_group_condition(service?, delay_s), "consumergroup"),
         AlertKind::HostOverloaded => (
             format!(
                 "100 * sdtd_host_cpu_busy_ratio >= {:.0}",
@@ -131,4 +105,30 @@ fn format_promql_condition(
             return None;
         }
     })
+}
+
+fn format_disk_condition() -> String {
+    let free = "sdtd_host_disk_free_bytes";
+    let percent = format!("100 * {free} / sdtd_host_disk_size_bytes");
+    let low = LOW_DISK_FRACTION * 100.0;
+    let forecast = FORECAST_DISK_FRACTION * 100.0;
+
+    // As in `AlertTracker`, half of the hour must be known.
+    let is_full_in_a_day = format!("predict_linear({free}[1h], 86400) < 0 and {free} offset 30m");
+    format!("{percent} < {low:.0} or ({percent} < {forecast:.0} and {is_full_in_a_day})")
+}
+
+fn format_group_condition(service: &str, delay_s: u64) -> String {
+    let group = format!("{service}_consumergroup");
+    let lag = format!("{group}_lag_sum");
+    let committed = format!("{group}_current_offset_sum");
+
+    let earlier_lag = format!("{lag} offset {delay_s}s");
+    let progress = format!("{committed} - {committed} offset {delay_s}s");
+    let is_stuck = format!(
+        "{lag} and on (consumergroup, topic) (min_over_time({group}_lag[{delay_s}s]) > 0 \
+         and {group}_lag offset {delay_s}s unless changes({group}_current_offset[{delay_s}s]) > 0) \
+         and on (consumergroup) {group}_members > 0"
+    );
+    format!("({lag} > {earlier_lag} and {progress} < {earlier_lag}) or ({is_stuck})")
 }

@@ -166,7 +166,7 @@ mod tests {
     const REQUEST: HttpRequest<'_> = HttpRequest {
         method: HttpMethod::Get,
         host: "pi1",
-        path: "/jmx?qry=Hadoop:name=Node*",
+        path: "/jmx?qry=db:name=Node*",
         bearer_token: None,
         body_limit: 8,
     };
@@ -174,7 +174,7 @@ mod tests {
     /// Reads the request, and writes an answer. Returns the stream, which is still open.
     async fn serve(mut stream: DuplexStream, answer: &str) -> DuplexStream {
         let expected =
-            "GET /jmx?qry=Hadoop:name=Node* HTTP/1.0\r\nHost: pi1\r\nConnection: close\r\n\r\n";
+            "GET /jmx?qry=db:name=Node* HTTP/1.0\r\nHost: pi1\r\nConnection: close\r\n\r\n";
         let mut request = vec![0; 1024];
         let length = stream.read(&mut request).await.unwrap();
         assert_eq!(String::from_utf8_lossy(&request[..length]), expected);
