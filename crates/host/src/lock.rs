@@ -12,7 +12,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use tokio::task::{AbortHandle, JoinSet};
 use tracing::debug;
@@ -22,6 +22,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
+use sdtd_model::retry::Retry;
 
 pub use super::lock_request::{
     LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response,
@@ -98,7 +99,7 @@ pub(crate) async fn acquire_lock(
 ) -> Result<ClusterLock, CommandFailure> {
     let LockWait { timeout, stop } = wait;
     let owner = LockOwner::current_process(run);
-    let until = Instant::now() + timeout;
+    let mut retry = Retry::new("take the lock", TRY_EVERY).within(timeout);
 
     let mut ties = 0;
     loop {
@@ -108,10 +109,9 @@ pub(crate) async fn acquire_lock(
                 ties += 1;
                 random_pause()
             }
-            LockAttempt::Held(problem) | LockAttempt::Tie(problem) if Instant::now() >= until => {
-                return Err(CommandFailure::new(FailureKind::Locked, problem));
-            }
-            _ => TRY_EVERY,
+            LockAttempt::Held(problem) | LockAttempt::Tie(problem) => retry
+                .next_pause(&problem.cause)
+                .ok_or_else(|| CommandFailure::new(FailureKind::Locked, problem))?,
         };
         debug!(?pause, ties, "waiting for the cluster's lock");
         tokio::time::sleep(pause).await;
@@ -148,7 +148,7 @@ pub async fn wait_until_unlocked(
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     wait: LockWait<'_>,
 ) -> Result<(), CommandFailure> {
-    let until = Instant::now() + wait.timeout;
+    let mut retry = Retry::new("wait for the lock", TRY_EVERY).within(wait.timeout);
     // A renewal for a run that does not have the lock only names its holder.
     let request = LockRequest::Renew(LockOwner::current_process("nobody"));
     loop {
@@ -162,10 +162,8 @@ pub async fn wait_until_unlocked(
 
         match held {
             None => return Ok(()),
-            Some(problem) if Instant::now() >= until => {
-                return Err(CommandFailure::new(FailureKind::Locked, problem));
-            }
-            Some(_) => tokio::time::sleep(TRY_EVERY).await,
+            Some(problem) if retry.pause_after(&problem.cause).await => {}
+            Some(problem) => return Err(CommandFailure::new(FailureKind::Locked, problem)),
         }
         if wait.stop.is_requested() {
             return Err(interrupted_wait_failure());
@@ -257,8 +255,7 @@ enum LockAttempt {
 
 /// Returns a random time of up to half a second, so that two runs do not collide again.
 fn random_pause() -> Duration {
-    let [a, b, ..] = uuid::Uuid::new_v4().into_bytes();
-    Duration::from_millis(u64::from(u16::from_le_bytes([a, b])) % 500)
+    Duration::from_millis(fastrand::u64(..500))
 }
 
 fn count_granted(answers: &[HostAnswer]) -> usize {

@@ -9,7 +9,8 @@ use rcgen::{
 };
 use serde::{Deserialize, Serialize};
 
-use sdtd_model::security::{AuthorityCertificate, CertificateSpec, DAY};
+use sdtd_model::security::{AuthorityCertificate, CertificateSpec};
+use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
 
 /// The life of an authority in seconds: 20 years. sdtd has no daemon, so it must outlast a cluster

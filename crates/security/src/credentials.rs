@@ -18,7 +18,8 @@ use tracing::debug;
 
 use sdtd_model::dialer::{BoxedStream, Dialer};
 use sdtd_model::event::Problem;
-use sdtd_model::security::{CertificateSpec, DAY, SecurityState, TUNNEL_NAME};
+use sdtd_model::security::{CertificateSpec, SecurityState, TUNNEL_NAME};
+use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
 
 use crate::authority::IssuedCertificate;

@@ -5,12 +5,14 @@
 //! only "not yet".
 
 mod cluster;
+mod http;
 mod probe;
 mod quorum;
 mod status;
 mod summary;
 
 pub use cluster::verify_cluster;
+pub use http::{HttpRequest, HttpResponse};
 pub use probe::Prober;
 pub use status::InstanceStatus;
 pub use summary::{client_address, instance_summaries};
