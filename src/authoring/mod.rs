@@ -21,13 +21,12 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 
 use sdtd_catalog::{Catalog, DESCRIPTOR_FILE, service_name_of_folder};
+use sdtd_inventory::Findings;
 use sdtd_inventory::yaml_tree::parse_yaml;
-use sdtd_inventory::{Finding, Findings};
-use sdtd_model::error_code::ErrorCode;
 
 pub use descriptor_shape::{DescriptorEntry, DescriptorShape};
 pub use folder_check::BuiltInNames;
-use folder_check::{FolderCheck, span_in_line};
+use folder_check::FolderCheck;
 pub use service_case::ServiceCase;
 pub use skeleton::ServiceSkeleton;
 
@@ -73,13 +72,6 @@ pub fn check_service_folder(
         .as_ref()
         .ok()
         .and_then(|name| Some((name, catalog.service_folder(name)?)));
-    let first_line = span_in_line(&text, 1, "");
-    if service.is_some_and(|(_, folder)| folder.has_earlier_keys) {
-        let cause =
-            "the folder has keys of an earlier version: sdtd deploys it, but can't check it";
-        let finding = Finding::error(ErrorCode::CatalogInvalid, first_line, cause);
-        findings.push(finding.with_help("docs/renamed-service-keys.md says what to write instead"));
-    }
     if let (Err(error), true) = (&loaded, findings.is_empty()) {
         findings.push(descriptor_rules::locate_load_error(
             error,

@@ -50,7 +50,7 @@ pub struct DeployArgs {
     plan: Option<PathBuf>,
     /// Start an instance with empty data because its data are lost (may be repeated). Refused if the service can
     /// tell that the other instances lack some of them.
-    #[arg(long, alias = "anew", value_name = "INSTANCE")]
+    #[arg(long, value_name = "INSTANCE")]
     reinitialize: Vec<InstanceId>,
     /// Delete the data of a service or an app that is no longer in the inventory, or that leaves a
     /// host on which it has data of its own (may be repeated). Without this, such data are never deleted.

@@ -151,7 +151,7 @@ pub struct GlobalArgs {
     )]
     lock_wait: u64,
     /// Ask for the sudo password even if one is stored, in the secrets or in SDTD_SUDO_PASSWORD.
-    #[arg(long, global = true, hide_short_help = true, alias = "ask-become-pass")]
+    #[arg(long, global = true, hide_short_help = true)]
     ask_sudo_password: bool,
     #[arg(skip)]
     sudo_keyring: sdtd_run::session::sudo::SudoKeyring,
@@ -355,7 +355,7 @@ enum Command {
     Reference {
         /// The reference to print.
         #[arg(value_parser = [
-            "inventory", "catalog", "catalogue", "templates", "drills", "errors", "commands",
+            "inventory", "catalog", "templates", "drills", "errors", "commands",
             "exit-codes",
         ])]
         which: String,
@@ -380,10 +380,6 @@ pub fn main() -> ExitCode {
             return ExitCode::from(code);
         }
     };
-    let arguments = std::env::args_os().skip(1);
-    for note in renamed_options(arguments.map(|argument| argument.to_string_lossy().into_owned())) {
-        crate::report::print_note(&note);
-    }
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -413,26 +409,6 @@ fn parse_command_line() -> Result<Cli, clap::Error> {
     let mut command = help::add_help(Cli::command());
     let mut matches = command.try_get_matches_from_mut(std::env::args_os())?;
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
-}
-
-/// Options that have a new name; the old ones are still accepted.
-const RENAMED_OPTIONS: [(&str, &str); 3] = [
-    ("--anew", "--reinitialize"),
-    ("--copies", "--replicas"),
-    ("--ask-become-pass", "--ask-sudo-password"),
-];
-
-/// Returns a note for each option that was given by its old name. Ignores arguments after `--`.
-fn renamed_options(arguments: impl Iterator<Item = String>) -> Vec<String> {
-    let arguments: Vec<String> = arguments.take_while(|argument| argument != "--").collect();
-    let is_given = |old: &str| {
-        let names = arguments.iter().map(|argument| argument.split('=').next());
-        names.flatten().any(|name| name == old)
-    };
-    let renamed = RENAMED_OPTIONS.iter().filter(|(old, _)| is_given(old));
-    renamed
-        .map(|(old, new)| format!("`{old}` is called `{new}` now"))
-        .collect()
 }
 
 /// Runs the command that was given on the command line.
@@ -499,7 +475,7 @@ async fn run_command(cli: &Cli) -> Result<(), CommandFailure> {
         Command::Reference { which } => {
             let catalog = setup::load_catalog(global)?;
             print_text(&match which.as_str() {
-                "catalog" | "catalogue" => sdtd_catalog::catalog_reference(),
+                "catalog" => sdtd_catalog::catalog_reference(),
                 "templates" => sdtd_catalog::template_reference(),
                 "commands" => help::command_reference(&Cli::command()),
                 "exit-codes" => help::exit_code_reference(),

@@ -41,12 +41,7 @@ pub struct PlanArgs {
     #[arg(long, value_name = "FILE", conflicts_with = "offline")]
     out: Option<PathBuf>,
     /// Start an instance with empty data because its data are lost (may be repeated).
-    #[arg(
-        long,
-        alias = "anew",
-        value_name = "INSTANCE",
-        conflicts_with = "offline"
-    )]
+    #[arg(long, value_name = "INSTANCE", conflicts_with = "offline")]
     reinitialize: Vec<InstanceId>,
     /// Delete the data of a service or an app that leaves the inventory or a host (may be repeated).
     #[arg(long, value_name = "SERVICE", conflicts_with = "offline")]

@@ -72,7 +72,7 @@ pub struct RebalanceArgs {
 #[derive(Debug, Args)]
 struct ReplicasArg {
     /// Give topics at least N replicas, except those whose number the inventory sets.
-    #[arg(long, alias = "copies", value_name = "N", value_parser = value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..))]
     replicas: Option<u16>,
 }
 

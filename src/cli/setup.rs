@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Once, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use tempfile::TempDir;
 use tokio::task::{AbortHandle, JoinHandle};
@@ -49,16 +49,9 @@ use super::{GlobalArgs, InventoryArg, sockets, sudo_prompt};
 /// # Errors
 /// When a folder can't be read or a descriptor is wrong.
 pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
-    static PRINT_NOTES: Once = Once::new();
-    let catalog = Catalog::load(&global.templates).map_err(|e| {
+    Catalog::load(&global.templates).map_err(|e| {
         CommandFailure::from_cause(FailureKind::Usage, ErrorCode::CatalogInvalid, e.to_string())
-    })?;
-    PRINT_NOTES.call_once(|| {
-        for note in catalog.notes() {
-            report::print_note(note);
-        }
-    });
-    Ok(catalog)
+    })
 }
 
 /// A checked inventory with the catalog that it was checked against, the operator's secrets, and sdtd's own folders.

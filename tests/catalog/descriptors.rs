@@ -86,12 +86,6 @@ pub(super) fn for_each_service(check: impl Fn(&str, &ServiceFolder)) {
 }
 
 #[test]
-fn no_service_uses_deprecated_keys() {
-    let notes = catalog().notes().to_vec();
-    assert!(notes.is_empty(), "{}", notes.join("\n"));
-}
-
-#[test]
 fn the_package_files_of_every_version_exist() {
     for_each_service(|name, folder| {
         for file in package_files(&folder.descriptor) {

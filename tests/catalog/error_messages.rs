@@ -121,34 +121,6 @@ fn an_error_in_a_descriptor_names_its_line_and_column() {
 }
 
 #[test]
-fn a_descriptor_of_an_earlier_version_is_read_with_a_note() {
-    let earlier = SERVICE.replace(", path: ", ", to: ");
-    let files = [
-        ("service.yaml", earlier.as_str()),
-        ("own.conf.j2", "{{ held }} {{ fronts }}\n"),
-    ];
-    let (_dir, path) = write_service(&files);
-
-    let catalog = Catalog::load(&[path]).unwrap();
-    let [note] = catalog.notes() else {
-        panic!("{:?}", catalog.notes());
-    };
-    let replacement = "write `roles.*.files.*.path` instead of `roles.*.files.*.to`";
-    for part in [
-        "own/service.yaml",
-        replacement,
-        "docs/renamed-service-keys.md",
-    ] {
-        assert!(note.contains(part), "{note}");
-    }
-
-    let inventory = "cluster: c\nhosts: { a: 10.0.0.1 }\nservices: { own: {} }\n";
-    let cluster = cluster(inventory, &catalog);
-    bare_plan(&cluster, &catalog, &[].into())
-        .expect("templates can still use the old variable names");
-}
-
-#[test]
 fn a_missing_template_is_named() {
     let (_dir, path) = write_service(&[("service.yaml", SERVICE)]);
     let catalog = Catalog::load(&[path]).unwrap();

@@ -116,16 +116,3 @@ fn hosts_that_cannot_take_new_members_are_refused() {
         assert_inventory_unchanged(home.path(), &text);
     }
 }
-
-#[test]
-fn an_old_option_name_is_accepted_and_points_to_the_new_one() {
-    let home = home_with_inventory(UNREACHABLE_INVENTORY);
-    let arguments = ["scale", "--yes", "--copies", "2", "--brokers", "0"];
-    sdtd(home.path(), &arguments, SHORT_TIMEOUT)
-        .assert_code(6)
-        .assert_contains(&["`--copies` is called `--replicas` now"]);
-
-    let help = sdtd(home.path(), &["scale", "--help"], SHORT_TIMEOUT).assert_success();
-    let help = help.assert_contains(&["--replicas"]).stdout;
-    assert!(!help.contains("--copies"), "{help}");
-}

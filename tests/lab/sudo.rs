@@ -114,7 +114,7 @@ fn check_prompts_and_errors(lab: &Lab) {
     type_in(&cli, script, &[]).assert_success();
     // Its exit code depends on how busy and full the lab's machine is.
     run_unattended(&cli, &watch, "").assert_contains(&["over: Host pi2 refuses"]);
-    type_in(&cli, "sdtd status --ask-become-pass", &["lab\n", &other])
+    type_in(&cli, "sdtd status --ask-sudo-password", &["lab\n", &other])
         .assert_success()
         .assert_contains(&["tick"]);
 

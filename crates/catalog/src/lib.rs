@@ -7,7 +7,6 @@ mod config_keys;
 mod data_folder;
 pub mod descriptor;
 mod dynamic_keys;
-mod earlier_keys;
 mod external_state;
 mod filters;
 pub mod hook_environment;
@@ -31,7 +30,6 @@ mod version_spec;
 
 pub use descriptor::{Probe, RoleSpec, ServiceDescriptor};
 pub use dynamic_keys::{DynamicKey, DynamicKeys, parse_dynamic_keys};
-pub use earlier_keys::upgrade_probe_keys;
 pub use loader::{
     Catalog, CatalogError, DESCRIPTOR_FILE, DrillFile, ServiceFolder, service_name_of_folder,
 };

@@ -10,11 +10,9 @@ use std::sync::{Arc, OnceLock};
 use minijinja::value::{Serde, Value};
 
 use sdtd_model::id::{RoleName, ServiceName};
-use sdtd_model::text_for_people::join_first;
 
 use crate::app_definition::AppDefinition;
 use crate::descriptor::ServiceVariant;
-use crate::earlier_keys::{EarlierDescriptor, read_earlier_descriptor};
 use crate::render::{FolderTemplates, RenderError};
 use crate::{RoleSpec, ServiceDescriptor};
 
@@ -64,8 +62,6 @@ pub struct ServiceFolder {
     pub descriptor: ServiceDescriptor,
     /// Where it was read from, for messages.
     pub origin: String,
-    /// Whether it was written for an earlier version of sdtd, so that its templates use earlier names of values.
-    pub has_earlier_keys: bool,
     templates: FolderTemplates,
     binary_files: BTreeMap<String, PathBuf>,
 }
@@ -133,9 +129,6 @@ pub const DESCRIPTOR_FILE: &str = "service.yaml";
 /// A larger file counts as binary.
 const LONGEST_TEXT: u64 = 1 << 20;
 
-/// The number of earlier keys that are named in a note.
-const NAMED: usize = 5;
-
 /// All services that sdtd can deploy, with the templates that they share and the fault drills.
 #[derive(Debug, Clone, Default)]
 pub struct Catalog {
@@ -145,7 +138,6 @@ pub struct Catalog {
     /// The files from which the folder of each app is made.
     app_files: BTreeMap<String, String>,
     drills: BTreeMap<String, DrillFile>,
-    notes: Vec<String>,
 }
 
 /// The unparsed YAML text of a fault drill in the catalog, and where it was read from.
@@ -271,20 +263,6 @@ impl Catalog {
         templates
     }
 
-    /// Whether the folder of any service was written for an earlier version of sdtd.
-    #[must_use]
-    pub fn has_earlier_keys(&self) -> bool {
-        // No built-in service has any, so those that are not parsed yet do not matter.
-        let mut parsed = self.services.values().filter_map(OnceLock::get).flatten();
-        parsed.any(|folder| folder.has_earlier_keys)
-    }
-
-    /// Returns notes for the user, such as about descriptors that were written for an earlier version of sdtd.
-    #[must_use]
-    pub fn notes(&self) -> &[String] {
-        &self.notes
-    }
-
     /// Returns the descriptor of a role; `None` if the catalog has no such service or role.
     #[must_use]
     pub fn role_spec(&self, service: &ServiceName, role: &RoleName) -> Option<&RoleSpec> {
@@ -307,7 +285,7 @@ impl Catalog {
 
         // A debug build reads `templates/` from disk, where a developer may have made a mistake.
         debug_assert!(parsed.is_ok(), "{:?}", parsed.err().map(|e| e.to_string()));
-        parsed.ok().map(|(folder, _)| folder)
+        parsed.ok()
     }
 
     /// Returns the name of a service's folders on hosts, such as that in `/etc`: by default the service's own name.
@@ -454,35 +432,29 @@ impl Catalog {
         Ok(())
     }
 
-    /// Adds or replaces the service read from `dir`, with a note if it has outdated keys; fails on a bad descriptor.
+    /// Adds or replaces the service read from `dir`; fails on a bad descriptor.
     fn add_service(
         &mut self,
         service: ServiceName,
         files: ServiceFiles,
         dir: &Path,
     ) -> Result<(), CatalogError> {
-        let (folder, note) = self.parse_folder(files, dir)?;
+        let folder = self.parse_folder(files, dir)?;
         self.services.insert(service, OnceLock::from(Some(folder)));
-        self.notes.extend(note);
         Ok(())
     }
 
-    /// Parses the files of a service that were read from `dir`; returns its folder, and a note if it has outdated keys.
-    fn parse_folder(
-        &self,
-        files: ServiceFiles,
-        dir: &Path,
-    ) -> Result<(ServiceFolder, Option<String>), CatalogError> {
+    /// Parses the files of a service that were read from `dir`.
+    fn parse_folder(&self, files: ServiceFiles, dir: &Path) -> Result<ServiceFolder, CatalogError> {
         let place = dir.components().as_path().display().to_string();
-        let (descriptor, note) = parse_descriptor(&files.texts, &place)?;
+        let descriptor = parse_descriptor(&files.texts, &place)?;
         let folder = ServiceFolder {
             descriptor,
             origin: place,
-            has_earlier_keys: note.is_some(),
             templates: FolderTemplates::new(files.texts, Arc::clone(&self.shared)),
             binary_files: files.binary_files,
         };
-        Ok((folder, note))
+        Ok(folder)
     }
 
     /// Adds the fault drills of one folder of services: each `.yaml` file is one, named after the file.
@@ -511,11 +483,11 @@ pub fn service_name_of_folder(dir: &Path) -> Result<ServiceName, CatalogError> {
         })
 }
 
-/// Parses and validates a folder's `service.yaml`; returns it, and a note for the user if it has outdated keys.
+/// Parses and validates a folder's `service.yaml`.
 fn parse_descriptor(
     files: &BTreeMap<String, String>,
     place: &str,
-) -> Result<(ServiceDescriptor, Option<String>), CatalogError> {
+) -> Result<ServiceDescriptor, CatalogError> {
     let place = format!("{place}/service.yaml");
     let wrong = |message: String| CatalogError::Descriptor {
         place: place.clone(),
@@ -525,30 +497,13 @@ fn parse_descriptor(
     let text = files
         .get(DESCRIPTOR_FILE)
         .ok_or_else(|| wrong("the file does not exist".into()))?;
-    let (descriptor, note) = match serde_yaml::from_str::<ServiceDescriptor>(text) {
-        Ok(descriptor) => (descriptor, None),
-        Err(error) => {
-            let earlier = read_earlier_descriptor(text);
-            let earlier = earlier.ok_or_else(|| wrong(error.to_string()))?;
-            let note = earlier_keys_note(&place, &earlier);
-            (earlier.descriptor, Some(note))
-        }
-    };
+    let descriptor = serde_yaml::from_str(text).map_err(|error| wrong(error.to_string()))?;
     validate_descriptor(&descriptor).map_err(|(key_path, message)| CatalogError::Descriptor {
         place,
         message,
         key_path,
     })?;
-    Ok((descriptor, note))
-}
-
-/// Returns the note that the descriptor at `place` has outdated keys, with the first five replacements.
-fn earlier_keys_note(place: &str, earlier: &EarlierDescriptor) -> String {
-    let replacements = earlier.replacements.iter().cloned();
-    format!(
-        "{place} has keys of an earlier version: write {}; docs/renamed-service-keys.md lists all",
-        join_first(replacements, NAMED, ", ")
-    )
+    Ok(descriptor)
 }
 
 /// Checks a descriptor's conflict rules, settings and roles; the error is the key path and message of the first flaw.
@@ -716,7 +671,6 @@ mod tests {
     #[test]
     fn a_built_in_service_is_parsed_when_it_is_first_used() {
         let catalog = Catalog::list_embedded().unwrap();
-        assert!(!catalog.has_earlier_keys());
         assert_eq!(count_parsed(&catalog), 0);
 
         assert_eq!(catalog.folders_of(catalog.service_names().take(2)).len(), 2);
@@ -728,7 +682,6 @@ mod tests {
         let mut at_once = Catalog::default();
         let folders = read_embedded_folders(|_| true);
         at_once.add_services(folders, Path::new(EMBEDDED)).unwrap();
-        assert!(!at_once.has_earlier_keys());
 
         let on_first_use = Catalog::list_embedded().unwrap();
         assert_eq!(on_first_use.iter().count(), at_once.iter().count());

@@ -174,10 +174,6 @@ pub struct MemberValues {
     pub role: String,
     /// The name of its host in the inventory, such as `pi1`. To connect to it, use `address`.
     pub host_name: String,
-    /// The earlier name of `host_name`, which was easily taken for the address. Only set for folders with earlier keys.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(skip)]
-    pub host: Option<String>,
     /// The address at which other hosts reach it, such as `pi1.local`.
     pub address: String,
     /// The rack of its host; empty if the inventory names none.
@@ -324,7 +320,6 @@ mod tests {
             name: "db.node@pi1".to_owned(),
             role: "node".to_owned(),
             host_name: "pi1".to_owned(),
-            host: None,
             address: "pi1.local".to_owned(),
             rack: String::new(),
             ports: IndexMap::from([("client".to_owned(), 80)]),

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use sdtd_catalog::{Catalog, Probe, upgrade_probe_keys};
+use sdtd_catalog::{Catalog, Probe};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan_model::RoleRef;
@@ -197,14 +197,9 @@ impl DrillSpec {
         let invalid_drill_problem = |cause: String, help: &str| {
             Problem::new(ErrorCode::InvalidDrill, format!("{place}: {cause}")).with_help(help)
         };
-        let mut read = serde_yaml::from_str::<Self>(text);
-        if read.is_err()
-            && let Some(present) = upgrade_probe_keys(text)
-        {
-            read = serde_yaml::from_str(&present).or(read);
-        }
         let help = "`sdtd drill list` shows drills that you can use as an example";
-        let mut drill = read.map_err(|e| invalid_drill_problem(e.to_string(), help))?;
+        let mut drill = serde_yaml::from_str::<Self>(text)
+            .map_err(|e| invalid_drill_problem(e.to_string(), help))?;
         name.clone_into(&mut drill.name);
         drill
             .find_contradiction()
@@ -320,13 +315,6 @@ mod tests {
         assert_eq!(drill.target.which, MemberSelector::Is(Probe::QuorumLeader));
         assert_eq!(drill.target.roles[0].0.to_string(), "mill.pump");
         assert_eq!(drill.expect.in_sync, Some(InSyncExpectation::Keeps));
-    }
-
-    #[test]
-    fn the_probes_of_a_drill_may_have_their_earlier_names() {
-        let earlier = GOOD.replace("quorum_leader", "quorum-leader");
-        assert_ne!(earlier, GOOD);
-        assert_eq!(read(&earlier), read(GOOD));
     }
 
     #[test]

@@ -22,8 +22,7 @@ impl HealthProbe for KafkaDriver {
             "controller" => probe_is_controller(&client, request).await,
             "controller-elected" => probe_has_controller(&client, request).await,
             "quorum" => controller_probes::all_controllers_in_sync(request).await,
-            // `whole` is its name in the service folders of earlier versions.
-            "replication" | "whole" => gates::probe_all_in_sync(&client, request).await,
+            "replication" => gates::probe_all_in_sync(&client, request).await,
             "serves" => gates::probe_serves_clients(request).await,
             "others" => gates::probe_stop_of_unhealthy_broker(&client, request).await,
             "min-isr" | "together" => gates::probe_min_isr(&client, request).await,

@@ -29,8 +29,7 @@ fn release_values_in_path(path: &str) -> impl Iterator<Item = &str> {
 /// Then all template values must be computed for each version.
 fn needs_all_version_values(path: &str) -> bool {
     let rest = path.replace(RELEASE_PREFIX, "");
-    // Templates of earlier versions have `held` for `pinned`.
-    ["release", "version", "pinned", "held"]
+    ["release", "version", "pinned"]
         .iter()
         .any(|name| rest.contains(name))
 }

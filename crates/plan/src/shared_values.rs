@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 
-use minijinja::value::{Serde, Value};
-use serde_json::json;
-
-use sdtd_catalog::descriptor::{BackendSelection, Probe};
+use sdtd_catalog::descriptor::Probe;
 use sdtd_catalog::hook_environment::members_variable;
 use sdtd_catalog::template_values::{
     BackendValues, EndpointValues, MemberList, MemberValues, OtherServiceValues, SharedValue,
@@ -131,10 +128,6 @@ impl RenderContext<'_> {
             name: m.id.to_string(),
             role: m.id.role.to_string(),
             host_name: m.id.host.to_string(),
-            host: self
-                .catalog
-                .has_earlier_keys()
-                .then(|| m.id.host.to_string()),
             address: m.address.clone(),
             rack: rack.unwrap_or_default(),
             ports: m.ports.clone(),
@@ -147,13 +140,6 @@ impl RenderContext<'_> {
     pub(super) fn balanced_endpoints(&self) -> SharedValue<Vec<EndpointValues>> {
         let make = || SharedValue::new(&self.endpoint_list());
         self.shared.endpoints.get_or_init(make).clone()
-    }
-
-    /// Returns the load-balanced endpoints as templates for earlier versions of sdtd read them (`fronts`).
-    pub(super) fn earlier_endpoints_value(&self) -> Value {
-        let endpoints = self.endpoint_list();
-        let endpoints = endpoints.iter().map(earlier_endpoint_value);
-        Value::from(Serde(endpoints.collect::<Vec<_>>()))
     }
 
     /// Returns the load-balanced endpoints of all services, with their instances.
@@ -230,23 +216,4 @@ fn endpoint_values(endpoint: &PlacedEndpoint<'_>, instances: &[InstanceView]) ->
         idle_timeout: spec.idle_timeout,
         members: instances.iter().filter(is_behind).map(backend).collect(),
     }
-}
-
-/// Returns a load-balanced endpoint under the names that templates of earlier versions read.
-fn earlier_endpoint_value(endpoint: &EndpointValues) -> serde_json::Value {
-    let balance = match endpoint.balance {
-        BackendSelection::Any => "any",
-        BackendSelection::Sticky => "same",
-        BackendSelection::Single => "one",
-    };
-    let check = match &endpoint.check {
-        Some(Probe::Http { path, .. }) => Some(path),
-        _ => None,
-    };
-    let members: Vec<_> = endpoint.members.iter().map(|m| json!({ "name": m.name, "host": m.host_name, "address": m.address, "port": m.port })).collect();
-    json!({
-        "title": endpoint.title, "name": endpoint.name, "members": members,
-        "service": endpoint.service, "role": endpoint.role, "at": endpoint.listen_port,
-        "mode": endpoint.mode, "to": balance, "check": check, "tunnel": endpoint.idle_timeout,
-    })
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use minijinja::context;
 use minijinja::value::{Serde, Value};
 
 use sdtd_catalog::template_values::{
@@ -48,13 +47,7 @@ impl RenderContext<'_> {
             endpoints: self.balanced_endpoints(),
             services: self.other_services(service, host),
         };
-        let present = Value::from(Serde(&values));
-        if !service_context.folder.has_earlier_keys {
-            return present;
-        }
-        // Templates of earlier versions know two of the values by other names.
-        let held = Value::from(Serde(&values.pinned));
-        context! { held, fronts => self.earlier_endpoints_value(), ..present }
+        Value::from(Serde(&values))
     }
 
     /// Returns the description of the cluster as JSON if an instance is a monitor; else an empty text.
