@@ -96,7 +96,7 @@ struct LoadCheckArgs {
     to: Option<u64>,
     /// Messages that each partition must have acknowledged before, during and after the fault.
     #[arg(long, default_value_t = 10, value_name = "N")]
-    least: u64,
+    min_acked: u64,
     /// The fault stops writes, so no message needs to be acknowledged while it lasts.
     #[arg(long)]
     stalls: bool,
@@ -271,7 +271,7 @@ async fn judge_load(
     let ask = LoadCheck {
         record: args.record.clone(),
         window: window.map(|(from, to)| TimeWindow { from, to }),
-        least: args.least,
+        least: args.min_acked,
         stalls: args.stalls,
         within: Duration::from_secs(args.within),
     };
@@ -345,7 +345,7 @@ fn phase_row(phase: &LoadPhase) -> Vec<String> {
         phase.name.clone(),
         format_duration(phase.took_ms),
         phase.acked.to_string(),
-        phase.least.to_string(),
+        phase.min_acked.to_string(),
         format_duration(phase.producer_pause_ms),
         phase.read.to_string(),
         format_duration(phase.reader_pause_ms),

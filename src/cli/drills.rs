@@ -231,7 +231,7 @@ async fn run_drills(
         // The next drill must not run on a cluster that has not become healthy again.
         let broken = reports
             .last()
-            .is_some_and(|r| r.ended == DrillOutcome::Bad && r.whole_ms.is_none());
+            .is_some_and(|r| r.ended == DrillOutcome::Bad && r.recovery_ms.is_none());
         if context.stop.is_requested() || broken {
             break;
         }
@@ -460,7 +460,7 @@ fn report_row(report: &DrillReport) -> Vec<String> {
             None => format_pause(report.pause_ms),
         },
         format_pause(healed.max()),
-        format_pause(report.whole_ms),
+        format_pause(report.recovery_ms),
         match report.ended {
             DrillOutcome::Good => format!("{} passed", StatusMark::Done.colored()),
             DrillOutcome::Bad => format!("{} failed", StatusMark::Failed.colored()),

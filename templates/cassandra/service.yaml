@@ -133,8 +133,8 @@ roles:
         # For nodetool, on this host alone: anyone who reaches this port controls the server.
         - "-Dcom.sun.management.jmxremote.port={{ instance.ports.jmx }}"
         - "-Dcom.sun.management.jmxremote.rmi.port={{ instance.ports.jmx }}"
-        - "-Dcom.sun.management.jmxremote.host={{ host.own }}"
-        - "-Djava.rmi.server.hostname={{ host.own }}"
+        - "-Dcom.sun.management.jmxremote.host={{ host.local_address }}"
+        - "-Djava.rmi.server.hostname={{ host.local_address }}"
         - "-Dcom.sun.management.jmxremote.authenticate=false"
         - "-Dcom.sun.management.jmxremote.ssl=false"
         - "-cp"

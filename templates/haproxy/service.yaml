@@ -32,7 +32,7 @@ settings:
 references:
   # The load balancer on the app's own host, which fails only with the app; else the floating address; else the first one.
   address: >-
-    {{ host.own if host.name in services.haproxy.proxy | map(attribute='host_name') | list
+    {{ host.local_address if host.name in services.haproxy.proxy | map(attribute='host_name') | list
     else services.keepalived.settings.address | split('/') | first if 'keepalived' in services
     else services.haproxy.proxy[0].address }}
 roles:

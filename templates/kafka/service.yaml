@@ -428,7 +428,7 @@ roles:
         leader: { driver: kafka/controller }
         moves: kafka/replicas
         before_if_writable: [{ driver: kafka/min-isr }]
-        before_next: { driver: kafka/together }
+        before_next: { driver: kafka/batch-safe }
         after_restart: { action: kafka/leaders, text: elect the preferred leader of each partition }
     status: *status
     verify:
@@ -464,7 +464,7 @@ roles:
       dynamic_quorum: *quorum
       replicated_data:
         before_if_writable: [{ driver: kafka/quorum }, { driver: kafka/min-isr }]
-        before_next: { driver: kafka/together }
+        before_next: { driver: kafka/batch-safe }
         after_restart: { action: kafka/leaders, text: elect the preferred leader of each partition }
     verify:
       - { tcp: client }

@@ -50,7 +50,7 @@ fn sysctl_step() -> Step {
 fn distribution_step() -> Step {
     Step::Distribution {
         package: "p-headless".to_owned(),
-        brought: Some("0".to_owned()),
+        uploaded: Some("0".to_owned()),
         quiet: vec!["p.service".to_owned()],
     }
 }

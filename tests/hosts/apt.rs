@@ -182,9 +182,9 @@ fn a_debian_without_a_network_gets_its_package() {
     let folder = tempfile::tempdir().unwrap();
     let chroot = Chroot::new(folder.path(), &mirror);
     let package = "openjdk-17-jre-headless".to_owned();
-    let step = |brought| Step::Distribution {
+    let step = |uploaded| Step::Distribution {
         package: package.clone(),
-        brought,
+        uploaded,
         quiet: Vec::new(),
     };
     assert_eq!(chroot.run_step(step(None)), "@sdtd 1 bring\n");

@@ -177,7 +177,7 @@ fn report_drill(drill: &serde_json::Value) {
         drill["pause_ms"],
         drill["allowed_ms"],
         overall["reader_pause_ms"],
-        drill["whole_ms"],
+        drill["recovery_ms"],
         drill["took_ms"],
         drill["evidence"],
         drill["wrong"],

@@ -243,7 +243,7 @@ impl<'a> Load<'a> {
         let least = MIN_ACKS.to_string();
         let inventory = write_drill_inventory(self.cli, &self.inventory);
         let args = ["drill", "check", path_str(&inventory), "--json"];
-        let record_args = ["--record", path_str(record), "--least", &least];
+        let record_args = ["--record", path_str(record), "--min-acked", &least];
 
         let (from, to) = (self.from.unwrap_or_default(), self.to.unwrap_or_default());
         let (from, to) = (from.to_string(), to.to_string());

@@ -81,7 +81,7 @@ pub struct HostValues {
     /// The address on which services listen: `0.0.0.0`, or the host's own address if it has `connection: local`.
     pub bind: String,
     /// The address at which the host reaches itself: `127.0.0.1`, or its own address if it has `connection: local`.
-    pub own: String,
+    pub local_address: String,
     /// Its rack; empty if the inventory names none.
     pub rack: String,
     /// The architecture of its programs: `x86_64`, `aarch64` or `armhf`. Empty if the host is unreachable.

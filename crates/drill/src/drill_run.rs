@@ -58,7 +58,7 @@ pub struct DrillReport {
     /// How long such a pause may be, in milliseconds, if the drill limits it.
     pub allowed_ms: Option<u64>,
     /// How long the cluster took to become healthy after the fault, in milliseconds.
-    pub whole_ms: Option<u64>,
+    pub recovery_ms: Option<u64>,
     /// How long the drill took, in milliseconds.
     pub took_ms: u64,
     /// The load's topic. It is deleted after a success or an interruption.
@@ -93,7 +93,7 @@ pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport
             window: None,
             pause_ms: None,
             allowed_ms: None,
-            whole_ms: None,
+            recovery_ms: None,
             took_ms: 0,
             topic,
             record,
@@ -132,7 +132,7 @@ fn describe_long_pause(pause: Option<u64>, allowed: Option<u64>) -> Option<Strin
 
 /// Deletes a drill's local files: the load's record, and the output of the load and of the killed run. Ignores errors.
 fn remove_local_files(record: &Path) {
-    for extension in ["record", "said", "run"] {
+    for extension in ["record", "output", "run"] {
         // What can't be deleted harms nobody.
         let _ = std::fs::remove_file(record.with_extension(extension));
     }
@@ -338,7 +338,7 @@ impl DrillRun<'_> {
         // Check for lost messages even if the cluster is not healthy.
         let within = match recovery {
             Ok(()) => {
-                self.report.whole_ms = Some(elapsed_ms(began));
+                self.report.recovery_ms = Some(elapsed_ms(began));
                 WHOLE
             }
             Err(problem) => {
@@ -481,7 +481,7 @@ mod tests {
     fn a_drill_leaves_no_local_file_behind() {
         let folder = tempfile::tempdir().unwrap();
         let record = folder.path().join("drill-kill-sdtd-1.record");
-        for extension in ["record", "said", "run"] {
+        for extension in ["record", "output", "run"] {
             std::fs::write(record.with_extension(extension), "").unwrap();
         }
         remove_local_files(&record);

@@ -132,7 +132,7 @@ impl LoadProcess {
         record: &Path,
         kind: LoadTopicKind,
     ) -> Result<Self, Problem> {
-        let output_file = record.with_extension("said");
+        let output_file = record.with_extension("output");
         let fixed = ["drill", "load", "--rate", RATE, "--partitions"].map(str::to_owned);
         let all = fixed.into_iter().chain(kind.arguments());
         let mut arguments: Vec<std::ffi::OsString> = all.map(Into::into).collect();

@@ -31,8 +31,8 @@ fn a_new_folder_is_claimed_with_those_above_it_that_were_missing() {
         ("a/b", "a/b", "tree", &[]),
         // What lies in the cluster's own folder needs no line.
         ("", "state/units/u", "folder", &[]),
-        ("", "state", "own", &[]),
-        ("", "a/own", "own", &["+ folder \"a\""]),
+        ("", "state", "internal", &[]),
+        ("", "a/own", "internal", &["+ folder \"a\""]),
     ];
     for test in ShellTest::in_each_shell() {
         for (there, path, kind, lines) in cases {

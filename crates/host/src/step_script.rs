@@ -103,11 +103,11 @@ fn write_step_call(
         Step::Package { .. } => write_package_call(state_paths, n, step, functions),
         Step::Distribution {
             package,
-            brought,
+            uploaded,
             quiet,
         } => {
-            let sum = brought.as_deref().unwrap_or_default();
-            let archive = brought.as_ref().map(|sum| state_paths.package_path(sum));
+            let sum = uploaded.as_deref().unwrap_or_default();
+            let archive = uploaded.as_ref().map(|sum| state_paths.package_path(sum));
             let archive = archive.unwrap_or_default();
             let arguments = [package.as_str(), &archive, sum].into_iter();
             let arguments: Vec<String> = arguments
@@ -216,7 +216,7 @@ fn claim_argument(claim: FolderClaim) -> &'static str {
         FolderClaim::Folder => "folder",
         FolderClaim::Tree => "tree",
         FolderClaim::Borrowed => "borrowed",
-        FolderClaim::Internal => "own",
+        FolderClaim::Internal => "internal",
     }
 }
 

@@ -25,7 +25,7 @@ impl HealthProbe for KafkaDriver {
             "replication" => gates::probe_all_in_sync(&client, request).await,
             "serves" => gates::probe_serves_clients(request).await,
             "others" => gates::probe_stop_of_unhealthy_broker(&client, request).await,
-            "min-isr" | "together" => gates::probe_min_isr(&client, request).await,
+            "min-isr" | "batch-safe" => gates::probe_min_isr(&client, request).await,
             "quorum-others" => controller_probes::can_stop_controller(request).await,
             "in-sync" => gates::probe_in_sync(request).await,
             "replaceable" => gates::probe_can_reinitialize(&client, request).await,

@@ -23,10 +23,9 @@ pub struct RoleMoves {
     /// The moves in order.
     pub changes: Vec<ResourceChange>,
     /// Members that start empty although they had data.
-    #[serde(rename = "anew", default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reinitialized: BTreeSet<InstanceId>,
     /// What happens once the leaving members have stopped.
-    #[serde(rename = "forget")]
     pub after_removal: Vec<ResourceChange>,
     /// The changes that give members the votes which they lack.
     pub votes: Vec<ResourceChange>,
@@ -53,7 +52,8 @@ pub struct MoveRecordLine {
     )]
     pub refill: Vec<ResourceChange>,
     /// The members that start empty.
-    #[serde(rename = "anew", default, skip_serializing_if = "BTreeSet::is_empty")]
+    // Hosts may still have a list with this key's earlier name.
+    #[serde(alias = "anew", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reinitialized: BTreeSet<InstanceId>,
 }
 

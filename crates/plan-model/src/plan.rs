@@ -19,7 +19,7 @@ use crate::job_model::JobChange;
 use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterChange};
 
 /// The version of the plan format. A saved plan of another version is refused.
-pub const FORMAT: u32 = 4;
+pub const FORMAT: u32 = 5;
 
 /// A command's changes as ordered waves, with the resulting cluster, warnings, memory budgets and a hash of its inputs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -269,7 +269,7 @@ pub enum Step {
         /// Its permissions, in octal.
         mode: String,
         /// Whether it is sdtd's own book-keeping, of no interest to people.
-        #[serde(default, rename = "own")]
+        #[serde(default)]
         is_internal: bool,
     },
     /// A new key with its certificate, in a file that only its owner can read.
@@ -343,7 +343,7 @@ pub enum Step {
         /// The SHA-256 of the offline package upload from this machine, if there is one.
         /// Plans never set it: a host installs the package by itself if it can.
         #[serde(default, skip_serializing_if = "Option::is_none")]
-        brought: Option<String>,
+        uploaded: Option<String>,
         /// Units of its own that its installation would start, and that are not to run.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         quiet: Vec<String>,
@@ -430,7 +430,6 @@ pub enum FolderClaim {
     /// It exists already, is empty and belongs to others: it is given back as it was.
     Borrowed,
     /// Only sdtd uses it, so that the ledger need not name it.
-    #[serde(rename = "own")]
     Internal,
 }
 
@@ -731,7 +730,6 @@ pub struct MemoryBudget {
     /// The host.
     pub host: HostName,
     /// The memory of the host.
-    #[serde(rename = "board_mb")]
     pub total_mb: u64,
     /// The part of it that services may use.
     pub usable_mb: u64,

@@ -104,7 +104,7 @@ impl RenderContext<'_> {
             name: host.name.to_string(),
             address: host.address.clone(),
             bind: bind_address(host),
-            own: own_address(host),
+            local_address: own_address(host),
             rack: host.rack.clone().unwrap_or_default(),
             arch: facts.map(|f| f.arch.to_string()).unwrap_or_default(),
             memory_mb: self.host_memory_mb(&host.name),

@@ -32,7 +32,7 @@ type TlsSetupError = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Clone, Serialize, Deserialize)]
 pub struct ClientIdentity {
     /// The certificate with the subject `CN=sdtd`, and its key.
-    pub own: IssuedCertificate,
+    pub issued: IssuedCertificate,
     /// The certificates of the trusted authorities as PEM.
     pub trust: String,
 }
@@ -89,9 +89,9 @@ impl ClientIdentity {
     /// Parses the certificates and the key into the settings of a TLS client.
     fn client_config(&self) -> Result<ClientConfig, TlsSetupError> {
         let chain = vec![CertificateDer::from_pem_slice(
-            self.own.certificate.as_bytes(),
+            self.issued.certificate.as_bytes(),
         )?];
-        let key = PrivateKeyDer::from_pem_slice(self.own.key.as_bytes())?;
+        let key = PrivateKeyDer::from_pem_slice(self.issued.key.as_bytes())?;
         let builder = ClientConfig::builder_with_provider(Arc::new(default_provider()));
         Ok(builder
             .with_safe_default_protocol_versions()?
@@ -148,7 +148,7 @@ impl Credentials {
                 life: IDENTITY_LIFE,
             };
             Ok(ClientIdentity {
-                own: secrets.issue_certificate(&spec)?,
+                issued: secrets.issue_certificate(&spec)?,
                 trust: state.trust_pem(),
             })
         });

@@ -62,7 +62,7 @@ async fn only_valid_certificates_of_the_cluster_are_accepted() {
     };
     let client = Credentials::new(own.clone(), &state);
     let identity = client.identity().unwrap().unwrap();
-    assert!(!identity.is_foreign_certificate(&identity.own.certificate));
+    assert!(!identity.is_foreign_certificate(&identity.issued.certificate));
     assert!(identity.is_foreign_certificate(&foreign.newest_authority().unwrap().pem));
     assert!(identity.is_foreign_certificate("damaged"));
     assert_eq!(handshake_error(&client, &own, now).await, "");

@@ -287,7 +287,7 @@ impl HealthProbe for FakeDriver {
                 }
             }
             ("replaceable", Some(member)) => self.probe_peers_up(request, member),
-            ("min-isr" | "together", Some(member)) => self.probe_min_isr(request, member),
+            ("min-isr" | "batch-safe", Some(member)) => self.probe_min_isr(request, member),
             ("in-sync" | "healthy", Some(member)) => self.probe_voter(member),
             ("registered" | "serves" | "follows", Some(member)) => self.probe_up(member),
             ("controller-elected", _) => yes(self.controller(request).is_some(), "controller"),

@@ -210,7 +210,7 @@ pub struct LoadPhase {
     /// Messages that were acknowledged in the phase.
     pub acked: u64,
     /// Messages that were acknowledged in the phase on the partition with the fewest.
-    pub least: u64,
+    pub min_acked: u64,
     /// The longest time without an acknowledgement, in milliseconds.
     pub producer_pause_ms: u64,
     /// Messages that the concurrent consumer received in the phase.

@@ -286,7 +286,7 @@ fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Ve
         if evidence.stalls && phase.name == DURING {
             continue;
         }
-        let (name, least, wanted) = (&phase.name, phase.least, evidence.least);
+        let (name, least, wanted) = (&phase.name, phase.min_acked, evidence.least);
         if least < wanted {
             wrong.push(format!(
                 "{name}: a partition acknowledged only {least} messages; the check needs {wanted}"
@@ -346,7 +346,7 @@ fn summarize_phase(record: &LoadRecord, name: &str, start_ms: u64, end_ms: u64) 
         name: name.to_owned(),
         took_ms: end_ms.saturating_sub(start_ms),
         acked: to_u64(written.len()),
-        least: least.unwrap_or_default(),
+        min_acked: least.unwrap_or_default(),
         producer_pause_ms: longest_pause_ms(written, start_ms, end_ms),
         read: to_u64(read.len()),
         reader_pause_ms: longest_pause_ms(read, start_ms, end_ms),

@@ -93,7 +93,6 @@ pub struct DynamicConfig {
     /// The values in its present files, by key. If the running instance has such a value, sdtd set it.
     pub before: BTreeMap<String, String>,
     /// The keys that the inventory sets. For any other key, a value that somebody else set is left alone.
-    #[serde(rename = "said")]
     pub set_by_inventory: BTreeSet<String>,
 }
 

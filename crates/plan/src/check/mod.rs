@@ -68,7 +68,7 @@ pub struct HostCheck {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub help: Option<String>,
     /// What `sdtd check --apply` can do about it.
-    #[serde(rename = "mend", skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub fix: Option<PreflightFix>,
 }
 

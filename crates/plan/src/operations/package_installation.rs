@@ -105,7 +105,7 @@ fn push_package(
             let units = packages::units_to_keep_stopped(context.catalog, wanted);
             let installations = names.iter().map(|name| Step::Distribution {
                 package: name.clone(),
-                brought: None,
+                uploaded: None,
                 quiet: units.clone(),
             });
             steps.steps.extend(installations);

@@ -76,12 +76,12 @@ impl Executor {
         remote: &RemoteHost,
     ) -> Result<(), BatchFailure> {
         let Step::Distribution {
-            package, brought, ..
+            package, uploaded, ..
         } = step
         else {
             return Ok(());
         };
-        *brought = Some(archive.sha256.clone());
+        *uploaded = Some(archive.sha256.clone());
         let upload = PackageUpload {
             file: &archive.path,
             sha256: &archive.sha256,

@@ -103,7 +103,7 @@ fn what_is_good_is_found_good_with_its_figures() {
     let phases: Vec<(&str, u64, u64, u64)> = verdict
         .phases
         .iter()
-        .map(|p| (p.name.as_str(), p.acked, p.least, p.producer_pause_ms))
+        .map(|p| (p.name.as_str(), p.acked, p.min_acked, p.producer_pause_ms))
         .collect();
     assert_eq!(
         phases,

@@ -50,5 +50,5 @@ code=$?
 now=$(stat -c %s "$part")
 echo "@at $now"
 [ "$now" -ge "$size" ] && exit 0
-tail -n 1 "said-$sum" | while IFS= read -r said; do echo "@said $said"; done
+tail -n 1 "said-$sum" | while IFS= read -r said; do echo "@error $said"; done
 exit "$((code ? code : 1))"

@@ -168,9 +168,15 @@ fn a_host_takes_what_it_lacks_and_tells_how_far_it_came() {
             0,
             6000,
             255,
-            "@said lost",
+            "@error lost",
         ),
-        ("echo refused >&2; exit 255", 600, 600, 255, "@said refused"),
+        (
+            "echo refused >&2; exit 255",
+            600,
+            600,
+            255,
+            "@error refused",
+        ),
         ("echo @sdtd", 600, 600, 1, "@at 600"),
         ("printf 'no end of line'", 0, 0, 1, "@at 0"),
     ];

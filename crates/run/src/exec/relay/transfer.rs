@@ -157,7 +157,7 @@ impl Executor {
                 relay
                     .speed_check(package.chain)
                     .note_connected(package.host, relay.elapsed());
-            } else if let Some(text) = line.strip_prefix("@said ") {
+            } else if let Some(text) = line.strip_prefix("@error ") {
                 text.clone_into(&mut said);
             }
         };
