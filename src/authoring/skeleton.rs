@@ -36,9 +36,9 @@ impl ServiceSkeleton {
             ),
         ];
         if self.command.is_empty() {
-            templates.push(("server.py", include_str!("skeleton/server.py")));
+            templates.push(("programs/server.py", include_str!("skeleton/server.py")));
             templates.push((
-                "settings.json.j2",
+                "files/settings.json.j2",
                 include_str!("skeleton/settings.json.j2"),
             ));
         }

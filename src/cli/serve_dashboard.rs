@@ -45,7 +45,7 @@ pub struct ServeDashboardArgs {
 }
 
 /// The settings of a dashboard on a host: its instance, address, names, secrets, alert options, and files to read.
-/// They are the content of `templates/dashboard/settings.json.j2`.
+/// They are the content of `templates/dashboard/files/settings.json.j2`.
 #[derive(Deserialize)]
 struct HostedSettings {
     instance: InstanceId,

@@ -64,9 +64,9 @@ roles:
     endpoints: { web: { port: http, balancer_port: 19180 } }
     memory: { overhead: 260 }
     files:
-      - &settings { template: settings.yaml.j2, path: "{{ paths.config }}/{{ instance.role }}.yaml", mode: "0600" }
-      - &control { template: control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
-      - &host { template: sdtd_host.py.j2, path: "{{ paths.config }}/python/sdtd_host.py" }
+      - &settings { template: files/settings.yaml.j2, path: "{{ paths.config }}/{{ instance.role }}.yaml", mode: "0600" }
+      - &control { template: programs/control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
+      - &host { template: files/sdtd_host.py.j2, path: "{{ paths.config }}/python/sdtd_host.py" }
     run:
       command: &run [/usr/bin/python3, "{{ paths.config }}/control.py", "{{ instance.role }}", run]
       always_restart: true
@@ -90,7 +90,7 @@ roles:
       - *settings
       - *control
       - *host
-      - { template: dags-source.j2, path: "{{ paths.config }}/dags-source", on_change: reload }
+      - { template: files/dags-source.j2, path: "{{ paths.config }}/dags-source", on_change: reload }
     run:
       command: *run
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", scheduler, copy-dags]

@@ -95,18 +95,18 @@ roles:
     memory: { heap: { percent: 25, min: 256, max: 4096 }, overhead: 370 }
     data: { marker: data/system, may_reinitialize: [{ others: &in-ring { exec: { hook: hooks/state.sh } } }] }
     files:
-      - { template: cassandra.yaml.j2, path: "{{ paths.config }}/cassandra.yaml" }
-      - { template: cassandra-rackdc.properties, path: "{{ paths.config }}/cassandra-rackdc.properties" }
-      - { template: seeds.properties.j2, path: "{{ paths.config }}/seeds.properties", member_list: seeds }
-      - { template: jvm.options, path: "{{ paths.config }}/jvm.options" }
-      - { template: logback.xml.j2, path: "{{ paths.config }}/logback.xml" }
-      - { template: start.sh.j2, path: "{{ paths.config }}/start.sh" }
-      - { template: tools-logback.xml, path: "{{ paths.config }}/tools-logback.xml", on_change: nothing }
-      - { template: nodetool.sh.j2, path: "{{ paths.config }}/nodetool.sh", on_change: nothing }
-      - { template: cql.pl, path: "{{ paths.config }}/cql.pl", on_change: nothing }
-      - { template: backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
-      - { template: Backup.java, path: "{{ paths.config }}/Backup.java", on_change: nothing }
-      - { template: earlier-members.j2, path: "{{ paths.config }}/earlier-members", on_change: nothing }
+      - { template: files/cassandra.yaml.j2, path: "{{ paths.config }}/cassandra.yaml" }
+      - { template: files/cassandra-rackdc.properties, path: "{{ paths.config }}/cassandra-rackdc.properties" }
+      - { template: files/seeds.properties.j2, path: "{{ paths.config }}/seeds.properties", member_list: seeds }
+      - { template: files/jvm.options, path: "{{ paths.config }}/jvm.options" }
+      - { template: files/logback.xml.j2, path: "{{ paths.config }}/logback.xml" }
+      - { template: files/start.sh.j2, path: "{{ paths.config }}/start.sh" }
+      - { template: files/tools-logback.xml, path: "{{ paths.config }}/tools-logback.xml", on_change: nothing }
+      - { template: files/nodetool.sh.j2, path: "{{ paths.config }}/nodetool.sh", on_change: nothing }
+      - { template: programs/cql.pl, path: "{{ paths.config }}/cql.pl", on_change: nothing }
+      - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
+      - { template: programs/Backup.java, path: "{{ paths.config }}/Backup.java", on_change: nothing }
+      - { template: files/earlier-members.j2, path: "{{ paths.config }}/earlier-members", on_change: nothing }
     # Of several new servers the last one waits until the others have their data.
     init: [{ name: join, hook: hooks/join.sh, within: 7200 }]
     run:

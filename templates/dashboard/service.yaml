@@ -30,9 +30,9 @@ roles:
       stays_open: { http: "the pages need the password, but whoever can read the network can read both" }
     memory: { overhead: 40 }
     files:
-      - { template: settings.json.j2, path: "{{ paths.config }}/settings.json", mode: "0600" }
-      - { template: cluster.json.j2, path: "{{ paths.config }}/cluster.json", on_change: reload }
-      - { template: start.sh.j2, path: "{{ paths.config }}/start.sh", mode: "0755" }
+      - { template: files/settings.json.j2, path: "{{ paths.config }}/settings.json", mode: "0600" }
+      - { template: files/cluster.json.j2, path: "{{ paths.config }}/cluster.json", on_change: reload }
+      - { template: files/start.sh.j2, path: "{{ paths.config }}/start.sh", mode: "0755" }
     run:
       command: [/bin/sh, "{{ paths.config }}/start.sh"]
       env: { MALLOC_ARENA_MAX: "2", TOKIO_WORKER_THREADS: "2" }

@@ -80,16 +80,16 @@ roles:
     endpoints: { ui: { port: rest, balancer_port: 19081, balance: sticky } }
     memory: { heap: { percent: 8, min: 192, max: 1024, fixed_rule: true }, overhead: 300 }
     files: &files
-      - { template: config.yaml.j2, path: "{{ paths.config }}/{{ instance.role }}/config.yaml" }
-      - { template: log4j2.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j2.properties" }
+      - { template: files/config.yaml.j2, path: "{{ paths.config }}/{{ instance.role }}/config.yaml" }
+      - { template: files/log4j2.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j2.properties" }
       - { template: _lib/core-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/core-site.xml" }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/{{ instance.role }}/jvm.options" }
-      - { template: client.yaml.j2, path: "{{ paths.config }}/tools/config.yaml", on_change: nothing }
-      - { template: FlinkAgent.java, path: "{{ paths.config }}/tools/FlinkAgent.java", on_change: nothing }
-      - { template: FlinkSqlJob.java, path: "{{ paths.config }}/tools/FlinkSqlJob.java", on_change: nothing }
-      - { template: get.pl, path: "{{ paths.config }}/tools/get.pl", on_change: nothing }
-      - { template: run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
+      - { template: files/client.yaml.j2, path: "{{ paths.config }}/tools/config.yaml", on_change: nothing }
+      - { template: programs/FlinkAgent.java, path: "{{ paths.config }}/tools/FlinkAgent.java", on_change: nothing }
+      - { template: programs/FlinkSqlJob.java, path: "{{ paths.config }}/tools/FlinkSqlJob.java", on_change: nothing }
+      - { template: programs/get.pl, path: "{{ paths.config }}/tools/get.pl", on_change: nothing }
+      - { template: files/run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
       - { template: _lib/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
       - { template: _lib/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }
       - { template: _lib/SqlScript.java, path: "{{ paths.config }}/tools/SqlScript.java", on_change: nothing }

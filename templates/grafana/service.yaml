@@ -71,11 +71,11 @@ roles:
         alerting: "{{ '' if service.stand_in else 'anyone can read and silence alerts' }}"
     memory: { overhead: 200 }
     files:
-      - { template: grafana.ini.j2, path: "{{ paths.config }}/grafana.ini", mode: "0600" }
-      - { template: datasources.yaml.j2, path: "{{ paths.config }}/datasources/sdtd.yaml", mode: "0600" }
-      - { template: dashboards.yaml.j2, path: "{{ paths.config }}/dashboards/sdtd.yaml" }
-      - { template: start.sh.j2, path: "{{ paths.config }}/start.sh", mode: "0755" }
-      - { template: stand_in.py, path: "{{ paths.config ~ '/stand_in.py' if service.stand_in else '' }}", mode: "0755" }
+      - { template: files/grafana.ini.j2, path: "{{ paths.config }}/grafana.ini", mode: "0600" }
+      - { template: files/datasources.yaml.j2, path: "{{ paths.config }}/datasources/sdtd.yaml", mode: "0600" }
+      - { template: files/dashboards.yaml.j2, path: "{{ paths.config }}/dashboards/sdtd.yaml" }
+      - { template: files/start.sh.j2, path: "{{ paths.config }}/start.sh", mode: "0755" }
+      - { template: programs/stand_in.py, path: "{{ paths.config ~ '/stand_in.py' if service.stand_in else '' }}", mode: "0755" }
     run:
       command: [/bin/sh, "{{ paths.config }}/start.sh"]
       env: { TMPDIR: "{{ paths.tmp }}" }

@@ -47,8 +47,8 @@ roles:
       stays_open: { stats: "{{ 'anyone can read the statistics' if service.open_stats else '' }}" }
     memory: { overhead: 40 }
     files:
-      - { template: fronts.cfg.j2, path: "{{ paths.config }}/fronts.cfg", on_change: reload }
-      - { template: haproxy.sh.j2, path: "{{ paths.config }}/haproxy.sh", mode: "0755" }
+      - { template: files/fronts.cfg.j2, path: "{{ paths.config }}/fronts.cfg", on_change: reload }
+      - { template: files/haproxy.sh.j2, path: "{{ paths.config }}/haproxy.sh", mode: "0755" }
     run:
       command: [/bin/sh, "{{ paths.config }}/haproxy.sh", start]
       reload: [/bin/sh, "{{ paths.config }}/haproxy.sh", reload]

@@ -116,18 +116,18 @@ roles:
     endpoints: { master-ui: { port: master-http, balancer_port: 19010 } }
     memory: { heap: { percent: 8, min: 128, max: 1024, fixed_rule: true }, overhead: 150 }
     files: &files
-      - { template: hbase-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hbase-site.xml" }
+      - { template: files/hbase-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hbase-site.xml" }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
-      - { template: log4j.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j.properties" }
-      - { template: index.html.j2, path: "{{ '' if release.webapps else paths.config ~ '/' ~ instance.role ~ '/hbase-webapps/' ~ instance.role ~ '/index.html' }}", on_change: nothing }
-      - { template: client-site.xml.j2, path: "{{ paths.config }}/tools/hbase-site.xml", on_change: nothing }
+      - { template: files/log4j.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j.properties" }
+      - { template: files/index.html.j2, path: "{{ '' if release.webapps else paths.config ~ '/' ~ instance.role ~ '/hbase-webapps/' ~ instance.role ~ '/index.html' }}", on_change: nothing }
+      - { template: files/client-site.xml.j2, path: "{{ paths.config }}/tools/hbase-site.xml", on_change: nothing }
       - { template: _lib/core-site.xml.j2, path: "{{ paths.config }}/tools/core-site.xml", on_change: nothing }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }
-      - { template: tools-log4j.properties.j2, path: "{{ paths.config }}/tools/log4j.properties", on_change: nothing }
-      - { template: run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
-      - { template: balancer.sh.j2, path: "{{ paths.config }}/tools/balancer.sh", on_change: nothing }
-      - { template: Backup.java, path: "{{ paths.config }}/tools/Backup.java", on_change: nothing }
-      - { template: Balancer.java, path: "{{ paths.config }}/tools/Balancer.java", on_change: nothing }
+      - { template: files/tools-log4j.properties.j2, path: "{{ paths.config }}/tools/log4j.properties", on_change: nothing }
+      - { template: files/run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
+      - { template: files/balancer.sh.j2, path: "{{ paths.config }}/tools/balancer.sh", on_change: nothing }
+      - { template: programs/Backup.java, path: "{{ paths.config }}/tools/Backup.java", on_change: nothing }
+      - { template: programs/Balancer.java, path: "{{ paths.config }}/tools/Balancer.java", on_change: nothing }
     # Its folder in HDFS belongs to it; who owns all of HDFS gives it.
     init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900 }]
     run: &run

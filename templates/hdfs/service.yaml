@@ -121,17 +121,17 @@ roles:
         - others: &formatted { http: { port: journal-http, path: "/jmx?qry=Hadoop:service=JournalNode,name=JournalNodeInfo", pattern: '(Formatted)\\":\\"true' } }
         - any_of_role: { role: namenode, probe: &active { http: { port: names-http, path: "/jmx?qry=Hadoop:service=NameNode,name=NameNodeStatus", pattern: '"State" : "(active)"' } } }
     files:
-      - { template: refill.sh.j2, path: "{{ paths.config }}/journalnode/refill.sh", on_change: nothing }
-      - &site { template: hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
-      - &core { template: core-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/core-site.xml" }
-      - &log { template: log4j.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j.properties" }
-      - &web-names { template: index.html.j2, path: "{{ paths.config }}/webapps/hdfs/index.html", on_change: nothing }
-      - &web-data { template: index.html.j2, path: "{{ paths.config }}/webapps/datanode/index.html", on_change: nothing }
-      - &web-journal { template: index.html.j2, path: "{{ paths.config }}/webapps/journal/index.html", on_change: nothing }
-      - &client-core { template: core-site.xml.j2, path: "{{ paths.config }}/client/core-site.xml", on_change: nothing }
-      - &client-site { template: client-site.xml.j2, path: "{{ paths.config }}/client/hdfs-site.xml", on_change: nothing }
-      - &client-log { template: client-log4j.properties.j2, path: "{{ paths.config }}/client/log4j.properties", on_change: nothing }
-      - &client-run { template: run.sh.j2, path: "{{ paths.config }}/client/run.sh", on_change: nothing }
+      - { template: files/refill.sh.j2, path: "{{ paths.config }}/journalnode/refill.sh", on_change: nothing }
+      - &site { template: files/hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
+      - &core { template: files/core-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/core-site.xml" }
+      - &log { template: files/log4j.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j.properties" }
+      - &web-names { template: files/index.html.j2, path: "{{ paths.config }}/webapps/hdfs/index.html", on_change: nothing }
+      - &web-data { template: files/index.html.j2, path: "{{ paths.config }}/webapps/datanode/index.html", on_change: nothing }
+      - &web-journal { template: files/index.html.j2, path: "{{ paths.config }}/webapps/journal/index.html", on_change: nothing }
+      - &client-core { template: files/core-site.xml.j2, path: "{{ paths.config }}/client/core-site.xml", on_change: nothing }
+      - &client-site { template: files/client-site.xml.j2, path: "{{ paths.config }}/client/hdfs-site.xml", on_change: nothing }
+      - &client-log { template: files/client-log4j.properties.j2, path: "{{ paths.config }}/client/log4j.properties", on_change: nothing }
+      - &client-run { template: files/run.sh.j2, path: "{{ paths.config }}/client/run.sh", on_change: nothing }
     init: [{ name: refill, hook: hooks/refill.sh, within: 600 }]
     run: &run
       jvm_options_before: -cp
@@ -189,11 +189,11 @@ roles:
     # One that lost its data takes all from the other one, which by then must be the active one.
     data: { suffix: -names, marker: current/VERSION, may_reinitialize: [{ any_of_role: { role: namenode, probe: *active } }] }
     files:
-      - { template: format.sh.j2, path: "{{ paths.config }}/namenode/format.sh", on_change: nothing }
-      - { template: no-wadl.properties, path: "{{ paths.config }}/com/sun/research/ws/wadl/jaxb.properties", on_change: nothing }
-      - { template: reload.sh.j2, path: "{{ paths.config }}/namenode/reload.sh", on_change: nothing }
-      - { template: upgraded.sh.j2, path: "{{ paths.config }}/namenode/upgraded.sh", on_change: nothing }
-      - { template: excluded.j2, path: "{{ paths.config }}/namenode/excluded", on_change: reload }
+      - { template: files/format.sh.j2, path: "{{ paths.config }}/namenode/format.sh", on_change: nothing }
+      - { template: files/no-wadl.properties, path: "{{ paths.config }}/com/sun/research/ws/wadl/jaxb.properties", on_change: nothing }
+      - { template: files/reload.sh.j2, path: "{{ paths.config }}/namenode/reload.sh", on_change: nothing }
+      - { template: files/upgraded.sh.j2, path: "{{ paths.config }}/namenode/upgraded.sh", on_change: nothing }
+      - { template: files/excluded.j2, path: "{{ paths.config }}/namenode/excluded", on_change: reload }
       - *site
       - *core
       - *log
@@ -233,7 +233,7 @@ roles:
     count: { same_hosts_as: namenode }
     ports: { failover: 8019 }
     memory: { heap: { percent: 2, min: 32, max: 64, fixed_rule: true }, overhead: 60 }
-    files: [{ template: format-zk.sh.j2, path: "{{ paths.config }}/failover/format-zk.sh", on_change: nothing }, *site, *core, *log]
+    files: [{ template: files/format-zk.sh.j2, path: "{{ paths.config }}/failover/format-zk.sh", on_change: nothing }, *site, *core, *log]
     init: [{ name: format-zk, hook: hooks/format-zk.sh, instances: first }]
     run: *run
     ready: [{ tcp: failover }]
@@ -255,8 +255,8 @@ roles:
       - *client-site
       - *client-log
       - *client-run
-      - { template: backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
-      - { template: backup.pl, path: "{{ paths.config }}/backup.pl", on_change: nothing }
+      - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
+      - { template: programs/backup.pl, path: "{{ paths.config }}/backup.pl", on_change: nothing }
     # A file keeps the copies that were wanted as it was written: with few DataNodes, fewer.
     init: [{ name: copies, hook: hooks/copies.sh, after_start: true, within: 3600 }]
     run: *run

@@ -51,10 +51,10 @@ roles:
     # A new server only gets the points from its start on.
     data: { marker: meta/meta.db, unshared: true }
     files:
-      - { template: influxdb.conf.j2, path: "{{ paths.config }}/influxdb.conf" }
-      - { template: control.json.j2, path: "{{ paths.config }}/control.json", on_change: reload }
-      - { template: control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
-      - { template: backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
+      - { template: files/influxdb.conf.j2, path: "{{ paths.config }}/influxdb.conf" }
+      - { template: files/control.json.j2, path: "{{ paths.config }}/control.json", on_change: reload }
+      - { template: programs/control.py, path: "{{ paths.config }}/control.py", mode: "0755" }
+      - { template: programs/backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
     run:
       command: [/usr/bin/python3, "{{ paths.config }}/control.py", run, "{{ host.bind }}:{{ instance.ports.state }}"]
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", create-databases]

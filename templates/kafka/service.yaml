@@ -319,13 +319,13 @@ roles:
     memory: { heap: { percent: 10, min: 128, max: 1024, fixed_rule: true }, overhead: 100 }
     data: { suffix: -controller, marker: meta.properties, may_reinitialize: [{ driver: kafka/replaceable }] }
     files:
-      - { template: server.properties.j2, path: "{{ paths.config }}/controller.properties", member_list: &voters controller.quorum.bootstrap.servers, dynamic_keys: &live live.txt }
-      - { template: log4j.properties.j2, path: "{{ paths.config ~ '/controller-log4j.properties' if release.log == 'log4j.properties' else '' }}" }
-      - { template: log4j2.properties.j2, path: "{{ paths.config ~ '/controller-log4j2.properties' if release.log == 'log4j2.properties' else '' }}" }
-      - &tools-log { template: tools-log4j.properties.j2, path: "{{ paths.config ~ '/tools/log4j.properties' if release.log == 'log4j.properties' else '' }}", on_change: nothing }
-      - &tools-log2 { template: tools-log4j2.properties.j2, path: "{{ paths.config ~ '/tools/log4j2.properties' if release.log == 'log4j2.properties' else '' }}", on_change: nothing }
-      - &format-file { template: format.sh.j2, path: "{{ paths.config ~ '/' ~ instance.unit ~ '-format.sh' if service.mode == 'kraft' or instance.role == 'controller' else '' }}", on_change: nothing }
-      - &move-file { template: metadata.sh.j2, path: "{{ paths.config ~ '/metadata.sh' if release.moves and 'zookeeper' in services else '' }}", on_change: nothing }
+      - { template: files/server.properties.j2, path: "{{ paths.config }}/controller.properties", member_list: &voters controller.quorum.bootstrap.servers, dynamic_keys: &live live.txt }
+      - { template: files/log4j.properties.j2, path: "{{ paths.config ~ '/controller-log4j.properties' if release.log == 'log4j.properties' else '' }}" }
+      - { template: files/log4j2.properties.j2, path: "{{ paths.config ~ '/controller-log4j2.properties' if release.log == 'log4j2.properties' else '' }}" }
+      - &tools-log { template: files/tools-log4j.properties.j2, path: "{{ paths.config ~ '/tools/log4j.properties' if release.log == 'log4j.properties' else '' }}", on_change: nothing }
+      - &tools-log2 { template: files/tools-log4j2.properties.j2, path: "{{ paths.config ~ '/tools/log4j2.properties' if release.log == 'log4j2.properties' else '' }}", on_change: nothing }
+      - &format-file { template: files/format.sh.j2, path: "{{ paths.config ~ '/' ~ instance.unit ~ '-format.sh' if service.mode == 'kraft' or instance.role == 'controller' else '' }}", on_change: nothing }
+      - &move-file { template: files/metadata.sh.j2, path: "{{ paths.config ~ '/metadata.sh' if release.moves and 'zookeeper' in services else '' }}", on_change: nothing }
     init: [{ name: format, hook: hooks/format.sh, when: { mode: *controllers }, each_folder: true }]
     scale: { option: controllers }
     run: &run
@@ -404,9 +404,9 @@ roles:
       may_reinitialize: [{ driver: kafka/replaceable }]
       refill: { action: kafka/replicas, started: [{ tcp: client }] }
     files:
-      - { template: server.properties.j2, path: "{{ paths.config }}/server{{ instance.suffix }}.properties", member_list: *voters, dynamic_keys: *live }
-      - { template: log4j.properties.j2, path: "{{ paths.config ~ '/log4j' ~ instance.suffix ~ '.properties' if release.log == 'log4j.properties' else '' }}" }
-      - { template: log4j2.properties.j2, path: "{{ paths.config ~ '/log4j2' ~ instance.suffix ~ '.properties' if release.log == 'log4j2.properties' else '' }}" }
+      - { template: files/server.properties.j2, path: "{{ paths.config }}/server{{ instance.suffix }}.properties", member_list: *voters, dynamic_keys: *live }
+      - { template: files/log4j.properties.j2, path: "{{ paths.config ~ '/log4j' ~ instance.suffix ~ '.properties' if release.log == 'log4j.properties' else '' }}" }
+      - { template: files/log4j2.properties.j2, path: "{{ paths.config ~ '/log4j2' ~ instance.suffix ~ '.properties' if release.log == 'log4j2.properties' else '' }}" }
       - *tools-log
       - *tools-log2
       - *format-file

@@ -25,8 +25,8 @@ roles:
     count: everywhere
     memory: { overhead: 16 }
     files:
-      - { template: floating.conf.j2, path: "{{ paths.config }}/floating.conf", on_change: reload }
-      - { template: keepalived.sh.j2, path: "{{ paths.config }}/keepalived.sh", mode: "0755" }
+      - { template: files/floating.conf.j2, path: "{{ paths.config }}/floating.conf", on_change: reload }
+      - { template: files/keepalived.sh.j2, path: "{{ paths.config }}/keepalived.sh", mode: "0755" }
     run:
       command: [/bin/sh, "{{ paths.config }}/keepalived.sh", start]
       reload: [/bin/sh, "{{ paths.config }}/keepalived.sh", reload]

@@ -181,11 +181,11 @@ roles:
       # A server without data copies those of the primary.
       may_reinitialize: [{ any_of_role: { role: server, probe: &primary { http: { port: api, path: /primary } } } }]
     files:
-      - { template: server.yaml.j2, path: "{{ paths.config }}/patroni/server.yaml", mode: "0600" }
-      - { template: parameters.yaml.j2, path: "{{ paths.config }}/patroni/parameters.yaml", mode: "0600", on_change: reload }
-      - { template: databases.json.j2, path: "{{ paths.config }}/patroni/databases.json", mode: "0600", on_change: reload }
-      - { template: control.py, path: "{{ paths.config }}/control.py", mode: "0755", on_change: nothing }
-      - { template: backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
+      - { template: files/server.yaml.j2, path: "{{ paths.config }}/patroni/server.yaml", mode: "0600" }
+      - { template: files/parameters.yaml.j2, path: "{{ paths.config }}/patroni/parameters.yaml", mode: "0600", on_change: reload }
+      - { template: files/databases.json.j2, path: "{{ paths.config }}/patroni/databases.json", mode: "0600", on_change: reload }
+      - { template: programs/control.py, path: "{{ paths.config }}/control.py", mode: "0755", on_change: nothing }
+      - { template: programs/backup.py, path: "{{ paths.config }}/backup.py", on_change: nothing }
     run:
       command: [/usr/bin/python3, "{{ paths.config }}/control.py", run]
       reload: [/usr/bin/python3, "{{ paths.config }}/control.py", reload]

@@ -99,16 +99,16 @@ roles:
         check: &leader { http: { port: master-http, path: /json/status, pattern: '"status" : "(ALIVE)"' } }
     memory: { heap: { percent: 5, min: 128, max: 512, fixed_rule: true }, overhead: 150 }
     files: &files
-      - { template: daemon.conf.j2, path: "{{ paths.config }}/{{ instance.role }}/daemon.conf" }
-      - { template: main.options.j2, path: "{{ paths.config }}/{{ instance.role }}/main.options" }
+      - { template: files/daemon.conf.j2, path: "{{ paths.config }}/{{ instance.role }}/daemon.conf" }
+      - { template: files/main.options.j2, path: "{{ paths.config }}/{{ instance.role }}/main.options" }
       - { template: _lib/log4j2.properties.j2, path: "{{ paths.config }}/{{ instance.role }}/log4j2.properties" }
       - { template: _lib/core-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/core-site.xml" }
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/{{ instance.role }}/hdfs-site.xml" }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/{{ instance.role }}/jvm.options" }
-      - { template: spark-defaults.conf.j2, path: "{{ paths.config }}/tools/spark-defaults.conf", on_change: nothing }
-      - { template: SparkAgent.java, path: "{{ paths.config }}/tools/SparkAgent.java", on_change: nothing }
-      - { template: SparkJobDriver.java, path: "{{ paths.config }}/tools/SparkJobDriver.java", on_change: nothing }
-      - { template: run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
+      - { template: files/spark-defaults.conf.j2, path: "{{ paths.config }}/tools/spark-defaults.conf", on_change: nothing }
+      - { template: programs/SparkAgent.java, path: "{{ paths.config }}/tools/SparkAgent.java", on_change: nothing }
+      - { template: programs/SparkJobDriver.java, path: "{{ paths.config }}/tools/SparkJobDriver.java", on_change: nothing }
+      - { template: files/run.sh.j2, path: "{{ paths.config }}/tools/run.sh", on_change: nothing }
       - { template: _lib/JobAgent.java, path: "{{ paths.config }}/tools/JobAgent.java", on_change: nothing }
       - { template: _lib/JobStorage.java, path: "{{ paths.config }}/tools/JobStorage.java", on_change: nothing }
       - { template: _lib/SqlScript.java, path: "{{ paths.config }}/tools/SqlScript.java", on_change: nothing }
@@ -117,7 +117,7 @@ roles:
       - { template: _lib/hdfs-site.xml.j2, path: "{{ paths.config }}/tools/hdfs-site.xml", on_change: nothing }
       - { template: _lib/engine-jvm.options, path: "{{ paths.config }}/tools/jvm.options", on_change: nothing }
       - { template: _lib/console-log4j2.properties, path: "{{ paths.config }}/tools/log4j2.properties", on_change: nothing }
-      - { template: java.sh.j2, path: "{{ paths.config }}/java/bin/java", mode: "0755", on_change: nothing }
+      - { template: files/java.sh.j2, path: "{{ paths.config }}/java/bin/java", mode: "0755", on_change: nothing }
     init: [{ name: root, hook: hooks/root.sh, instances: first, within: 900 }]
     run: &run
       jvm_options_before: -cp

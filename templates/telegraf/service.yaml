@@ -46,7 +46,7 @@ roles:
     tls: { stays_open: { health: "anyone can see that it runs" } }
     memory: { overhead: 60 }
     files:
-      - { template: telegraf.conf.j2, path: "{{ paths.config }}/telegraf.conf", mode: "0600" }
+      - { template: files/telegraf.conf.j2, path: "{{ paths.config }}/telegraf.conf", mode: "0600" }
     run:
       command: ["{{ paths.home }}/bin/telegraf", --strict-env-handling, --config, "{{ paths.config }}/telegraf.conf"]
       ready_within: 60

@@ -70,14 +70,14 @@ roles:
     memory: { heap: { percent: 15, min: 256, max: 1024 }, overhead: 160 }
     data: { marker: interpreter.json, unshared: true }
     files:
-      - { template: zeppelin-site.xml.j2, path: "{{ paths.config }}/zeppelin-site.xml" }
-      - { template: log4j.properties.j2, path: "{{ paths.config }}/log4j.properties" }
+      - { template: files/zeppelin-site.xml.j2, path: "{{ paths.config }}/zeppelin-site.xml" }
+      - { template: files/log4j.properties.j2, path: "{{ paths.config }}/log4j.properties" }
       # How HDFS is reached where it is this cluster's: by its name, whichever NameNode is at work.
-      - { template: core-site.xml.j2, path: "{{ paths.config ~ '/core-site.xml' if service.notes == 'hadoop' else '' }}" }
-      - { template: hdfs-site.xml.j2, path: "{{ paths.config ~ '/hdfs-site.xml' if service.notes == 'hadoop' else '' }}" }
-      - { template: zeppelin.sh.j2, path: "{{ paths.config }}/zeppelin.sh", mode: "0755" }
+      - { template: files/core-site.xml.j2, path: "{{ paths.config ~ '/core-site.xml' if service.notes == 'hadoop' else '' }}" }
+      - { template: files/hdfs-site.xml.j2, path: "{{ paths.config ~ '/hdfs-site.xml' if service.notes == 'hadoop' else '' }}" }
+      - { template: files/zeppelin.sh.j2, path: "{{ paths.config }}/zeppelin.sh", mode: "0755" }
       # What people change in it on Zeppelin's own page is kept by Zeppelin.
-      - { template: interpreter.json.j2, path: "{{ instance.data[0] }}/interpreter.json", mode: "0600", on_change: nothing, first_start_only: true }
+      - { template: files/interpreter.json.j2, path: "{{ instance.data[0] }}/interpreter.json", mode: "0600", on_change: nothing, first_start_only: true }
     run:
       jvm_options_before: -cp
       command:

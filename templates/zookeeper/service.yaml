@@ -96,15 +96,15 @@ roles:
     memory: { heap: { percent: 8, min: 64, max: 512 }, overhead: 64 }
     data: { marker: version-2, may_reinitialize: [quorum_of_others] }
     files:
-      - { template: zoo.cfg.j2, path: "{{ paths.config }}/zoo.cfg" }
-      - { template: logback.xml.j2, path: "{{ paths.config ~ '/logback.xml' if release.log == 'logback.xml' else '' }}" }
-      - { template: log4j.properties.j2, path: "{{ paths.config ~ '/log4j.properties' if release.log == 'log4j.properties' else '' }}" }
-      - { template: session.sh.j2, path: "{{ paths.config }}/session.sh", on_change: nothing }
-      - { template: backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
-      - { template: backup.pl, path: "{{ paths.config }}/backup.pl", on_change: nothing }
-      - { template: myid.j2, path: "{{ instance.data[0] }}/myid" }
+      - { template: files/zoo.cfg.j2, path: "{{ paths.config }}/zoo.cfg" }
+      - { template: files/logback.xml.j2, path: "{{ paths.config ~ '/logback.xml' if release.log == 'logback.xml' else '' }}" }
+      - { template: files/log4j.properties.j2, path: "{{ paths.config ~ '/log4j.properties' if release.log == 'log4j.properties' else '' }}" }
+      - { template: files/session.sh.j2, path: "{{ paths.config }}/session.sh", on_change: nothing }
+      - { template: files/backup.sh.j2, path: "{{ paths.config }}/backup.sh", on_change: nothing }
+      - { template: programs/backup.pl, path: "{{ paths.config }}/backup.pl", on_change: nothing }
+      - { template: files/myid.j2, path: "{{ instance.data[0] }}/myid" }
       # Without it an empty server does not vote before it has caught up: only the first ones get it.
-      - { template: initialize.j2, path: "{{ instance.data[0] }}/initialize", on_change: nothing, first_start_only: true }
+      - { template: files/initialize.j2, path: "{{ instance.data[0] }}/initialize", on_change: nothing, first_start_only: true }
     run:
       jvm_options_before: -cp
       command:

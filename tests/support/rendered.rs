@@ -65,7 +65,9 @@ impl Rendered {
             };
             let source = match path.rsplit('/').next().unwrap() {
                 "ctl" => catalog.shared_template("pidfile.sh.j2"),
-                name if name.ends_with(".py") || name.ends_with(".pl") => folder.text_file(name),
+                name if name.ends_with(".py") || name.ends_with(".pl") => {
+                    folder.text_file(&format!("programs/{name}"))
+                }
                 _ => None,
             };
             if let Some(source) = source {

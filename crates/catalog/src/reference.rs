@@ -34,7 +34,7 @@ const TEMPLATES_HEAD: &str = "\
 The templates in a service's folder, and the texts of its `service.yaml` that are marked *template*, use the language of
 minijinja. They can read [values](#template-values), and write them with [filters](#filters). It is an error to use an
 undefined value, or to write a null one; `is defined` and `is none` test for them. A file can use another file of the
-folder: `{% include \"common.conf.j2\" %}`, or `import` for its macros.
+folder: `{% include \"files/common.conf.j2\" %}`, or `import` for its macros.
 A boolean is written as `True` or `False`; add `| lower` for most file formats.
 Hooks are scripts that run on the hosts, with [variables](#hook-environment) that describe their instance.
 

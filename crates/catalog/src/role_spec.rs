@@ -290,7 +290,7 @@ pub struct MemorySizeRule {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleFileSpec {
-    /// The template in the service's folder, such as `server.conf.j2`, or a shared one in `_lib/`.
+    /// The template in the service's folder, such as `files/server.conf.j2`, or a shared one in `_lib/`.
     pub template: String,
     /// Its path on the host (*template*), such as `{{ paths.config }}/server.conf`. An empty text leaves out the file,
     /// for versions that don't need it.

@@ -32,7 +32,7 @@ roles:
     data: { marker: starts.log }
 <% endif %>
 <% if command %>
-    # files: [{ template: << name >>.conf.j2, path: "{{ paths.config }}/<< name >>.conf" }]
+    # files: [{ template: files/<< name >>.conf.j2, path: "{{ paths.config }}/<< name >>.conf" }]
     run:
       command:
 <% for argument in command %>
@@ -41,8 +41,8 @@ roles:
     ready: &healthy [{ tcp: client }]
 <% else %>
     files:
-      - { template: server.py, path: "{{ paths.config }}/server.py" }
-      - { template: settings.json.j2, path: "{{ paths.config }}/settings.json", on_change: reload }
+      - { template: programs/server.py, path: "{{ paths.config }}/server.py" }
+      - { template: files/settings.json.j2, path: "{{ paths.config }}/settings.json", on_change: reload }
     run:
       command: [/usr/bin/python3, "{{ paths.config }}/server.py", "{{ host.bind }}", "{{ instance.ports.client }}"]
       reload_signal: HUP

@@ -15,7 +15,7 @@ const LEAVE: &str = "hbase/hooks/leave.sh";
 /// Sets up one of three region servers, with the balancer on. The script `mover` moves its regions.
 fn set_up_server(shell: &Shell, mover: &str) -> HookHost {
     let host = HookHost::new(shell).with_env("SDTD_PORT_REGION", "16020");
-    let template = project_path("templates/hbase/balancer.sh.j2");
+    let template = project_path("templates/hbase/files/balancer.sh.j2");
     let text = fs::read_to_string(template).unwrap();
     let line = text.lines().find(|line| line.starts_with("OTHERS="));
     let text = text.replace(line.unwrap(), "OTHERS=2");

@@ -21,7 +21,7 @@ print(control.next_state(settings, control.CURRENT))
 #[test]
 fn a_server_is_behind_only_while_another_one_answers_with_a_newer_point() {
     let test = ShellTest::new(&["sh"]);
-    let script = std::fs::read_to_string(project_path("templates/influxdb/control.py"));
+    let script = std::fs::read_to_string(project_path("templates/influxdb/programs/control.py"));
     test.write("control.py", &script.unwrap());
     let cases = [
         ("{'own': 0, 'a': 0, 'b': 0}", "is current"),

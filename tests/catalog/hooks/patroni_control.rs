@@ -8,7 +8,7 @@ use crate::support::golden::project_path;
 /// Creates a folder with the control script, for Python programs to import.
 fn folder_with_script() -> ShellTest {
     let test = ShellTest::new(&["sh"]);
-    let script = std::fs::read_to_string(project_path("templates/postgresql/control.py"));
+    let script = std::fs::read_to_string(project_path("templates/postgresql/programs/control.py"));
     test.write("control.py", &script.unwrap());
     test
 }
