@@ -2,13 +2,13 @@
 
 use std::sync::{Arc, Mutex};
 
-use sdtd_host::fake::{FakeCluster, FakeHostState};
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{
-    CommandChannel, FakeHost, HookResult, LocalMachine, PrivilegeMethod, RemoteHost, ShellHost,
-    SocketPaths, SshConnection, SshOptions,
+    CommandChannel, HookResult, LocalMachine, PrivilegeMethod, RemoteHost, ShellHost, SocketPaths,
+    SshConnection, SshOptions,
 };
 use sdtd_model::id::HostName;
+use sdtd_testkit::fake_host::{FakeCluster, FakeHost, FakeHostState};
 
 use crate::support::lab::ssh_config;
 
@@ -42,7 +42,7 @@ impl Host {
             }
         };
         world.lock().unwrap().hooks = Some(Arc::new(answer));
-        let remote = RemoteHost::Fake(FakeHost::new(&world, &fake_name()));
+        let remote = RemoteHost::from(FakeHost::new(&world, &fake_name()));
         let folder = tempfile::tempdir().unwrap();
         Self {
             kind: "fake",

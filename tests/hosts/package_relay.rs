@@ -22,12 +22,12 @@ use sdtd_host::{
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::StopSignal;
 use sdtd_model::event::EventKind;
-use sdtd_model::event_sink::CollectedEvents;
 use sdtd_model::id::HostName;
 use sdtd_packages::PackageCache;
 use sdtd_plan_model::{Batch, ClusterView, Plan, Step, Wave};
 use sdtd_run::exec::{ExecutionReport, Executor, PackageRelay, RelayPolicy};
 use sdtd_run::verify::Prober;
+use sdtd_testkit::CollectedEvents;
 
 use crate::support::simulator::Simulator;
 use crate::support::simulator::with_paused_time;

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use sdtd_facts::{DirFact, FileFact};
-use sdtd_host::fake::{FakeCluster, FakeHostState, StepFaultKind};
 use sdtd_model::id::HostName;
+use sdtd_testkit::fake_host::{FakeCluster, FakeHostState, StepFaultKind};
 
 use crate::support::harness::is_exhaustive;
 use crate::support::random::seeded_rng;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_host::fake::{FakeHostState, StepFaultKind};
 use sdtd_model::id::HostName;
+use sdtd_testkit::fake_host::{FakeHostState, StepFaultKind};
 
 use crate::support::harness::is_exhaustive;
 use crate::support::simulator::Simulator;

@@ -8,13 +8,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::HostRecord;
-use sdtd_host::fake::{FakeHostState, StepFaultKind};
 use sdtd_model::id::ServiceName;
 use sdtd_plan::facts_requests::facts_requests;
 use sdtd_plan::host_platform::host_platform;
 use sdtd_plan::packages::wheels_hash_of_service;
 use sdtd_plan::plan_text::{PlanDetail, plan_text};
 use sdtd_run::session::{PackagePolicy, Request, RequestedAction};
+use sdtd_testkit::fake_host::{FakeHostState, StepFaultKind};
 
 use crate::support::plans;
 use crate::support::simulator::commands::make_folder;

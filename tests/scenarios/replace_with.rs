@@ -1,6 +1,6 @@
 //! The replacement of a dead host converges when it is interrupted at any step and repeated.
 
-use sdtd_host::fake::StepFaultKind;
+use sdtd_testkit::fake_host::StepFaultKind;
 
 use super::interruptions::{Interruption, Sample, interrupt_at_steps};
 use crate::support::simulator::Simulator;

@@ -3,12 +3,12 @@
 
 use std::collections::BTreeSet;
 
-use sdtd_host::fake::StepFaultKind;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::security::{CertificateSpec, DAY, SecurityPhase};
 use sdtd_model::unix_time_seconds;
 use sdtd_plan::plan_options::SecurityAction;
 use sdtd_security::ClusterSecrets;
+use sdtd_testkit::fake_host::StepFaultKind;
 
 use super::interruptions::{Checkpoint, Sample, set_fault_rules};
 use crate::support::simulator::step_observer::FaultRule;

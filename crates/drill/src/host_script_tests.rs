@@ -5,7 +5,7 @@
 
 use std::fs;
 
-use sdtd_shell_testing::{ScriptOutput, ShellTest};
+use sdtd_testkit::{ScriptOutput, ShellTest};
 
 /// Writes a call of the script for a host that runs systemd.
 fn script(test: &ShellTest, id: &str, call: &str) -> String {

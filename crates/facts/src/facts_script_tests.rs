@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use sdtd_shell_testing::ShellTest;
+use sdtd_testkit::ShellTest;
 
 use crate::{DirFact, DiskSpace, FactsRequest, HostFacts, PathClaim, parse_facts};
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use sdtd_plan_model::Step;
-use sdtd_shell_testing::ShellTest;
+use sdtd_testkit::ShellTest;
 
 use crate::steps_tests::{run_steps, steps_text};
 

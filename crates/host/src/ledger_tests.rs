@@ -1,7 +1,7 @@
 //! What the functions of `ledger.sh` write down, in each shell that a host may have.
 
 use sdtd_facts::{Ledger, PathClaim};
-use sdtd_shell_testing::ShellTest;
+use sdtd_testkit::ShellTest;
 
 use crate::steps_tests::{call, with_functions};
 

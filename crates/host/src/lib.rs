@@ -4,10 +4,10 @@
 //! its ports. It does not know which of the three it is.
 
 mod direct_network;
-pub mod fake;
 #[cfg(test)]
 mod file_steps_tests;
 mod host_error;
+mod in_memory_host;
 mod interactive_script;
 #[cfg(test)]
 mod keys_tests;
@@ -15,8 +15,6 @@ mod keys_tests;
 mod ledger_tests;
 mod local_machine;
 pub mod lock;
-#[cfg(test)]
-mod lock_protocol_tests;
 #[cfg(test)]
 mod lock_race_tests;
 mod lock_request;
@@ -41,8 +39,8 @@ mod steps_tests;
 mod sudo;
 
 pub use direct_network::DirectNetwork;
-pub use fake::FakeHost;
 pub use host_error::{DISK_FULL, HostError, host_problem, host_problems, remedy_for_message};
+pub use in_memory_host::InMemoryHost;
 pub use interactive_script::InteractiveScript;
 pub use local_machine::LocalMachine;
 pub use lock_request::LEASE;

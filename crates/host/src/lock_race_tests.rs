@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, ChildStdout, Stdio};
 use std::time::{Duration, SystemTime};
 
-use sdtd_shell_testing::{installed_shells, shell_command};
+use sdtd_testkit::{installed_shells, shell_command};
 
 use crate::lock::{LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response};
 use crate::step_script::HostStatePaths;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::{Duration, SystemTime};
 
-use sdtd_shell_testing::ShellTest;
+use sdtd_testkit::ShellTest;
 
 use crate::lock::{LEASE, LockOwner, LockRequest, LockResponse, lock_script, parse_response};
 use crate::step_script::HostStatePaths;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use sdtd_shell_testing::{ScriptOutput, ShellTest};
+use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use crate::steps_tests::{call, with_functions};
 

@@ -10,8 +10,8 @@ use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{InstanceView, Step};
 
-use super::fake::FakeHost;
 use super::host_error::HostError;
+use super::in_memory_host::InMemoryHost;
 use super::interactive_script::InteractiveScript;
 use super::lock_request::{LockRequest, LockResponse};
 use super::package_upload::PackageUpload;
@@ -25,7 +25,7 @@ pub enum RemoteHost {
     /// A host with a shell: over SSH, or this machine.
     Shell(ShellHost),
     /// A host in memory, for tests.
-    Fake(FakeHost),
+    Fake(Box<dyn InMemoryHost>),
 }
 
 impl RemoteHost {

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 
 use sdtd_facts::Ledger;
 use sdtd_plan_model::{FolderClaim, Step, ledger_removals};
-use sdtd_shell_testing::ShellTest;
+use sdtd_testkit::ShellTest;
 
 use crate::steps_tests::{run_steps, steps_text};
 

@@ -728,7 +728,7 @@ from the journal";
 
     #[tokio::test]
     async fn output_is_found_below_a_folder_with_log_in_its_name() {
-        let test = sdtd_shell_testing::ShellTest::new(&["sh"]);
+        let test = sdtd_testkit::ShellTest::new(&["sh"]);
         test.write("my.logs/one.out", "started\n");
         let member: InstanceView = serde_json::from_value(serde_json::json!({
             "id": "mill.pump@pi1", "number": null, "address": "", "local_address": "",
@@ -751,7 +751,7 @@ from the journal";
 
     #[tokio::test]
     async fn a_slow_hook_is_no_lost_connection() {
-        let test = sdtd_shell_testing::ShellTest::new(&["sh"]);
+        let test = sdtd_testkit::ShellTest::new(&["sh"]);
         test.write_program("slow", "sleep 20");
         let member: InstanceView = serde_json::from_value(serde_json::json!({
             "id": "mill.pump@pi1", "number": null, "address": "", "local_address": "",

@@ -8,7 +8,7 @@ use sdtd_plan_model::marked_block::{
     marked_block_begin_line, marked_block_end_line, read_marked_block, replace_marked_block,
 };
 use sdtd_plan_model::{Step, UnitChange};
-use sdtd_shell_testing::{ScriptOutput, ShellTest};
+use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use crate::step_script::{HostStatePaths, steps_script};
 

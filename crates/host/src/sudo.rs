@@ -160,7 +160,7 @@ pub(super) fn asks_for_password(said: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use sdtd_shell_testing::ShellTest;
+    use sdtd_testkit::ShellTest;
 
     use super::*;
     use crate::LocalMachine;

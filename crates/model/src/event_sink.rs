@@ -118,41 +118,13 @@ impl EventReceiver {
     }
 
     /// Returns all events that have arrived and counts them as handled, without waiting.
-    fn drain(&mut self) -> Vec<Event> {
+    pub fn drain(&mut self) -> Vec<Event> {
         let mut events = Vec::new();
         while let Ok(event) = self.events.try_recv() {
             self.unread.fetch_sub(1, Ordering::Relaxed);
             events.push(event);
         }
         events
-    }
-}
-
-/// Collects a sink's events in memory, for tests.
-#[derive(Debug)]
-pub struct CollectedEvents {
-    receiver: EventReceiver,
-}
-
-impl CollectedEvents {
-    /// Creates an event sink and the in-memory collection that its events go to.
-    #[must_use]
-    pub fn new() -> (EventSink, Self) {
-        let (sink, receiver) = event_channel();
-        (sink, Self { receiver })
-    }
-
-    /// Returns the events since the last call.
-    pub fn take_events(&mut self) -> Vec<Event> {
-        self.receiver.drain()
-    }
-
-    /// Returns the kinds of the events since the last call, without their times.
-    pub fn take_kinds(&mut self) -> Vec<EventKind> {
-        self.take_events()
-            .into_iter()
-            .map(|event| event.kind)
-            .collect()
     }
 }
 
@@ -173,10 +145,10 @@ mod tests {
 
     #[test]
     fn progress_is_left_out_for_a_slow_reader_and_nothing_else_is() {
-        let (sink, mut collected) = CollectedEvents::new();
+        let (sink, mut receiver) = event_channel();
         (0..=1000).for_each(|done| sink.emit(transfer(done)));
         (0..1000).for_each(|n| sink.emit_note(n.to_string()));
-        let kinds = collected.take_kinds();
+        let kinds: Vec<_> = receiver.drain().into_iter().map(|e| e.kind).collect();
         let (notes, transfers): (Vec<_>, Vec<_>) = kinds
             .iter()
             .partition(|kind| matches!(kind, EventKind::Note { .. }));
@@ -188,10 +160,6 @@ mod tests {
             "the last word is kept"
         );
         sink.emit(transfer(1));
-        assert_eq!(
-            collected.take_kinds().len(),
-            1,
-            "progress comes again once read"
-        );
+        assert_eq!(receiver.drain().len(), 1, "progress comes again once read");
     }
 }

@@ -207,7 +207,7 @@ fn parse_bit_rate(text: &str) -> Option<f64> {
 
 #[cfg(test)]
 mod tests {
-    use sdtd_shell_testing::ShellTest;
+    use sdtd_testkit::ShellTest;
 
     use super::*;
 

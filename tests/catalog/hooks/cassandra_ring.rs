@@ -1,6 +1,6 @@
 //! How Cassandra's servers join and leave the ring.
 
-use sdtd_shell_testing::installed_shells;
+use sdtd_testkit::installed_shells;
 
 use super::{HookHost, Shell};
 

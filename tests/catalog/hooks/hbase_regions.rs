@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use sdtd_shell_testing::installed_shells;
+use sdtd_testkit::installed_shells;
 
 use crate::support::golden::project_path;
 

@@ -1,7 +1,7 @@
 //! The hook that decides from the NameNode's report whether a leaving DataNode may be stopped and
 //! its data deleted.
 
-use sdtd_shell_testing::installed_shells;
+use sdtd_testkit::installed_shells;
 
 use super::{HookHost, Shell};
 

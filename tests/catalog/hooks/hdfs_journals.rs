@@ -3,7 +3,7 @@
 use regex_lite::Regex;
 
 use sdtd_catalog::Probe;
-use sdtd_shell_testing::installed_shells;
+use sdtd_testkit::installed_shells;
 
 use crate::support::plans::catalog;
 

@@ -1,6 +1,6 @@
 //! The hook that raises the replication factor of files after DataNodes were added.
 
-use sdtd_shell_testing::installed_shells;
+use sdtd_testkit::installed_shells;
 
 use super::{HookHost, Shell};
 

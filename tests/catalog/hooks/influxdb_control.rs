@@ -1,6 +1,6 @@
 //! InfluxDB's control script: when it reports to the load balancer that a server has caught up.
 
-use sdtd_shell_testing::ShellTest;
+use sdtd_testkit::ShellTest;
 
 use crate::support::golden::project_path;
 

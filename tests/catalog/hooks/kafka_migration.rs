@@ -1,7 +1,7 @@
 //! Kafka's hooks that check in ZooKeeper whether the KRaft migration is complete, and that clean up
 //! after a rollback.
 
-use sdtd_shell_testing::installed_shells;
+use sdtd_testkit::installed_shells;
 
 use super::{HookHost, Shell};
 

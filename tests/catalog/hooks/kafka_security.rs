@@ -1,6 +1,6 @@
 //! Kafka's hooks for security.
 
-use sdtd_shell_testing::installed_shells;
+use sdtd_testkit::installed_shells;
 
 use super::HookHost;
 

@@ -14,7 +14,7 @@ mod short_hooks;
 
 use std::path::PathBuf;
 
-use sdtd_shell_testing::{ScriptOutput, ShellTest};
+use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use crate::support::golden::project_path;
 

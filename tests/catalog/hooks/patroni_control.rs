@@ -1,7 +1,7 @@
 //! Patroni's control script: when it writes settings to ZooKeeper, and when it requests a
 //! switchover.
 
-use sdtd_shell_testing::{ScriptOutput, ShellTest};
+use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use crate::support::golden::project_path;
 

@@ -1,6 +1,6 @@
 //! Hooks that wrap one program of their service, and how they interpret its result.
 
-use sdtd_shell_testing::installed_shells;
+use sdtd_testkit::installed_shells;
 
 use super::HookHost;
 

@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 
 use sdtd_facts::{DirFact, FileFact, ListeningPort};
-use sdtd_host::fake::{FakeHostState, StepFaultKind};
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::Problem;
 use sdtd_plan::check::CheckVerdict;
@@ -14,6 +13,7 @@ use sdtd_plan::start_stop::InstanceSelection;
 use sdtd_plan::version_advice::newer_versions;
 use sdtd_plan_model::{Plan, Step, UnitChange};
 use sdtd_run::session::{DataRemoval, PackagePolicy, RequestedAction};
+use sdtd_testkit::fake_host::{FakeHostState, StepFaultKind};
 
 use super::Simulator;
 use super::dynamic_config;

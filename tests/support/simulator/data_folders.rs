@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::FileFact;
-use sdtd_host::fake::{FakeHostState, UnitStarter};
 use sdtd_inventory::{Cluster, HostConnection};
+use sdtd_testkit::fake_host::{FakeHostState, UnitStarter};
 
 /// Returns the callback that writes a unit's marker file into each of its data directories.
 pub fn starter(cluster: &Cluster, catalog: &Catalog) -> UnitStarter {

@@ -11,7 +11,6 @@ use sdtd_driver::{
     PlannedStops, ProbeAnswer, RefillChanges, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal,
     RestartImpact, ServiceDriver, TopicInfo, Topics, ValueDiscovery, VoterStatus, Voters,
 };
-use sdtd_host::fake::FakeCluster;
 use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -22,6 +21,7 @@ use sdtd_plan_model::service_change::{
     TopicSpec, VoterChange,
 };
 use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
+use sdtd_testkit::fake_host::FakeCluster;
 
 use super::dynamic_config;
 use super::services::{Health, SimulatedServices};

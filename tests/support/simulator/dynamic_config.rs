@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use sdtd_catalog::DynamicKey;
-use sdtd_host::fake::FakeCluster;
 use sdtd_kafka::config::ConfigSource;
 use sdtd_kafka::dynamic_config::{
     BrokerSetting, DynamicConfigDecision, SettingAlteration, decide_changes,
@@ -12,6 +11,7 @@ use sdtd_kafka::dynamic_config::{
 use sdtd_model::id::HostName;
 use sdtd_plan_model::InstanceView;
 use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
+use sdtd_testkit::fake_host::FakeCluster;
 
 use super::Simulator;
 use super::services::SimulatedServices;

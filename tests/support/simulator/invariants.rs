@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::Ledger;
-use sdtd_host::fake::{FakeCluster, FakeHostState};
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Plan, Step};
+use sdtd_testkit::fake_host::{FakeCluster, FakeHostState};
 
 /// Asserts that every step done was planned and, if `is_complete`, that every planned step was
 /// done.

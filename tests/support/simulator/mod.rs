@@ -27,12 +27,10 @@ use std::sync::{Arc, Mutex};
 use sdtd::cli::verify::verify_cluster;
 use sdtd_catalog::Catalog;
 use sdtd_driver::DriverRegistry;
-use sdtd_host::fake::{FakeCluster, FakeHostState};
-use sdtd_host::{FakeHost, RemoteHost};
+use sdtd_host::RemoteHost;
 use sdtd_inventory::{Cluster, Host, HostReplacement};
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::EventKind;
-use sdtd_model::event_sink::CollectedEvents;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_packages::PackageCache;
 use sdtd_plan::plan_options::SecurityAction;
@@ -44,6 +42,8 @@ use sdtd_run::session::{
     Request, RequestedAction, Session,
 };
 use sdtd_security::ClusterSecrets;
+use sdtd_testkit::CollectedEvents;
+use sdtd_testkit::fake_host::{FakeCluster, FakeHost, FakeHostState};
 
 use crate::support::plans;
 
@@ -192,7 +192,7 @@ impl Simulator {
         let fake = |host: &HostName| {
             (
                 host.clone(),
-                RemoteHost::Fake(FakeHost::new(&self.world, host)),
+                RemoteHost::from(FakeHost::new(&self.world, host)),
             )
         };
         let connected_hosts = Arc::new(cluster.hosts.keys().map(fake).collect());
@@ -280,7 +280,7 @@ impl Simulator {
         HostConnector::new(move |hosts| {
             let fake = |host: Host| {
                 let fake = FakeHost::new(&world, &host.name);
-                (host.name, RemoteHost::Fake(fake))
+                (host.name, RemoteHost::from(fake))
             };
             std::future::ready((hosts.into_iter().map(fake).collect(), Vec::new()))
         })

@@ -82,9 +82,10 @@ pub fn steps(simulator: &Simulator, host: &str) -> String {
 /// Lists how many bytes of packages each host has received.
 pub fn received(simulator: &Simulator) -> String {
     let world = simulator.world.lock().unwrap();
-    let line = |(host, state): (&sdtd_model::id::HostName, &sdtd_host::fake::FakeHostState)| {
-        format!("{host}: {} bytes\n", state.bytes_received)
-    };
+    let line = |(host, state): (
+        &sdtd_model::id::HostName,
+        &sdtd_testkit::fake_host::FakeHostState,
+    )| { format!("{host}: {} bytes\n", state.bytes_received) };
     world.hosts.iter().map(line).collect()
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use sdtd_facts::{DirFact, FileFact, UnitFact};
-use sdtd_host::fake::FakeHostState;
 use sdtd_model::id::HostName;
+use sdtd_testkit::fake_host::FakeHostState;
 
 use crate::support::golden::project_path;
 

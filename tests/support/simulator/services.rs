@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::Catalog;
-use sdtd_host::fake::FakeCluster;
 use sdtd_inventory::{Cluster, RolePlacement};
 use sdtd_model::DesiredTopic;
 use sdtd_model::id::{HostName, InstanceId};
+use sdtd_testkit::fake_host::FakeCluster;
 
 use super::ensemble::{self, EnsembleView, EnsembleViews};
 

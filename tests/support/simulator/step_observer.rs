@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use sdtd_host::fake::{FakeCluster, StepFaultKind};
 use sdtd_model::StopSignal;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Step, UnitChange};
+use sdtd_testkit::fake_host::{FakeCluster, StepFaultKind};
 
 use super::ensemble;
 use super::services::{Health, SimulatedServices};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use sdtd_shell_testing::{ScriptOutput, ShellTest};
+use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use super::super::apt::{AptSystem, DESCRIBE_HOST_SCRIPT, FETCH_SCRIPT};
 

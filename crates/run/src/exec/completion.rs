@@ -543,10 +543,10 @@ mod tests {
     use sdtd_driver::DriverRegistry;
     use sdtd_host::ConnectedHosts;
     use sdtd_model::StopSignal;
-    use sdtd_model::event_sink::CollectedEvents;
     use sdtd_packages::PackageCache;
     use sdtd_plan_model::ClusterView;
     use sdtd_security::ClusterSecrets;
+    use sdtd_testkit::CollectedEvents;
 
     use super::*;
     use crate::verify::Prober;

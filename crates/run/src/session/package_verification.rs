@@ -185,7 +185,7 @@ fn verify_script(home: &str, sums: &str) -> String {
 #[cfg(test)]
 mod tests {
     use sdtd_model::digest::sha256_hex;
-    use sdtd_shell_testing::ShellTest;
+    use sdtd_testkit::ShellTest;
 
     use super::*;
 

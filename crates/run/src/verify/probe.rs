@@ -537,13 +537,13 @@ mod tests {
     use sdtd_model::id::HostName;
 
     use super::*;
-    use sdtd_host::fake::FakeCluster;
-    use sdtd_host::{FakeHost, HookResult};
+    use sdtd_host::HookResult;
+    use sdtd_testkit::fake_host::{FakeCluster, FakeHost};
 
     /// Returns two connected fake hosts, `a` and `b`.
     fn connected_hosts(world: &Arc<Mutex<FakeCluster>>) -> ConnectedHosts {
         let names = ["a", "b"].map(|name| name.parse::<HostName>().unwrap());
-        let host = |name: &HostName| (name.clone(), RemoteHost::Fake(FakeHost::new(world, name)));
+        let host = |name: &HostName| (name.clone(), RemoteHost::from(FakeHost::new(world, name)));
         Arc::new(names.iter().map(host).collect())
     }
 

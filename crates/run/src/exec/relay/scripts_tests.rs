@@ -6,7 +6,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use sdtd_shell_testing::{ScriptOutput, ShellTest};
+use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use super::host_answer::{RelayHostAnswer, RelayPublicKey, authorized_key_line};
 

@@ -14,15 +14,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use sdtd_facts::{
     DirFact, FactsRequest, FileFact, HostFacts, UnitFact, parse_record, split_off_ledgers,
 };
+use sdtd_host::lock::{LEASE, LockOwner, LockRequest, LockResponse};
+use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{HookResult, HostError, InMemoryHost, PackageUpload, RemoteHost, StepResult};
 use sdtd_model::dialer::BoxedStream;
 use sdtd_model::id::{CpuArchitecture, HostName};
 use sdtd_plan_model::{InstanceView, Step, UnitChange};
-
-use super::host_error::HostError;
-use super::lock_request::{LEASE, LockOwner, LockRequest, LockResponse};
-use super::package_upload::PackageUpload;
-use super::step_result::{HookResult, StepResult};
-use super::step_script::HostStatePaths;
 
 /// A test's callback that answers a request to a fake host's port; it returns `None` if nothing listens there.
 /// It gets the cluster's state, the host, the port and the text sent.
@@ -198,12 +195,17 @@ impl FakeHost {
     fn lock_cluster(&self) -> MutexGuard<'_, FakeCluster> {
         self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
 
+impl From<FakeHost> for RemoteHost {
+    fn from(fake: FakeHost) -> Self {
+        Self::Fake(Box::new(fake))
+    }
+}
+
+impl InMemoryHost for FakeHost {
     /// Returns the facts about the fake host that a request asks for.
-    ///
-    /// # Errors
-    /// When the host is off, or its record can't be read.
-    pub fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
+    fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
         let cluster = self.lock_cluster();
         let state = running_host(&cluster, &self.host)?;
         let is_requested =
@@ -293,10 +295,7 @@ impl FakeHost {
     }
 
     /// Applies steps with the test's faults until one fails, which is no error; passes each result to `report`.
-    ///
-    /// # Errors
-    /// When the host is off or a fault breaks the connection.
-    pub fn run_steps(
+    fn run_steps(
         &self,
         state_paths: &HostStatePaths,
         first: usize,
@@ -356,10 +355,7 @@ impl FakeHost {
     }
 
     /// Records an upload to the fake host, and returns how many bytes were missing there.
-    ///
-    /// # Errors
-    /// When the host is off.
-    pub fn upload_package(
+    fn upload_package(
         &self,
         _state_paths: &HostStatePaths,
         upload: PackageUpload<'_>,
@@ -380,10 +376,7 @@ impl FakeHost {
     }
 
     /// Opens an in-memory stream on which the test's responder answers one request; fails if nothing listens there.
-    ///
-    /// # Errors
-    /// When nothing listens there or the host is off.
-    pub fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
+    fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let refused_error = || io::Error::from(io::ErrorKind::ConnectionRefused);
         let (responder, host) = {
             let cluster = self.lock_cluster();
@@ -410,8 +403,7 @@ impl FakeHost {
     }
 
     /// Returns the result that the test's hook callback gives for an instance's hook; exit code 0 without a callback.
-    #[must_use]
-    pub fn run_hook(&self, member: &InstanceView, hook: &str) -> HookResult {
+    fn run_hook(&self, member: &InstanceView, hook: &str) -> HookResult {
         let cluster = self.lock_cluster();
         let path = format!("{}/{hook}", member.hooks);
         let yes = HookResult {
@@ -425,7 +417,7 @@ impl FakeHost {
     }
 
     /// Whether the host never answers a request for the lock.
-    pub(crate) fn hangs(&self) -> bool {
+    fn hangs(&self) -> bool {
         self.lock_cluster()
             .hosts
             .get(&self.host)
@@ -433,10 +425,7 @@ impl FakeHost {
     }
 
     /// Takes, renews, releases or breaks the lock on the fake host, as real hosts do.
-    ///
-    /// # Errors
-    /// When the host is off.
-    pub fn request_lock(&self, request: &LockRequest) -> Result<LockResponse, HostError> {
+    fn request_lock(&self, request: &LockRequest) -> Result<LockResponse, HostError> {
         let mut cluster = self.lock_cluster();
         running_host(&cluster, &self.host)?;
         let Some(state) = cluster.hosts.get_mut(&self.host) else {
@@ -476,18 +465,12 @@ impl FakeHost {
     }
 
     /// Succeeds if the fake host is on.
-    ///
-    /// # Errors
-    /// When the host is off.
-    pub fn reconnect(&self) -> Result<(), HostError> {
+    fn reconnect(&self) -> Result<(), HostError> {
         running_host(&self.lock_cluster(), &self.host).map(|_| ())
     }
 
     /// Fakes a script by its text: reboots, times out, prints the boot count or a damaged file, or fails; else exits 0.
-    ///
-    /// # Errors
-    /// When the host is off, or its commands are cut off.
-    pub fn run_script(
+    fn run_script(
         &self,
         script: &str,
         line: &mut (dyn FnMut(&str) + Send),
@@ -530,8 +513,7 @@ impl FakeHost {
     }
 
     /// Returns all lines of an instance's log file on the fake host; a placeholder if there is no such file.
-    #[must_use]
-    pub fn read_log_tail(&self, member: &InstanceView) -> Vec<String> {
+    fn read_log_tail(&self, member: &InstanceView) -> Vec<String> {
         let cluster = self.lock_cluster();
         let state = cluster.hosts.get(&self.host);
         let log = state.and_then(|state| state.files.get(&member.log));

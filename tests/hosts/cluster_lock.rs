@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::ConnectedHosts;
-use crate::fake::FakeCluster;
-use crate::lock::{
-    LEASE, LockOwner, LockRequest, LockResponse, LockWait, acquire_lock, ask_all_hosts,
+use sdtd_host::lock::{
+    ClusterLock, LEASE, LockOwner, LockRequest, LockResponse, LockWait, acquire_lock,
+    ask_all_hosts, lock_script, parse_response,
 };
-use crate::step_script::HostStatePaths;
-use crate::{FakeHost, RemoteHost};
+use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{ConnectedHosts, RemoteHost};
 use sdtd_model::StopSignal;
 use sdtd_model::error::FailureKind;
 use sdtd_model::id::HostName;
+use sdtd_testkit::fake_host::{FakeCluster, FakeHost};
 
 /// Three fake hosts with their state paths.
 struct LockFixture {
@@ -28,7 +28,7 @@ fn three_hosts() -> LockFixture {
     let (mut connected, mut state_paths) = (BTreeMap::new(), BTreeMap::new());
     for name in ["h1", "h2", "h3"] {
         let host: HostName = name.parse().unwrap();
-        connected.insert(host.clone(), RemoteHost::Fake(FakeHost::new(&world, &host)));
+        connected.insert(host.clone(), RemoteHost::from(FakeHost::new(&world, &host)));
         let (state, incoming) = ("/state".to_owned(), "/incoming".to_owned());
         let paths = HostStatePaths {
             state,
@@ -71,10 +71,7 @@ impl LockFixture {
             .map(|(owner, _)| owner.run.clone())
     }
 
-    async fn take(
-        &self,
-        run: &str,
-    ) -> Result<crate::lock::ClusterLock, sdtd_model::error::CommandFailure> {
+    async fn take(&self, run: &str) -> Result<ClusterLock, sdtd_model::error::CommandFailure> {
         let wait = LockWait {
             timeout: Duration::ZERO,
             stop: &self.stop,
@@ -277,13 +274,13 @@ fn run_lock_script(state: &std::path::Path, request: &LockRequest) -> LockRespon
         incoming: String::new(),
         pidfiles: true,
     };
-    let script = crate::lock::lock_script(&paths, request);
+    let script = lock_script(&paths, request);
     let output = std::process::Command::new("sh")
         .args(["-c", &script])
         .output()
         .unwrap();
     let output = String::from_utf8(output.stdout).unwrap();
-    crate::lock::parse_response(output.trim_end()).unwrap_or_else(|| panic!("{output}"))
+    parse_response(output.trim_end()).unwrap_or_else(|| panic!("{output}"))
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Runs shell scripts in every shell that a host may have. For tests only.
+//! Runs shell scripts in every shell that a host may have.
 //!
 //! A script runs in a folder of its own. Programs that a test writes there come before those of this machine, so a
 //! test can replace `systemctl` or `apt-get`, and [`ShellTest::hide_tools`] removes programs that a host may lack.

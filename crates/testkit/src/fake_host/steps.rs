@@ -1,11 +1,10 @@
 //! What steps do to a fake host.
 
 use sdtd_facts::{DirFact, FileFact, PathClaim};
+use sdtd_host::StepResult;
+use sdtd_host::step_script::HostStatePaths;
 use sdtd_plan_model::marked_block::replace_marked_block;
 use sdtd_plan_model::{Step, UnitChange};
-
-use crate::step_result::StepResult;
-use crate::step_script::HostStatePaths;
 
 use super::FakeHostState;
 

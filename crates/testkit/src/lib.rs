@@ -1,0 +1,17 @@
+//! Test support that several crates share. It is only ever a dev-dependency, so none of it is in
+//! the binary.
+//!
+//! - [`ShellTest`] runs a script in every shell that a host may have, with stand-ins for programs.
+//! - [`fake_host`] has hosts in memory, on which scenarios run plans and inject faults.
+//! - [`CollectedEvents`] keeps the events of a run.
+//!
+//! This crate uses `host` and the crates below it. Their own unit tests can use [`ShellTest`], but
+//! nothing here that has one of their types: such tests are built with a second copy of their
+//! crate, whose types are different ones. Tests of `host` on fake hosts are in `tests/hosts/`.
+
+mod collected_events;
+pub mod fake_host;
+mod shell;
+
+pub use collected_events::CollectedEvents;
+pub use shell::{ScriptOutput, ShellTest, installed_shells, shell_command};
