@@ -100,3 +100,21 @@ fn read_change(mut json: Json) -> Option<ResourceChange> {
     }
     serde_json::from_value(json).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_that_start_empty_are_read_under_both_names() {
+        for key in ["reinitialized", "anew"] {
+            let role = r#""role":{"service":"db","role":"node"}"#;
+            let line = format!(r#"{{{role},"changes":[],"{key}":["db.node@pi1"]}}"#);
+
+            let records = parse_move_records(&line);
+
+            let member: InstanceId = "db.node@pi1".parse().unwrap();
+            assert_eq!(records[0].reinitialized, BTreeSet::from([member]), "{key}");
+        }
+    }
+}
