@@ -21,6 +21,7 @@ use super::step_result::{HookResult, StepResult};
 use super::step_script::HostStatePaths;
 
 /// A host that sdtd reads facts from and changes: over SSH, on this machine, or in memory for tests.
+#[allow(clippy::large_enum_variant, reason = "only tests have the small one")]
 pub enum RemoteHost {
     /// A host with a shell: over SSH, or this machine.
     Shell(ShellHost),
