@@ -192,7 +192,8 @@ impl<'a, 's> SchemaWalker<'a, 's> {
             if entry.node.entry(key).is_none() {
                 let meaning = schema["properties"][key]["description"]
                     .as_str()
-                    .unwrap_or_default();
+                    .unwrap_or_default()
+                    .replace('\n', " ");
                 self.report_error(
                     entry.key_span,
                     format!("the key `{key}` is missing"),

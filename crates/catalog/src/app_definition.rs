@@ -1,4 +1,4 @@
-//! A user's application, from which the catalog makes a service. `docs/design/apps.md` explains how.
+//! A user's application, from which the catalog makes a service. See `docs/design/apps.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,14 +9,17 @@ pub const APP_ROLE: &str = "app";
 /// The only version of an app: its code is identified by its content instead.
 pub const APP_VERSION: &str = "current";
 
-/// How an app of the inventory is started, checked and reached. It has neither its code nor the values of its secrets.
+/// How an app of the inventory is started, checked and reached.
+///
+/// It has neither the app's code nor the values of its secrets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AppDefinition {
     /// Its shell command; `None` for a static site.
     pub command: Option<String>,
     /// Which of its instances run the command.
     pub runs: AppRunMode,
-    /// When the command runs, as the five fields of a crontab; `None` if it runs all the time, or once.
+    /// When the command runs, as the five fields of a crontab;
+    /// `None` if it runs all the time, or once.
     pub schedule: Option<String>,
     /// The port on which it listens.
     pub port: Option<u16>,
@@ -40,7 +43,8 @@ pub struct AppDefinition {
     pub ready_within: u64,
     /// The seconds after which an instance that does not stop is killed.
     pub stop_within: u64,
-    /// Whether the inventory no longer has the app, and the definition only serves to remove its instances.
+    /// Whether the inventory no longer has the app, and the definition only serves to remove
+    /// its instances.
     #[serde(default)]
     pub is_removed: bool,
 }

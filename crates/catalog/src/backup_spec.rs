@@ -3,22 +3,25 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The hook with which `sdtd backup` and `sdtd restore` dump, restore and count the data of a service.
+/// How `sdtd backup` and `sdtd restore` dump, restore and count the data of a service.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSpec {
-    /// The hook. Its argument is an action such as `dump`; `docs/backup.md` has the protocol. It runs on a healthy
-    /// instance of the service's last role, and on the primary if that role has one.
+    /// The hook. Its argument is an action such as `dump`; `docs/backup.md` has the protocol.
+    /// It runs on a healthy instance of the service's last role, and on the primary if that role
+    /// has one.
     pub hook: String,
-    /// Whether it is dumped before other stores, for services in which programs note how far they have come. Such a
-    /// note is then never ahead of the other stores' data.
+    /// Whether it is dumped before other stores, for services in which programs note how far they
+    /// have come. Such a note is then never ahead of the other stores' data.
     #[serde(default)]
     pub dump_first: bool,
-    /// Whether each instance gets the dump, for services whose instances do not replicate each other's data.
+    /// Whether each instance gets the dump, for services whose instances do not replicate
+    /// each other's data.
     #[serde(default)]
     pub restore_on_each: bool,
-    /// Whether each instance has data of its own, and so a dump of its own, for services whose data are plain files.
-    /// The hook then also runs while the instance is stopped, as it is during a restore.
+    /// Whether each instance has data of its own, and so a dump of its own, for services whose
+    /// data are plain files. The hook then also runs while the instance is stopped, as it is
+    /// during a restore.
     #[serde(default)]
     pub dump_each: bool,
     /// How the hook replaces the data.

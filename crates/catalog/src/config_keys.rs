@@ -1,35 +1,39 @@
-//! The upstream keys of a service: which ones a user may set, which only the templates set, and which sdtd completes.
+//! The upstream keys of a service: which ones a user may set, which only the templates set, and
+//! which sdtd completes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The rules for the inventory's `config:`: the known keys, the reserved ones, and values that lists must contain.
+/// The rules for the inventory's `config:`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigKeys {
-    /// A file in the service's folder with the known keys, one per line, such as `config.txt`. `prefix.*` stands for
-    /// all keys with that prefix. An unknown key gives a warning. After a space, a line may have the type of the value:
-    /// `integer`, `number`, or its words in any letter case, such as `true|false`.
+    /// A file in the service's folder with the known keys, one per line, such as `config.txt`.
+    /// `prefix.*` stands for all keys with that prefix. An unknown key gives a warning. After a
+    /// space, a line may have the type of the value: `integer`, `number`, or its words in any
+    /// letter case, such as `true|false`.
     pub known_keys: String,
-    /// Keys that only the templates set, each with the reason; a user who sets one gets an error with it.
+    /// Keys that only the templates set, each with the reason;
+    /// a user who sets one gets an error with it.
     #[serde(default)]
     pub reserved: BTreeMap<String, ReservedKey>,
-    /// Values that a comma-separated list must contain, by key, for services that answer only the checks on such a
-    /// list. They are added to a list in the inventory that lacks them; `*` contains all values.
+    /// Values that a comma-separated list must contain, by key, for services that answer only
+    /// the checks on such a list. They are added to a list in the inventory that lacks them;
+    /// `*` contains all values.
     #[serde(default)]
     pub required_values: BTreeMap<String, BTreeSet<String>>,
 }
 
-/// A key that only the templates set: the reason, or the reason with the inventory key that does the same.
+/// A key that only the templates set: the reason, alone or with what to write instead.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 pub enum ReservedKey {
     /// The reason.
     Reason(String),
     /// The reason, and the key to use instead.
-    Word(KeySubstitute),
+    Substituted(KeySubstitute),
 }
 
 /// Why a key is reserved, and what to write in the inventory instead.
@@ -38,8 +42,8 @@ pub enum ReservedKey {
 pub struct KeySubstitute {
     /// The reason.
     pub because: String,
-    /// What to write beside `config:`, such as `data: {{ value }}` (*template* with the key's `value`); empty if there
-    /// is no equivalent for that value.
+    /// What to write beside `config:`, such as `data: {{ value }}` (*template* with the key's
+    /// `value`); empty if there is no equivalent for that value.
     pub instead: String,
 }
 
@@ -49,45 +53,48 @@ impl ReservedKey {
     pub fn reason(&self) -> &str {
         match self {
             Self::Reason(reason) => reason,
-            Self::Word(substitute) => &substitute.because,
+            Self::Substituted(substitute) => &substitute.because,
         }
     }
 
-    /// Returns what to write in the inventory instead, as a template; `None` if there is no such setting.
+    /// Returns a template of what to write in the inventory instead; `None` if there is nothing.
     #[must_use]
     pub fn substitute(&self) -> Option<&str> {
         match self {
             Self::Reason(_) => None,
-            Self::Word(substitute) => Some(&substitute.instead),
+            Self::Substituted(substitute) => Some(&substitute.instead),
         }
     }
 }
 
 /// Returns the keys in the text of a file of known keys, each with its type, which may be empty.
 pub fn parse_known_keys(text: &str) -> impl Iterator<Item = (&str, &str)> {
-    let lines = text.lines().map(str::trim);
-    lines
+    text.lines()
+        .map(str::trim)
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
         .map(|line| line.split_once(' ').unwrap_or((line, "")))
 }
 
 impl ConfigKeys {
-    /// Appends missing `required_values` to the comma-separated lists that `config` sets, unless a list has `*`.
+    /// Appends missing `required_values` to the comma-separated lists that `config` sets.
+    /// A list that has `*` lacks none.
     pub fn add_required_values(&self, config: &mut BTreeMap<String, String>) {
         for (key, needed) in &self.required_values {
             let Some(value) = config.get_mut(key) else {
                 continue;
             };
+
             let given: Vec<&str> = value.split(',').map(str::trim).collect();
-            let is_missing = |item: &&String| !given.contains(&item.as_str());
             let missing: Vec<&str> = needed
                 .iter()
-                .filter(is_missing)
                 .map(String::as_str)
+                .filter(|item| !given.contains(item))
                 .collect();
+            // A list that is complete stays as the user wrote it, with its blanks.
             if missing.is_empty() || given.contains(&"*") {
                 continue;
             }
+
             let given = given.into_iter().filter(|item| !item.is_empty());
             *value = given.chain(missing).collect::<Vec<_>>().join(",");
         }

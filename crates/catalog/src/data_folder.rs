@@ -7,40 +7,41 @@ use sdtd_model::id::RoleName;
 
 use super::probe::{DriverAction, Probe};
 
-/// The rules for an instance's data folders: one or several, the path that marks data, and how lost data come back.
-/// The inventory's `data:` names the folders.
+/// The rules for an instance's data folders. The inventory's `data:` names the folders.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DataFolderSpec {
     /// Whether an instance can spread its data over several folders, such as one for each disk.
     #[serde(default)]
     pub several_folders: bool,
-    /// A path in each folder (*template*), such as `current/VERSION`, that exists as long as the folder has the
-    /// instance's data. An instance that had this path is never started without it.
+    /// A path in each folder (*template*), such as `current/VERSION`, that exists as long as
+    /// the folder has the instance's data. An instance that had this path is never started
+    /// without it.
     #[serde(default)]
     pub marker: Option<String>,
-    /// A later role of the service that creates the data at its first start, for services that format the data of
-    /// several roles at once.
+    /// A later role of the service that creates the data at its first start, for services that
+    /// format the data of several roles at once.
     #[serde(default)]
     pub created_by: Option<RoleName>,
-    /// A suffix for the first folder of the inventory, such as `-journal`, for a role that shares its hosts with
-    /// another role of the service.
+    /// A suffix for the first folder of the inventory, such as `-journal`, for a role that
+    /// shares its hosts with another role of the service.
     #[serde(default)]
     pub suffix: String,
-    /// Whether other instances may lack an instance's data, for services that neither replicate them nor hand them
-    /// over. Such an instance is only removed with `--delete-data`.
+    /// Whether other instances may lack an instance's data, for services that neither
+    /// replicate them nor hand them over. Such an instance is only removed with `--delete-data`.
     #[serde(default)]
     pub unshared: bool,
-    /// Probes that must hold before an instance that lost its data may start with empty folders (`--reinitialize`).
+    /// Probes that must hold before an instance that lost its data may start with empty folders
+    /// (`--reinitialize`).
     #[serde(default)]
     pub may_reinitialize: Vec<Probe>,
-    /// How an instance that started with empty folders gets its data back, for services where that takes long and
-    /// would slow down clients.
+    /// How an instance that started with empty folders gets its data back, for services where
+    /// that takes long and would slow down clients.
     #[serde(default)]
     pub refill: Option<DataRefillSpec>,
 }
 
-/// The driver action that restores the data of an instance that started empty, and the probes that must hold before.
+/// How the data of an instance that started empty are restored.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DataRefillSpec {
@@ -52,8 +53,10 @@ pub struct DataRefillSpec {
 }
 
 impl DataFolderSpec {
-    /// Returns the `given` folders with `suffix` and `instance_suffix` appended; only the first if `suffix` is set.
-    /// `instance_suffix` distinguishes several instances on one host.
+    /// Returns the folders of an instance, from those `given` in the inventory.
+    ///
+    /// `instance_suffix` tells several instances on one host apart. A role with a `suffix` uses
+    /// only the first folder.
     #[must_use]
     pub fn instance_folders(&self, given: &[String], instance_suffix: &str) -> Vec<String> {
         let used_folders = if self.suffix.is_empty() {
@@ -61,10 +64,12 @@ impl DataFolderSpec {
         } else {
             1
         };
-        let name = |path: &String| {
-            let path = path.trim_end_matches('/');
-            format!("{path}{}{instance_suffix}", self.suffix)
-        };
-        given.iter().take(used_folders).map(name).collect()
+
+        given
+            .iter()
+            .take(used_folders)
+            .map(|path| path.trim_end_matches('/'))
+            .map(|path| format!("{path}{}{instance_suffix}", self.suffix))
+            .collect()
     }
 }

@@ -1,14 +1,24 @@
 //! The service descriptor, `service.yaml`: everything that sdtd knows of a service.
 //!
-//! The engine knows the keys and no service. Texts marked *template* are rendered with the values listed in
-//! [`super::template_values`]. A service that needs a key that is missing here gets a general one, never a `match` on
-//! its name.
+//! The engine knows the keys and no service. A service that needs a key that is missing here gets
+//! a general one, never a `match` on its name.
+//!
+//! The doc comments of these types are the users' reference, and tools read them too:
+//!
+//! - A text marked *template* is rendered with the values of [`super::template_values`].
+//!   `sdtd service check` finds such keys by this mark.
+//! - A key that only one built-in service uses says for which services it is. A test checks that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use indexmap::IndexMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use sdtd_model::id::{RoleName, ServiceName};
+use sdtd_model::secret::is_secret_key;
+
+use super::release_line::{names_version, release_line, version_numbers};
 
 pub use super::backup_spec::{BackupSpec, RestoreMethod};
 pub use super::client_address::ClientAddressSpec;
@@ -21,7 +31,6 @@ pub use super::lifecycle::{
 pub use super::load_balancing::{BackendSelection, LoadBalancedEndpoint, LoadBalancerMode};
 pub use super::outside_listener::OutsideListener;
 pub use super::probe::{DriverAction, HttpMethod, Probe};
-use super::release_line::{names_version, release_line, version_numbers};
 pub use super::role_spec::{
     CountRule, DrainHooks, FileChangeAction, InitStepScope, InitStepSpec, InstanceNumberRule,
     MemorySizeRule, MemorySpec, MetricsSpec, MonitorSpec, ProcessSpec, RestartSpec, RoleFileSpec,
@@ -33,10 +42,8 @@ pub use super::setting_condition::{ServiceDependency, SettingCondition};
 pub use super::setting_conflict::{KeyScope, SettingConflict};
 pub use super::setting_migration::{IntermediateValue, MigrationUndoHook, SettingMigration};
 pub use super::version_spec::{FeatureRaiseSpec, FinalizationSpec, VersionSpec};
-use sdtd_model::id::{RoleName, ServiceName};
-use sdtd_model::secret::is_secret_key;
 
-/// The service descriptor, in the file `<service>/service.yaml`: a service's versions, package, settings and roles.
+/// The service descriptor, in the file `<service>/service.yaml`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceDescriptor {
@@ -56,26 +63,27 @@ pub struct ServiceDescriptor {
     /// For services with several modes.
     #[serde(default)]
     pub variants: IndexMap<String, ServiceVariant>,
-    /// The name of its folders in `/etc`, `/var/lib` and `/var/log`; the service's name if not given. Needed if the
-    /// package has such folders itself.
+    /// The name of its folders in `/etc`, `/var/lib` and `/var/log`; the service's name if not
+    /// given. Needed if the package has such folders itself.
     #[serde(default)]
     pub folder_name: Option<String>,
-    /// Services that this one depends on. One without roles is a package that is installed on the same hosts; one with
-    /// roles is started, and ready, before this service.
+    /// Services that this one depends on. One without roles is a package that is installed
+    /// on the same hosts; one with roles is started, and ready, before this service.
     #[serde(default)]
     pub needs: Vec<ServiceDependency>,
     /// Upstream versions that this folder supports; the first is the default for new clusters.
     /// Any other patch of a listed line, such as 3.9.0 beside 3.9.2, is accepted with a warning.
     pub versions: IndexMap<String, VersionSpec>,
-    /// What a new version leaves as before until the upgrade is finalized, for services whose members of two versions
-    /// only work together that way. Without this key, upgrades need no finalization. The first entry whose settings
-    /// match counts.
+    /// What a new version leaves as before until the upgrade is finalized, for services whose
+    /// members of two versions only work together that way. Without this key, upgrades need no
+    /// finalization. The first entry whose settings match counts.
     #[serde(default)]
     pub finalize: Vec<FinalizationSpec>,
     /// The package to install on the hosts; none for a service that is part of the system.
     #[serde(default)]
     pub package: Option<PackageSpec>,
-    /// Keys of its own that the inventory may use under the service's name; templates read them as `service.<key>`.
+    /// Keys of its own that the inventory may use under the service's name; templates read
+    /// them as `service.<key>`.
     #[serde(default)]
     pub settings: IndexMap<String, SettingSpec>,
     /// Combinations of settings, or of upstream keys, that are refused, each with the reason.
@@ -87,36 +95,39 @@ pub struct ServiceDescriptor {
     /// The upstream keys that a user may set under `config:`; without it `config:` is refused.
     #[serde(default)]
     pub config: Option<ConfigKeys>,
-    /// Environment variables of upstream's start scripts that have no effect here, each with what to write instead;
-    /// `PREFIX_*` matches all with this prefix. The inventory's `env:` refuses them.
+    /// Environment variables of upstream's start scripts that have no effect here, each with what
+    /// to write instead; `PREFIX_*` matches all with this prefix. The inventory's `env:`
+    /// refuses them.
     #[serde(default)]
     pub ignored_env: IndexMap<String, String>,
     /// The roles, in starting order; none for a package that others need.
     #[serde(default)]
     pub roles: IndexMap<RoleName, RoleSpec>,
-    /// Command-line tools; if the package has no such file in `bin/`, a small start script is written there.
+    /// Command-line tools; if the package has no such file in `bin/`, a small start script
+    /// is written there.
     #[serde(default)]
     pub tools: Vec<CommandLineTool>,
     /// Additions to the login shells on the hosts.
     #[serde(default)]
     pub profile: Option<ShellProfile>,
-    /// The driver action that creates and changes the inventory's `topics:`, for services that store messages in
-    /// topics.
+    /// The driver action that creates and changes the inventory's `topics:`, for services that
+    /// store messages in topics.
     #[serde(default)]
     pub topics: Option<DriverAction>,
-    /// The driver action that finds out which data would be unavailable during restarts, for services that can store
-    /// data without replicas.
+    /// The driver action that finds out which data would be unavailable during restarts, for
+    /// services that can store data without replicas.
     #[serde(default)]
     pub outage: Option<DriverAction>,
-    /// The driver action that `sdtd drill` uses to write, read and check messages, for services that promise to keep
-    /// them.
+    /// The driver action that `sdtd drill` uses to write, read and check messages, for services
+    /// that promise to keep them.
     #[serde(default)]
     pub drills: Option<DriverAction>,
     /// How the inventory's `jobs:` are run, for services that run programs of users.
     #[serde(default)]
     pub jobs: Option<JobEngineSpec>,
-    /// Values for the inventory's `apps:`, such as addresses, by name: an app writes `${<service>.<name>}`. These
-    /// *templates* get the values of the app's instance, so they read this service as `services.<service>`.
+    /// Values for the inventory's `apps:`, such as addresses, by name: an app writes
+    /// `${<service>.<name>}`. These *templates* get the values of the app's instance, so they read
+    /// this service as `services.<service>`.
     #[serde(default)]
     pub references: IndexMap<String, String>,
     /// The setting with an IP address that is always on a healthy host of the load balancer. A
@@ -127,8 +138,8 @@ pub struct ServiceDescriptor {
     /// How `sdtd backup` saves the service's data. A service with `topics` does not need it.
     #[serde(default)]
     pub backup: Option<BackupSpec>,
-    /// Whether it has data although no role has `data`, so that `sdtd backup` says that it leaves them out.
-    /// For services that keep their data in another service.
+    /// Whether it has data although no role has `data`, so that `sdtd backup` says that it
+    /// leaves them out. For services that keep their data in another service.
     #[serde(default)]
     pub has_remote_data: bool,
     /// What it stores outside the data folders of its roles, such as in a service that it needs.
@@ -200,7 +211,7 @@ impl ServiceDescriptor {
             )
     }
 
-    /// Returns the first version that a release of Linux has, by its code name; `None` if none says so.
+    /// Returns the first version that the release of Linux with this code name has, if any does.
     #[must_use]
     pub fn version_in_release(&self, release: &str) -> Option<&str> {
         self.versions
@@ -209,7 +220,7 @@ impl ServiceDescriptor {
             .map(|(version, _)| version.as_str())
     }
 
-    /// Returns the default value of each setting (null without one), overridden by what the default version enforces.
+    /// Returns [`Self::settings_of_version`] for the default version.
     #[must_use]
     pub fn default_settings(&self) -> BTreeMap<String, serde_json::Value> {
         self.settings_of_version(self.default_version().unwrap_or_default())
@@ -228,47 +239,51 @@ impl ServiceDescriptor {
         settings
     }
 
-    /// Returns the default value of each setting (null without one), overridden by what this version enforces.
+    /// Returns the default of each setting, or the value that this version enforces.
+    /// A setting without either is null.
     #[must_use]
     pub fn settings_of_version(&self, version: &str) -> BTreeMap<String, serde_json::Value> {
-        let default = |(name, setting): (&String, &SettingSpec)| {
-            (name.clone(), setting.default.clone().unwrap_or_default())
-        };
-        let mut settings: BTreeMap<_, _> = self.settings.iter().map(default).collect();
-        let version = self.version_spec(version);
-        settings.extend(version.into_iter().flat_map(|v| v.settings.clone()));
+        let mut settings = BTreeMap::new();
+        for (name, setting) in &self.settings {
+            settings.insert(name.clone(), setting.default.clone().unwrap_or_default());
+        }
+
+        if let Some(spec) = self.version_spec(version) {
+            settings.extend(spec.settings.clone());
+        }
         settings
     }
 
-    /// For each migration whose target value `settings` has, returns a copy with that setting at its starting value.
+    /// Returns the settings as they were before each migration that they may have gone through.
+    /// That is any migration whose target value they have.
     pub fn settings_before_migration<'a>(
         &'a self,
         settings: &'a BTreeMap<String, serde_json::Value>,
     ) -> impl Iterator<Item = BTreeMap<String, serde_json::Value>> + 'a {
-        let value = |name: &String| settings.get(name).and_then(serde_json::Value::as_str);
-        let all = self.settings.iter();
-        let migrations = all.flat_map(|(name, setting)| {
-            let migrations = setting.migrations.iter();
-            migrations.map(move |migration| (name, migration))
-        });
-        let complete = migrations.filter(move |(name, migration)| {
-            value(name) == Some(&migration.to) && migration.when.holds_with(settings)
-        });
-        complete.map(move |(name, migration)| {
-            let mut before = settings.clone();
-            before.insert(name.clone(), migration.from.clone().into());
-            before
-        })
+        let mut all_before = Vec::new();
+        for (name, setting) in &self.settings {
+            let value = settings.get(name).and_then(serde_json::Value::as_str);
+            for migration in &setting.migrations {
+                if value == Some(&migration.to) && migration.when.holds_with(settings) {
+                    let mut before = settings.clone();
+                    before.insert(name.clone(), migration.from.clone().into());
+                    all_before.push(before);
+                }
+            }
+        }
+        all_before.into_iter()
     }
 
-    /// Returns the first `finalize` entry that applies with these settings; `None` if upgrades need no finalization.
+    /// Returns the first `finalize` entry that applies with these settings.
+    /// `None` means that upgrades need no finalization.
     #[must_use]
     pub fn finalization_with(
         &self,
         settings: &BTreeMap<String, serde_json::Value>,
     ) -> Option<&FinalizationSpec> {
-        let mut all = self.finalize.iter();
-        all.find(|finalize| finalize.when.holds_with(settings))
+        self.finalize
+            .iter()
+            .find(|finalize| finalize.when.holds_with(settings))
     }
 
     /// Returns the roles that exist with these settings, in starting order.
@@ -284,19 +299,22 @@ impl ServiceDescriptor {
     /// Whether two roles of the service must not run on the same host (`never_with`).
     #[must_use]
     pub fn separates_roles(&self, first: &RoleName, second: &RoleName) -> bool {
-        [(first, second), (second, first)]
-            .into_iter()
-            .any(|(role, other)| {
-                let role_spec = self.roles.get(role);
-                role_spec.is_some_and(|spec| spec.never_with.contains(other))
-            })
+        self.is_never_with(first, second) || self.is_never_with(second, first)
+    }
+
+    fn is_never_with(&self, role: &RoleName, other: &RoleName) -> bool {
+        self.roles
+            .get(role)
+            .is_some_and(|spec| spec.never_with.contains(other))
     }
 
     /// Whether the memory that sdtd sizes for the service is a cache, not a Java heap.
     #[must_use]
     pub fn has_cache(&self) -> bool {
-        let mut memory_specs = self.roles.values().filter_map(|role| role.memory);
-        memory_specs.any(|memory| memory.cache.is_some())
+        self.roles
+            .values()
+            .filter_map(|role| role.memory)
+            .any(|memory| memory.cache.is_some())
     }
 
     /// Returns the inventory key that sets the size of the service's memory: `heap` or `cache`.
@@ -311,34 +329,39 @@ impl ServiceDescriptor {
         self.roles.values().any(|role| role.load_balancer)
     }
 
-    /// Returns the hook scripts of init steps that don't run with these settings, and of migrations not in progress.
+    /// Returns the hooks that hosts do not need with these settings: those of init steps that don't
+    /// run, those of migrations that are not in progress, and `delete_hook`.
     #[must_use]
     pub fn unused_hooks(&self, settings: &BTreeMap<String, serde_json::Value>) -> BTreeSet<&str> {
-        let steps = self.roles.values().flat_map(|role| {
-            let is_used = |step: &InitStepSpec| {
-                role.when.holds_with(settings) && step.when.holds_with(settings)
-            };
-            role.init
-                .iter()
-                .map(move |step| (step.hook.as_str(), is_used(step)))
-        });
-        let (used, idle): (Vec<_>, Vec<_>) = steps.partition(|(_, is_used)| *is_used);
-        let used: BTreeSet<&str> = used.into_iter().map(|(hook, _)| hook).collect();
-        let idle = idle.into_iter().map(|(hook, _)| hook);
-        let idle = idle.chain(self.settings.iter().flat_map(|(name, setting)| {
+        let mut used = BTreeSet::new();
+        let mut unused = BTreeSet::new();
+        for role in self.roles.values() {
+            for step in &role.init {
+                if role.when.holds_with(settings) && step.when.holds_with(settings) {
+                    used.insert(step.hook.as_str());
+                } else {
+                    unused.insert(step.hook.as_str());
+                }
+            }
+        }
+
+        for (name, setting) in &self.settings {
             let value = settings.get(name).and_then(serde_json::Value::as_str);
-            let is_idle = move |migration: &&SettingMigration| {
-                value.is_none_or(|value| !migration.is_intermediate(value))
-            };
-            let migrations = setting.migrations.iter().filter(is_idle);
-            migrations.flat_map(SettingMigration::hooks)
-        }));
-        // A removal brings this one along.
-        let idle = idle.chain(self.delete_hook.as_deref());
-        idle.filter(|hook| !used.contains(hook)).collect()
+            for migration in &setting.migrations {
+                if !value.is_some_and(|value| migration.is_intermediate(value)) {
+                    unused.extend(migration.hooks());
+                }
+            }
+        }
+
+        // The removal of another service writes this hook when it needs it.
+        unused.extend(self.delete_hook.as_deref());
+
+        // Several steps may share a hook: one that runs is enough to keep it.
+        &unused - &used
     }
 
-    /// Returns the hooks that only security needs: `after_phase`, and those of the roles' `refused_clients` probes.
+    /// Returns the hooks that hosts need only with security.
     #[must_use]
     pub fn security_hooks(&self) -> Vec<&str> {
         let mut hooks = Vec::from_iter(self.security.after_phase.as_deref());
@@ -357,14 +380,15 @@ impl ServiceDescriptor {
     pub fn describe_condition(&self, when: &SettingCondition) -> String {
         let mut parts = Vec::new();
         for (name, value) in when.values_as_text() {
-            let setting = self.settings.get(name);
-            parts.push(
-                match setting.and_then(|setting| setting.true_if_several.as_ref()) {
-                    Some(count) if value == "true" => format!("more than one of `{count}`"),
-                    Some(count) => format!("`{count}: 1`"),
-                    None => format!("`{name}: {value}`"),
-                },
-            );
+            let count = self
+                .settings
+                .get(name)
+                .and_then(|setting| setting.true_if_several.as_ref());
+            parts.push(match count {
+                Some(count) if value == "true" => format!("more than one of `{count}`"),
+                Some(count) => format!("`{count}: 1`"),
+                None => format!("`{name}: {value}`"),
+            });
         }
         parts.join(" and ")
     }
@@ -375,22 +399,26 @@ impl ServiceDescriptor {
         &self,
         settings: &BTreeMap<String, serde_json::Value>,
     ) -> Vec<ServiceName> {
-        let wanted = |need: &&ServiceDependency| {
-            need.condition()
-                .is_none_or(|when| when.holds_with(settings))
-        };
-        let needs = self.needs.iter().filter(wanted);
-        needs.map(|need| need.service().clone()).collect()
+        self.needs
+            .iter()
+            .filter(|need| {
+                need.condition()
+                    .is_none_or(|when| when.holds_with(settings))
+            })
+            .map(|need| need.service().clone())
+            .collect()
     }
 }
 
-/// The hook that manages the inventory's `jobs:`, and the file types it runs, for services that run programs of users.
+/// How the inventory's `jobs:` are run, for services that run programs of users.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobEngineSpec {
-    /// The hook that answers requests about jobs, on any host of the service. `docs/design/jobs.md` has the protocol.
+    /// The hook that answers requests about jobs, on any host of the service.
+    /// `docs/design/jobs.md` has the protocol.
     pub agent: String,
-    /// The extensions of the files that it can run, such as `sql`, each with the settings that this needs.
+    /// The extensions of the files that it can run, such as `sql`, each with the settings
+    /// that this needs.
     pub files: IndexMap<String, SettingCondition>,
     /// What its workers offer and what a job takes. A plan with a job that does not fit is refused.
     #[serde(default)]
@@ -405,14 +433,15 @@ pub struct JobCapacitySpec {
     pub role: String,
     /// What each of these instances offers.
     pub offers: JobResourcesSpec,
-    /// The processes without which a job can't run, by a name such as `driver`. Each needs room on one instance.
+    /// The processes without which a job can't run, by a name such as `driver`.
+    /// Each needs room on one instance.
     pub processes: IndexMap<String, JobProcessSpec>,
     /// What the user can change if a job does not fit.
     pub help: String,
 }
 
-/// A kind of process of a job. Its templates also have `job.parallelism`, and `job.config`: the service's `config`
-/// with the job's own on top.
+/// A kind of process of a job. Its templates also have `job.parallelism`, and `job.config`:
+/// the service's `config` with the job's own on top.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobProcessSpec {
@@ -438,7 +467,7 @@ pub struct JobResourcesSpec {
     pub slots: Option<String>,
 }
 
-/// The package of a service: its link on the hosts, its file names, its sources, and the setting that chooses one.
+/// The package of a service, and where it comes from.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PackageSpec {
@@ -447,20 +476,21 @@ pub struct PackageSpec {
     /// File names of the package in a user's own folder (*templates*; `*` matches anything).
     #[serde(default)]
     pub file_names: Vec<String>,
-    /// The sources of the package, tried in order. One that gives the package which the cluster has comes first.
+    /// The sources of the package, tried in order. One that gives the package which the
+    /// cluster has comes first.
     pub sources: Vec<PackageSourceSpec>,
-    /// The file in the service's folder that pins archives by their file names, with lines as `sha256sum` or
-    /// `sha512sum` print them. An archive that it does not list is checked against upstream's `sums`.
+    /// The file in the service's folder that pins archives by their file names, with lines as
+    /// `sha256sum` or `sha512sum` print them. An archive that it does not list is checked against
+    /// upstream's `sums`.
     #[serde(default)]
     pub checksums: Option<String>,
-    /// The setting by which the inventory chooses one kind of source, such as `distribution`, for packages that people
-    /// often have from elsewhere. Without it all sources are tried.
+    /// The setting by which the inventory chooses one kind of source, such as `distribution`,
+    /// for packages that people often have from elsewhere. Without it all sources are tried.
     #[serde(default)]
     pub chosen_by: Option<String>,
 }
 
-/// A source of a package: an archive, Maven, pip, wheels, Go, `jlink`, the hosts' distribution, sdtd itself, or a folder.
-/// All texts are *templates* with `version`, `release` and `arch`.
+/// A source of a package. All texts are *templates* with `version`, `release` and `arch`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum PackageSourceSpec {
@@ -474,16 +504,18 @@ pub enum PackageSourceSpec {
         /// Its SHA-256, if upstream publishes it.
         #[serde(default)]
         sha256: Option<String>,
-        /// Upstream's checksum file, used if no checksum is given here (SHA-512 or SHA-256 by its length).
+        /// Upstream's checksum file, used if no checksum is given here
+        /// (SHA-512 or SHA-256 by its length).
         #[serde(default)]
         sums: Option<String>,
     },
-    /// Files of several archives, for services whose own archive has another layout than the first source, or lacks files.
+    /// Files of several archives, for services whose own archive has another layout than the
+    /// first source, or lacks files.
     Archives {
         /// The archives, the service's own first.
         parts: Vec<ArchivePartSpec>,
-        /// What none of them has, by the service for which it is needed, such as `queue: the connector for Queue`.
-        /// A cluster with that service does not use this source.
+        /// What none of them has, by the service for which it is needed, such as
+        /// `queue: the connector for Queue`. A cluster with that service does not use this source.
         #[serde(default)]
         lacks: IndexMap<ServiceName, String>,
     },
@@ -494,7 +526,8 @@ pub enum PackageSourceSpec {
         /// The folder inside the package for the jars.
         into: String,
     },
-    /// A folder of a source distribution that the `pip` client fetches, for packages that are published only there.
+    /// A folder of a source distribution that the `pip` client fetches, for packages that are
+    /// published only there.
     Pip {
         /// The name and exact version, such as `thing==1.0`.
         requirement: String,
@@ -503,10 +536,12 @@ pub enum PackageSourceSpec {
         /// The folder inside it whose files make the package.
         folder: String,
     },
-    /// Python packages that the `pip` client fetches as wheels, for the hosts' architecture and version of Python.
-    /// For services that are written in Python. Their scripts are in `bin` below `into`.
+    /// Python packages that the `pip` client fetches as wheels, for the hosts' architecture and
+    /// version of Python. For services that are written in Python. Their scripts are in `bin`
+    /// below `into`.
     Wheels {
-        /// The lock file in the service's folder, as `sdtd lock-requirements` writes it. A change installs them anew.
+        /// The lock file in the service's folder, as `sdtd lock-requirements` writes it.
+        /// A change installs them again.
         lock: String,
         /// The folder inside the package for them.
         into: String,
@@ -520,27 +555,31 @@ pub enum PackageSourceSpec {
         #[serde(default)]
         tags: Vec<String>,
     },
-    /// A Java runtime made by `jlink` from the operator's own JDK, for hosts of the operator's architecture.
-    /// For packages of Java, which a closed network can't download.
+    /// A Java runtime made by `jlink` from the operator's own JDK, for hosts of the operator's
+    /// architecture. For packages of Java, which a closed network can't download.
     Jlink {
         /// The Java modules to include.
         modules: Vec<String>,
     },
-    /// Packages of the hosts' distribution, installed by `apt-get`. If a host can't reach its mirrors, this machine's
-    /// `apt-get` downloads them for the host's release and architecture, and sends them.
+    /// Packages of the hosts' distribution, installed by `apt-get`. If a host can't reach its
+    /// mirrors, this machine's `apt-get` downloads them for the host's release and architecture,
+    /// and sends them.
     Distribution {
-        /// The names of the packages. The first one is the main package. Those that a host has are not upgraded.
+        /// The names of the packages. The first one is the main package. Those that a
+        /// host has are not upgraded.
         packages: Vec<String>,
-        /// The folder in which the main package installs its files; it exists as long as that is installed.
-        /// `/usr/share/doc/NAME` does for any package. Templates read it as `paths.home`.
+        /// The folder in which the main package installs its files; it exists as long
+        /// as that is installed. `/usr/share/doc/NAME` does for any package. Templates read
+        /// it as `paths.home`.
         home: String,
-        /// Units of the packages, such as `thing.service`, that their installation would start: they are neither
-        /// started nor enabled. Those that are enabled already stay as they are.
+        /// Units of the packages, such as `thing.service`, that their installation would
+        /// start: they are neither started nor enabled. Those that are enabled already stay as
+        /// they are.
         #[serde(default)]
         units: Vec<String>,
     },
-    /// The running sdtd itself as `bin/sdtd`, for hosts of the operator's architecture; write `own_program`.
-    /// For services that are a command of sdtd.
+    /// The running sdtd itself as `bin/sdtd`, for hosts of the operator's architecture;
+    /// write `own_program`. For services that are a command of sdtd.
     OwnProgram,
     /// A folder with files of this service, packed unchanged; files in its `bin` are executable.
     Folder {
@@ -555,11 +594,13 @@ pub enum PackageSourceSpec {
 pub struct ArchivePartSpec {
     /// Its address (*template*).
     pub url: String,
-    /// Upstream's checksum file (*template*), used if the package's `checksums` do not list the archive.
+    /// Upstream's checksum file (*template*), used if the package's `checksums` do not list
+    /// the archive.
     #[serde(default)]
     pub sums: Option<String>,
-    /// The paths of the wanted files below its top folder (*templates*; `*` as in a shell). The files lose their
-    /// folders. Without this key the whole tree is taken as it is.
+    /// The paths of the wanted files below its top folder (*templates*; `*` as in a
+    /// shell). The files lose their folders. Without this key the whole tree is taken
+    /// as it is.
     #[serde(default)]
     pub take: Vec<String>,
     /// The folder inside the package for them; its top if not given.
@@ -585,8 +626,7 @@ impl PackageSourceSpec {
     }
 }
 
-/// A service's own key in the inventory: its type, default and allowed values, and whether and how it can change.
-/// The inventory has it under the service's name.
+/// A key of the service's own, which the inventory has under the service's name.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingSpec {
@@ -606,19 +646,19 @@ pub struct SettingSpec {
     /// For services that can replace a part of themselves step by step.
     #[serde(default)]
     pub migrations: Vec<SettingMigration>,
-    /// The inventory key of a role's count, such as `servers`: this setting is true if there are several. Users can't
-    /// write it; conditions (`when`) and templates read it.
+    /// The inventory key of a role's count, such as `servers`: this setting is true if there
+    /// are several. Users can't write it; conditions (`when`) and templates read it.
     #[serde(default)]
     pub true_if_several: Option<String>,
-    /// The driver action that asks a running service for the value if no record has it, for services that generate it
-    /// themselves.
+    /// The driver action that asks a running service for the value if no record has it, for
+    /// services that generate it themselves.
     #[serde(default)]
     pub discovered_by: Option<DriverAction>,
     /// The only values allowed, for texts.
     #[serde(default)]
     pub one_of: Vec<String>,
-    /// The settings of each entry of a `map`: texts, numbers, booleans or lists. One without a `default` is required.
-    /// For services that do the same for several things.
+    /// The settings of each entry of a `map`: texts, numbers, booleans or lists. One without a
+    /// `default` is required. For services that do the same for several things.
     #[serde(default)]
     pub fields: IndexMap<String, SettingSpec>,
     /// The other settings that it needs to have an effect.
@@ -628,10 +668,7 @@ pub struct SettingSpec {
 }
 
 impl SettingSpec {
-    /// Fails for a `map` without valid `fields`, `fields` elsewhere, or a secret with a default or an unmasked name.
-    ///
-    /// # Errors
-    /// A text that says what is wrong.
+    /// Checks the rules for maps and for secrets. The error says what is wrong.
     pub(super) fn validate(&self, name: &str) -> Result<(), String> {
         if (self.kind == SettingKind::Map) == self.fields.is_empty() {
             return Err("a `map` needs `fields`, and no other type can have them".to_owned());
@@ -644,9 +681,11 @@ impl SettingSpec {
                 ));
             }
         }
+
         if self.kind != SettingKind::Secret {
             return Ok(());
         }
+        // Such a name is what tells a secret from other values, where output is masked.
         if !is_secret_key(name) {
             return Err(
                 "the name of a secret must contain `password`, `secret` or `token`".to_owned(),
@@ -659,8 +698,7 @@ impl SettingSpec {
     }
 }
 
-/// The type of a [`SettingSpec`]: a text, a whole number, a boolean, a unique identifier, a secret, a list, a
-/// map or a folder.
+/// The type of a [`SettingSpec`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SettingKind {
@@ -670,18 +708,22 @@ pub enum SettingKind {
     Integer,
     /// `true` or `false`.
     Boolean,
-    /// A unique identifier: 16 bytes as 22 characters of base64url (RFC 4648). If the inventory gives none, it is
-    /// generated at the first deployment and recorded on all hosts before anything starts.
+    /// A unique identifier: 16 bytes as 22 characters of base64url (RFC 4648). If the inventory
+    /// gives none, it is generated at the first deployment and recorded on all hosts before
+    /// anything starts.
     Uuid,
-    /// A password or key that sdtd never shows, except by `sdtd secret`. If the inventory gives none, 32 hexadecimal
-    /// digits are generated once and kept on the hosts. Its name needs a word such as `password` or `token`.
+    /// A password or key that sdtd never shows, except by `sdtd secret`. If the inventory gives
+    /// none, 32 hexadecimal digits are generated once and kept on the hosts. Its name needs a word
+    /// such as `password` or `token`.
     Secret,
     /// A list of texts.
     List,
-    /// Entries by name, each with the settings under `fields`. For services that do the same for several things.
+    /// Entries by name, each with the settings under `fields`. For services that do the
+    /// same for several things.
     Map,
-    /// A folder of the operator's machine, without its hidden files. Templates read the list of its files. The hosts
-    /// get it as the read-only folder `<paths.files>/<setting>`, whose path changes with its content.
+    /// A folder of the operator's machine, without its hidden files. Templates read the
+    /// list of its files. The hosts get it as the read-only folder `<paths.files>/<setting>`, whose
+    /// path changes with its content.
     Folder,
 }
 
@@ -691,8 +733,8 @@ pub enum SettingKind {
 pub struct CommandLineTool {
     /// The file's name in `bin/`.
     pub name: String,
-    /// The command to run (*template*), followed by the user's arguments; an empty text leaves out the tool, for
-    /// versions that don't have it.
+    /// The command to run (*template*), followed by the user's arguments; an empty text
+    /// leaves out the tool, for versions that don't have it.
     pub command: String,
 }
 

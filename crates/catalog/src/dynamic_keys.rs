@@ -1,4 +1,4 @@
-//! Keys that running instances accept without a restart. A file of the service's folder lists them, one a line.
+//! Keys that running instances accept without a restart. A file of the service's folder lists them.
 
 use std::sync::Arc;
 
@@ -10,13 +10,14 @@ use serde::{Deserialize, Serialize};
 pub struct DynamicKey {
     /// The key in the instance's configuration file.
     pub key: String,
-    /// The key in the running instance if it has another name there, with the factor that converts the value.
+    /// The key in the running instance if it has another name there, with the factor that
+    /// converts the value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub into: Option<(String, i64)>,
 }
 
 impl DynamicKey {
-    /// Returns the name that the key has in the running instance, which may differ from that in its file.
+    /// Returns the key's name in the running instance, which may differ from that in its file.
     #[must_use]
     pub fn dynamic_name(&self) -> &str {
         self.into.as_ref().map_or(&self.key, |(key, _)| key)
@@ -47,35 +48,37 @@ impl DynamicKeys {
 }
 
 impl From<Vec<DynamicKey>> for DynamicKeys {
-    /// Indexes the keys by their names.
     fn from(keys: Vec<DynamicKey>) -> Self {
         let named = keys.into_iter().map(|key| (key.key.clone(), key));
         Self(Arc::new(named.collect()))
     }
 }
 
-/// Parses dynamic keys, one a line as `key` or `key other factor`; the error is the number of the first invalid line.
-/// `other` is the key's name in the running instance, and `factor` converts its value. If several keys have the same
-/// name there, the first that is set counts.
+/// Parses dynamic keys, one a line: `key`, or `key other factor`.
+///
+/// `other` is the key's name in the running instance, and `factor` converts its value. If several
+/// keys have the same name there, the first that is set counts.
 ///
 /// # Errors
-/// The number of a line that is neither.
+/// The number of the first line that has neither form, from 1.
 pub fn parse_dynamic_keys(text: &str) -> Result<Vec<DynamicKey>, usize> {
     let mut keys = Vec::new();
-    for (n, line) in (1..).zip(text.lines()) {
-        let line = line.split('#').next().unwrap_or_default();
-        let into = match line.split_whitespace().collect::<Vec<_>>()[..] {
+    for (line_number, line) in (1..).zip(text.lines()) {
+        let without_comment = line.split('#').next().unwrap_or_default();
+        let words: Vec<&str> = without_comment.split_whitespace().collect();
+
+        let into = match words[..] {
             [] => continue,
-            [key] => (key, None),
-            [key, other, factor] => {
-                let factor = factor.parse().map_err(|_| n)?;
-                (key, Some((other.to_owned(), factor)))
+            [_] => None,
+            [_, other, factor] => {
+                let factor = factor.parse().map_err(|_| line_number)?;
+                Some((other.to_owned(), factor))
             }
-            _ => return Err(n),
+            _ => return Err(line_number),
         };
         keys.push(DynamicKey {
-            key: into.0.to_owned(),
-            into: into.1,
+            key: words[0].to_owned(),
+            into,
         });
     }
     Ok(keys)

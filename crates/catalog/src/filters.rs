@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt::{Display, Write as _};
+use std::fmt::Display;
 use std::sync::Arc;
 
 use minijinja::value::{Rest, Value, ValueKind, ValueOrKwargs};
@@ -144,40 +144,40 @@ pub(super) const FILTERS: &[TemplateFilter] = &[
     },
 ];
 
-/// Adds sdtd's own template filters to a template engine, and makes those that read attributes strict.
+/// Adds sdtd's own filters to an engine, and makes those of minijinja that read attributes strict.
 pub(super) fn add_filters(env: &mut Environment<'static>) {
     for filter in FILTERS {
         (filter.add)(env, filter.name);
     }
-    // minijinja's own versions of these take a misspelled attribute for an empty one, even in strict mode.
+
+    // minijinja's own versions of these take a misspelled attribute for an empty one, even in
+    // strict mode.
     env.add_filter("map", map_strictly);
-    for (name, filter) in [
-        (
-            "selectattr",
-            minijinja::filters::selectattr as AttributeFilter,
-        ),
-        ("rejectattr", minijinja::filters::rejectattr),
-    ] {
-        env.add_filter(
-            name,
-            move |state: &mut State,
-                  items: Value,
-                  attribute: String,
-                  test: Option<String>,
-                  arguments: Rest<ValueOrKwargs>| {
-                if !matches!(test.as_deref(), Some("defined" | "undefined")) {
-                    require_attribute(&items, &attribute)?;
-                }
-                filter(
-                    state,
-                    items,
-                    attribute.into(),
-                    test.map(Cow::from),
-                    arguments,
-                )
-            },
-        );
-    }
+    add_strict_attribute_filter(env, "selectattr", minijinja::filters::selectattr);
+    add_strict_attribute_filter(env, "rejectattr", minijinja::filters::rejectattr);
+}
+
+fn add_strict_attribute_filter(
+    env: &mut Environment<'static>,
+    name: &'static str,
+    filter: AttributeFilter,
+) {
+    env.add_filter(
+        name,
+        move |state: &mut State,
+              items: Value,
+              attribute: String,
+              test: Option<String>,
+              arguments: Rest<ValueOrKwargs>| {
+            // These two tests ask whether the attribute is there.
+            if !matches!(test.as_deref(), Some("defined" | "undefined")) {
+                require_attribute(&items, &attribute)?;
+            }
+
+            let test = test.map(Cow::from);
+            filter(state, items, attribute.into(), test, arguments)
+        },
+    );
 }
 
 /// A filter of minijinja that keeps or drops items by a test of one of their attributes.
@@ -202,15 +202,17 @@ fn map_strictly(
     Ok(results)
 }
 
-/// Fails unless each item of a list has an attribute, which may be a path such as `ports.client` or `data.0`.
+/// Fails unless each item has the attribute, which may be a path: `ports.client`, `data.0`.
 fn require_attribute(items: &Value, attribute: &str) -> Result<(), Error> {
     for mut value in items.try_iter()? {
         for key in attribute.split('.') {
-            value = value.get_item(
-                &key.parse::<usize>()
-                    .map_or_else(|_| Value::from(key), Value::from),
-            )?;
+            let key = match key.parse::<usize>() {
+                Ok(index) => Value::from(index),
+                Err(_) => Value::from(key),
+            };
+            value = value.get_item(&key)?;
         }
+
         if value.is_undefined() {
             return Err(filter_error(format!(
                 "an item does not have the attribute `{attribute}`"
@@ -220,21 +222,19 @@ fn require_attribute(items: &Value, attribute: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Creates a template error with this cause.
 fn filter_error(cause: impl Display) -> Error {
     Error::new(ErrorKind::InvalidOperation, cause.to_string())
 }
 
-/// Creates a template error about the value of a configuration key.
 fn value_error(key: &str, cause: impl Display) -> Error {
     filter_error(format!("the value of `{key}`: {cause}"))
 }
 
-/// Implements `a | overlay(b)`: merges two maps; the values of `b` win.
 fn overlay(below: Value, above: Value) -> Result<Value, Error> {
     if below.kind() != ValueKind::Map || above.kind() != ValueKind::Map {
         return Err(filter_error("overlay needs two maps"));
     }
+
     // Templates chain many overlays, most of them empty, for each of hundreds of instances.
     let mut merged = match below.downcast_object_ref::<BTreeMap<Arc<str>, Value>>() {
         Some(_) if above.len() == Some(0) => return Ok(below),
@@ -255,56 +255,46 @@ fn collect_map_entries(map: &Value) -> Result<BTreeMap<Arc<str>, Value>, Error> 
     Ok(entries)
 }
 
-/// Implements `map | properties`: writes a map as `key=value` lines of a Java properties file.
 fn properties_lines(map: Value) -> Result<String, Error> {
     let mut lines = Vec::new();
     for (key, value) in key_value_pairs(&map)? {
-        let (key, value) = (
-            properties::escape_key(&key),
-            properties::escape_value(&value),
-        );
+        let key = properties::escape_key(&key);
+        let value = properties::escape_value(&value);
         lines.push(format!("{key}={value}"));
     }
     Ok(lines.join("\n"))
 }
 
-/// Implements `map | xml`: writes a map as the `<property>` elements of a Hadoop configuration.
 fn xml_properties(map: Value) -> Result<String, Error> {
-    let mut out = String::new();
+    let mut lines = Vec::new();
     for (key, value) in key_value_pairs(&map)? {
         let value = xml::try_escape(&value).map_err(|error| value_error(&key, error))?;
         let name = xml::try_escape(&key).map_err(filter_error)?;
-        if !out.is_empty() {
-            out.push('\n');
-        }
-        let _ = write!(
-            out,
+        lines.push(format!(
             "  <property><name>{name}</name><value>{value}</value></property>"
-        );
+        ));
     }
-    Ok(out)
+    Ok(lines.join("\n"))
 }
 
-/// Implements `text | xml_text`: escapes a text for the content of an XML element.
 fn xml_text(text: String) -> Result<String, Error> {
     xml::try_escape(&text).map_err(filter_error)
 }
 
-/// Implements `text | arguments(key)`: quotes a text as the arguments of a config directive; errors name `key`.
 fn directive_arguments(text: String, key: String) -> Result<String, Error> {
     directives::write_arguments(&text).map_err(|error| value_error(&key, error))
 }
 
-/// Implements `text | argument(key)`: quotes a text as the single argument of a config directive; errors name `key`.
 fn directive_argument(text: String, key: String) -> Result<String, Error> {
     directives::write_argument(&text).map_err(|error| value_error(&key, error))
 }
 
-/// Implements `text | plain(key)`: returns the text; rejects quotes, braces, `\`, `#`, `!` and control characters.
-/// The error names the inventory key `key`.
 fn require_plain(text: String, key: String) -> Result<String, Error> {
-    let is_special = |c: char| c.is_control() || "\"'\\{}#!".contains(c);
-    match text.chars().find(|c| is_special(*c)) {
+    const SPECIAL: &str = "\"'\\{}#!";
+    match text
+        .chars()
+        .find(|c| c.is_control() || SPECIAL.contains(*c))
+    {
         Some(c) => Err(value_error(&key, format!("it can't contain {c:?} here"))),
         None => Ok(text),
     }

@@ -1,6 +1,8 @@
-//! The environment variables that hooks get: one table, of which the constants and the reference are made.
+//! The environment variables that hooks get.
+//!
+//! The constants and the reference are made from one table, so that they can't differ.
 
-/// The reference entry for an environment variable of hooks: its name, what its value is, and when it is set.
+/// An environment variable of hooks, as the reference describes it.
 #[derive(Debug, Clone, Copy)]
 pub struct HookVariable {
     /// Its name. `<NAME>` in it stands for a part that differs.
@@ -37,11 +39,12 @@ hook_variables! {
     HOST = "SDTD_HOST", set: "always";
     /// The address of its host.
     ADDRESS = "SDTD_ADDRESS", set: "always";
-    /// The addresses of the other members of the role, separated by blanks. A host with several members occurs several
-    /// times.
+    /// The addresses of the other members of the role, separated by blanks. A host with
+    /// several members occurs several times.
     PEERS = "SDTD_PEERS", set: "always; empty if there are no others";
-    /// All members of this role of the service, each as `address:port` with its first port, separated by blanks:
-    /// `SDTD_MEMBERS_NODE` has those of the role `node`. Members without ports have only their address.
+    /// All members of this role of the service, each as `address:port` with its first port,
+    /// separated by blanks: `SDTD_MEMBERS_NODE` has those of the role `node`. Members
+    /// without ports have only their address.
     MEMBERS = "SDTD_MEMBERS_<NAME>", set: "for each role of the service that has members";
     /// Its number, such as a broker ID.
     NUMBER = "SDTD_NUMBER", set: "always; empty if the role has no `id`";
@@ -53,7 +56,8 @@ hook_variables! {
     DATA = "SDTD_DATA", set: "always; empty if the role has no `data`";
     /// The folder of the installed package.
     HOME = "SDTD_HOME", set: "if the service has a package";
-    /// The port with this name, in upper case and with `_` for `-`: `SDTD_PORT_CLIENT` is the port `client`.
+    /// The port with this name, in upper case and with `_` for `-`: `SDTD_PORT_CLIENT`
+    /// is the port `client`.
     PORT = "SDTD_PORT_<NAME>", set: "for each port of the instance";
     /// The version to which the service can still go back.
     UPGRADED_FROM = "SDTD_UPGRADED_FROM", set: "only while an upgrade is not finalized";

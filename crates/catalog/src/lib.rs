@@ -1,14 +1,38 @@
-//! The services that sdtd knows: folders of data, embedded in the binary or given by the user.
+//! The services that sdtd knows. A service is a folder of data: a descriptor, `service.yaml`, with
+//! the templates and hooks that it names. The built-in folders are `templates/`, which is part of
+//! the binary; `--templates` adds the user's own.
+//!
+//! ```text
+//! folders ── Catalog::load ──▶ ServiceFolder ─┬─▶ ServiceDescriptor   what the service needs
+//!                                             └─▶ render_file(values) a file for a host
+//! ```
+//!
+//! - **Loading.** A [`Catalog`] has a [`ServiceFolder`] for each service, the templates that all of
+//!   them share, and the drills. Each app of the inventory becomes a service too
+//!   ([`app_definition`]).
+//! - **The descriptor.** [`descriptor`] exports the type of every part of `service.yaml`; the
+//!   private modules have one topic each. [`release_line`] has the rules for versions.
+//! - **Rendering.** [`ServiceFolder::render_file`] renders a file, and [`TemplateRenderer`] a text
+//!   of the descriptor. This crate says what they can read ([`template_values`],
+//!   [`package_values`]), and what hooks get ([`hook_environment`]). The planner fills that in.
+//! - **References.** [`catalog_reference`] and [`template_reference`] write the users' documents
+//!   from these same types. So the doc comment of a type with `JsonSchema`, and of each of its
+//!   fields, is written for the authors of services.
+//!
+//! No service is named here. What one service needs becomes a key that any of them can use.
 
 pub mod app_definition;
 mod backup_spec;
+mod catalog_error;
 mod client_address;
 mod config_keys;
 mod data_folder;
 pub mod descriptor;
+mod descriptor_parser;
 mod dynamic_keys;
 mod external_state;
 mod filters;
+mod folder_files;
 pub mod hook_environment;
 mod lifecycle;
 mod load_balancing;
@@ -18,23 +42,25 @@ pub mod package_values;
 mod probe;
 mod reference;
 pub mod release_line;
-pub mod render;
+mod render;
 mod role_spec;
 mod scaling_spec;
 mod security_spec;
+mod service_folder;
 mod setting_condition;
 mod setting_conflict;
 mod setting_migration;
 pub mod template_values;
 mod version_spec;
 
+pub use catalog_error::CatalogError;
 pub use descriptor::{Probe, RoleSpec, ServiceDescriptor};
 pub use dynamic_keys::{DynamicKey, DynamicKeys, parse_dynamic_keys};
-pub use loader::{
-    Catalog, CatalogError, DESCRIPTOR_FILE, DrillFile, ServiceFolder, service_name_of_folder,
-};
+pub use folder_files::{DESCRIPTOR_FILE, service_name_of_folder};
+pub use loader::{Catalog, DrillFile};
 pub use reference::{
     catalog_reference, descriptor_schema, schema_reference, template_reference,
     template_value_schema,
 };
 pub use render::{RenderError, TemplateRenderer};
+pub use service_folder::ServiceFolder;

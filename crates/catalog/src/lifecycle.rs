@@ -1,35 +1,40 @@
-//! How the members of a role depend on each other, and what sdtd guarantees while it restarts, adds and removes them.
+//! How the members of a role depend on each other, and what sdtd guarantees while it restarts,
+//! adds and removes them.
 //!
-//! - **Independent** (no section): the others go on while one restarts. Any number of members can join or leave at
-//!   once.
-//! - **`primary_standby`**: standby members restart first and the primary last, so that clients change over only once.
-//! - **`static_quorum`**: the leader restarts last. Members join and leave one at a time, and all others know the new
-//!   list before the next one does: each majority of the old list shares a member with each majority of the new one. A
-//!   member is removed only while the others are a healthy majority, and never while it is the leader.
-//! - **`dynamic_quorum`**: the leader restarts last. A new member gets its vote once it follows the leader, and a
-//!   leaving one gives up its vote before it stops. If a member gets a new address, the list of voters has it first.
-//! - **`replicated_data`**: the data of a leaving member move to the others before it stops. If the user lets several
-//!   members be down at once, another one stops only while `before_next` holds.
+//! - **Independent** (no section): the others go on while one restarts. Any number of members can
+//!   join or leave at once.
+//! - **`primary_standby`**: standby members restart first and the primary last, so that clients
+//!   change over only once.
+//! - **`static_quorum`**: the leader restarts last. Members join and leave one at a time, and all
+//!   others know the new list before the next one does: each majority of the old list shares a
+//!   member with each majority of the new one. A member is removed only while the others are a
+//!   healthy majority, and never while it is the leader.
+//! - **`dynamic_quorum`**: the leader restarts last. A new member gets its vote once it follows
+//!   the leader, and a leaving one gives up its vote before it stops. If a member gets a new
+//!   address, the list of voters has it first.
+//! - **`replicated_data`**: the data of a leaving member move to the others before it stops. If
+//!   the user lets several members be down at once, another one stops only while `before_next`
+//!   holds.
 //!
-//! In all cases members restart one at a time unless the user allows more, each only after the probes of `restart`
-//! hold.
+//! In all cases members restart one at a time unless the user allows more, each only after the
+//! probes of `restart` hold.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::probe::{DriverAction, Probe};
 
-/// How a role's members depend on each other: as primary and standby, a static or dynamic quorum, or replicas.
-/// Without any section they are independent: the others go on while one restarts. A process that does two jobs, such as
-/// storing data and voting, has two sections.
+/// How a role's members depend on each other. Without any section they are independent: the others
+/// go on while one restarts. A process that does two jobs, such as storing data and voting, has
+/// two sections.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Lifecycle {
     /// One member works, and another one takes over when it stops.
     #[serde(default)]
     pub primary_standby: Option<PrimaryStandbySpec>,
-    /// Members elect a leader, and find each other by a list in their files. They join and leave one at a time.
-    /// For services that read this list only when they start.
+    /// Members elect a leader, and find each other by a list in their files. They join and
+    /// leave one at a time. For services that read this list only when they start.
     #[serde(default)]
     pub static_quorum: Option<StaticQuorumSpec>,
     /// Members elect a leader, and the service itself keeps the list of voters.
@@ -41,7 +46,7 @@ pub struct Lifecycle {
     pub replicated_data: Option<ReplicatedDataSpec>,
 }
 
-/// The probe that finds the primary, for members of which one works while the others are ready to take over.
+/// Members of which one works while the others are ready to take over.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PrimaryStandbySpec {
@@ -49,19 +54,19 @@ pub struct PrimaryStandbySpec {
     pub primary: Probe,
 }
 
-/// The probes of a quorum whose members are listed in each other's files: for their state, joining and running alone.
+/// A quorum whose members are listed in each other's files.
 /// For services that can't change that list while they run. The leader restarts last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StaticQuorumSpec {
     /// How to ask a member whether it is the leader or a follower.
     pub state: QuorumStateSpec,
-    /// Probes that must hold for a new member before the others restart with the new list. Required if the role has
-    /// `scale`.
+    /// Probes that must hold for a new member before the others restart with the new list.
+    /// Required if the role has `scale`.
     #[serde(default)]
     pub joined: Vec<Probe>,
-    /// The same for the second member: it can't follow before the first one knows it, so this can only be that it
-    /// answers. Required if the role has `scale`.
+    /// The same for the second member: it can't follow before the first one knows it, so
+    /// this can only be that it answers. Required if the role has `scale`.
     #[serde(default)]
     pub second_joined: Vec<Probe>,
     /// Probes that must hold for the last remaining member before it restarts alone.
@@ -69,7 +74,7 @@ pub struct StaticQuorumSpec {
     pub alone_ready: Vec<Probe>,
 }
 
-/// The probes for a quorum member's state and for followers in sync, and the values for leader, follower and alone.
+/// How to ask the member of a static quorum for its state, and what it answers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct QuorumStateSpec {
@@ -79,17 +84,18 @@ pub struct QuorumStateSpec {
     pub leader: String,
     /// The value of a follower, such as `follower`.
     pub follower: String,
-    /// The value of a single member without others, such as `standalone`; leave it out if that one is a leader too.
+    /// The value of a single member without others, such as `standalone`; leave it out if
+    /// that one is a leader too.
     #[serde(default)]
     pub alone: Option<String>,
-    /// The probe that asks the leader for the number of followers in sync. Without it, followers count as in sync.
+    /// The probe that asks the leader for the number of followers in sync. Without it,
+    /// followers count as in sync.
     #[serde(default)]
     pub synced: Option<Probe>,
 }
 
-/// The probes for a quorum's leader and new members, and the driver action that adds and removes its voters.
+/// A quorum whose voters a driver adds and removes. The leader restarts last.
 /// For services that keep their own list of voters and can change it while they run.
-/// The leader restarts last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DynamicQuorumSpec {
@@ -101,32 +107,34 @@ pub struct DynamicQuorumSpec {
     pub joined: Vec<Probe>,
 }
 
-/// The probes and driver actions for restarts and data moves of members that have replicas of each other's data.
+/// Members that have replicas of each other's data.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicatedDataSpec {
-    /// The probe that holds for the member that restarts last, for services in which one member coordinates the others.
-    /// Leave it out if `dynamic_quorum` names the leader.
+    /// The probe that holds for the member that restarts last, for services in which one member
+    /// coordinates the others. Leave it out if `dynamic_quorum` names the leader.
     #[serde(default)]
     pub leader: Option<Probe>,
-    /// The driver action that moves data to new members and away from leaving ones, for services that do not do that
-    /// themselves.
+    /// The driver action that moves data to new members and away from leaving ones, for
+    /// services that do not do that themselves.
     #[serde(default)]
     pub moves: Option<DriverAction>,
-    /// Probes that replace `before` of `restart` if the user accepts missing replicas (`--min-isr-only`): all data are
-    /// still writable without the instance. For services that accept writes before all replicas are in sync.
+    /// Probes that replace `before` of `restart` if the user accepts missing replicas
+    /// (`--min-isr-only`): all data are still writable without the instance. For services that
+    /// accept writes before all replicas are in sync.
     #[serde(default)]
     pub before_if_writable: Option<Vec<Probe>>,
-    /// The probe that must hold before another instance stops while some are down already (`--max-unavailable`), for
-    /// services that know which members have replicas of the same data.
+    /// The probe that must hold before another instance stops while some are down already
+    /// (`--max-unavailable`), for services that know which members have replicas of the same data.
     #[serde(default)]
     pub before_next: Option<Probe>,
-    /// What a driver does once all instances were restarted, for services whose load stays where it moved meanwhile.
+    /// What a driver does once all instances were restarted, for services whose load stays
+    /// where it moved meanwhile.
     #[serde(default)]
     pub after_restart: Option<AfterRestartAction>,
 }
 
-/// A driver action that runs after a role's restart, such as electing the preferred leaders, with its text for plans.
+/// A driver action that runs after a role's restart, such as electing the preferred leaders.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AfterRestartAction {
@@ -137,7 +145,8 @@ pub struct AfterRestartAction {
 }
 
 impl Lifecycle {
-    /// Returns the probe that finds the member to restart last, such as a leader; `None` if the order does not matter.
+    /// Returns the probe that finds the member to restart last, such as a leader.
+    /// `None` means that the order does not matter.
     #[must_use]
     pub fn restarted_last(&self) -> Option<Probe> {
         if let Some(spec) = &self.primary_standby {
@@ -152,20 +161,20 @@ impl Lifecycle {
         self.replicated_data.as_ref()?.leader.clone()
     }
 
-    /// Returns how members of a static quorum report their state; `None` if the role has no static quorum.
+    /// Returns how members report their state, if the role has a static quorum.
     #[must_use]
     pub fn quorum_state(&self) -> Option<&QuorumStateSpec> {
         self.static_quorum.as_ref().map(|quorum| &quorum.state)
     }
 
-    /// Returns the probes that replace `restart.before` with `--min-isr-only`; `None` if the role defines none.
+    /// Returns the probes that replace `restart.before` with `--min-isr-only`, if there are any.
     #[must_use]
     pub fn before_if_writable(&self) -> Option<&[Probe]> {
         let data = self.replicated_data.as_ref()?;
         data.before_if_writable.as_deref()
     }
 
-    /// Returns the probe that must hold before another instance stops while some are down; `None` if there is none.
+    /// Returns the probe that must hold before another instance stops while some are down.
     #[must_use]
     pub fn before_next(&self) -> Option<&Probe> {
         self.replicated_data.as_ref()?.before_next.as_ref()

@@ -5,16 +5,18 @@ use serde::{Deserialize, Serialize};
 
 use super::probe::Probe;
 
-/// A role's port behind the load balancer, with the balancer's port, protocol, choice of instance, check and timeout.
+/// A role's port behind the load balancer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LoadBalancedEndpoint {
     /// The name of the role's port.
     pub port: String,
-    /// The port on the load balancer; `ports:` of the service in the inventory can change it, by the endpoint's name.
+    /// The port on the load balancer; `ports:` of the service in the inventory can change it,
+    /// by the endpoint's name.
     pub balancer_port: u16,
-    /// The beginning of the paths of its HTTP requests, such as `/api`. Endpoints with different paths can share a
-    /// `balancer_port`, and the longest path that fits counts. For services that are a part of one web site.
+    /// The beginning of the paths of its HTTP requests, such as `/api`. Endpoints with
+    /// different paths can share a `balancer_port`, and the longest path that fits counts.
+    /// For services that are a part of one web site.
     #[serde(default)]
     pub path: Option<String>,
     /// The protocol.
@@ -24,17 +26,17 @@ pub struct LoadBalancedEndpoint {
     /// For services whose instances are not interchangeable.
     #[serde(default)]
     pub balance: BackendSelection,
-    /// The `tcp`, `http` or `send` probe by which the load balancer finds the instances that get clients, such as the
-    /// primary. Without it, these are all that accept connections.
+    /// The `tcp`, `http` or `send` probe by which the load balancer finds the instances that get
+    /// clients, such as the primary. Without it, these are all that accept connections.
     #[serde(default)]
     pub check: Option<Probe>,
-    /// Seconds that a long-lived connection, such as a web socket, may be idle. Without it, the load balancer's own
-    /// limit applies.
+    /// Seconds that a long-lived connection, such as a web socket, may be idle. Without it,
+    /// the load balancer's own limit applies.
     #[serde(default)]
     pub idle_timeout: Option<u64>,
 }
 
-/// The protocol that the load balancer understands on a [`LoadBalancedEndpoint`]: HTTP or plain TCP.
+/// The protocol that the load balancer understands on a [`LoadBalancedEndpoint`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LoadBalancerMode {
@@ -45,15 +47,17 @@ pub enum LoadBalancerMode {
     Tcp,
 }
 
-/// Which instance the load balancer gives a client: the least busy one, the same one each time, or one for all clients.
+/// Which instance the load balancer gives a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum BackendSelection {
     /// The instance with the fewest connections.
     #[default]
     Any,
-    /// The same instance each time, as long as it is healthy: for instances that keep a client's session.
+    /// The same instance each time, as long as it is healthy: for instances that keep a
+    /// client's session.
     Sticky,
-    /// One instance for all clients, with the others as standby: for instances that would overwrite each other's data.
+    /// One instance for all clients, with the others as standby: for instances that would
+    /// overwrite each other's data.
     Single,
 }

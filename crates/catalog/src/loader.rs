@@ -1,154 +1,33 @@
-//! Finds the service folders and reads their descriptors.
+//! The catalog: all services by name, with what they share.
 //!
-//! A built-in service is parsed when it is first used, since a cluster has few of them and parsing all would take
-//! most of the time of a short command. The user's folders are parsed at once, so that their errors are reported.
+//! 1. The built-in folders come first, then the user's in the given order. A later service, shared
+//!    template or drill replaces an earlier one of its name.
+//! 2. `_lib`, `_drills` and `_app` are not services. Their files are replaced one by one.
+//! 3. A built-in service is parsed when it is first used, since a cluster has few of them and
+//!    parsing all would take most of the time of a short command.
+//! 4. The user's folders are parsed at once, so that their errors are reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use minijinja::value::{Serde, Value};
+use tracing::debug;
 
 use sdtd_model::id::{RoleName, ServiceName};
 
 use crate::app_definition::AppDefinition;
-use crate::descriptor::ServiceVariant;
-use crate::render::{FolderTemplates, RenderError};
-use crate::{RoleSpec, ServiceDescriptor};
-
-/// The files of `templates/`, which are part of the binary.
-#[derive(rust_embed::RustEmbed)]
-#[folder = "../../templates/"]
-struct EmbeddedTemplates;
+use crate::catalog_error::CatalogError;
+use crate::descriptor::{RoleSpec, ServiceVariant};
+use crate::folder_files::{
+    DESCRIPTOR_FILE, ServiceFiles, ServiceFolders, embedded_service_names, read_embedded_folders,
+    read_service_folder, read_service_folders, service_name_of_folder,
+};
+use crate::render::FolderTemplates;
+use crate::service_folder::ServiceFolder;
 
 /// The origin that messages name for the files in the binary.
 const EMBEDDED: &str = "embedded";
-
-/// Why a catalog can't be loaded: an unreadable file, an invalid folder name, or an invalid `service.yaml`.
-#[derive(Debug, thiserror::Error)]
-pub enum CatalogError {
-    /// A file could not be read.
-    #[error("{}: {source}", path.display())]
-    Read {
-        /// The file or folder.
-        path: PathBuf,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// A folder's name is not a valid service name.
-    #[error("{}: {source}", path.display())]
-    Name {
-        /// The folder.
-        path: PathBuf,
-        /// Why.
-        source: sdtd_model::id::InvalidName,
-    },
-    /// A `service.yaml` is invalid.
-    #[error("{place}: {message}")]
-    Descriptor {
-        /// The file.
-        place: String,
-        /// What is wrong, with line and column.
-        message: String,
-        /// The keys that lead to the part that is wrong, such as `roles.server`; empty if it is not known.
-        key_path: String,
-    },
-}
-
-/// A service in the catalog: its parsed `service.yaml`, its templates and other files, and where it was read from.
-#[derive(Debug, Clone)]
-pub struct ServiceFolder {
-    /// Its parsed `service.yaml`.
-    pub descriptor: ServiceDescriptor,
-    /// Where it was read from, for messages.
-    pub origin: String,
-    templates: FolderTemplates,
-    binary_files: BTreeMap<String, PathBuf>,
-}
-
-impl ServiceFolder {
-    /// Returns the text of a file by its path inside the folder; `None` for a missing or binary file.
-    #[must_use]
-    pub fn text_file(&self, path: &str) -> Option<&str> {
-        self.templates.texts.get(path).map(String::as_str)
-    }
-
-    /// Renders a text file of the folder as a template, which can include the others.
-    ///
-    /// # Errors
-    /// When the file does not exist, or it or an included one can't be rendered.
-    pub fn render_file(
-        &self,
-        path: &str,
-        values: &minijinja::Value,
-    ) -> Result<String, RenderError> {
-        if self.text_file(path).is_none() && !self.templates.shared.contains_key(path) {
-            return Err(RenderError {
-                template: format!("{}/{DESCRIPTOR_FILE}", self.origin),
-                line: 1,
-                cause: format!("the template `{path}` does not exist"),
-                source_line: None,
-            });
-        }
-        self.templates.render(&self.origin, path, values)
-    }
-
-    /// Returns the paths of all templates that the service can use: its own text files, and those in `_lib/`.
-    pub fn template_paths(&self) -> impl Iterator<Item = &str> {
-        self.templates
-            .texts
-            .keys()
-            .chain(self.templates.shared.keys())
-            .map(String::as_str)
-    }
-
-    /// Returns all text files of the folder, by path inside it.
-    pub fn text_files(&self) -> impl Iterator<Item = (&str, &str)> {
-        let texts = self.templates.texts.iter();
-        texts.map(|(path, text)| (path.as_str(), text.as_str()))
-    }
-
-    /// Returns all files of the folder that are not text: their paths inside it, and on this machine.
-    pub fn binary_files(&self) -> impl Iterator<Item = (&str, &Path)> {
-        let binary_files = self.binary_files.iter();
-        binary_files.map(|(path, file)| (path.as_str(), file.as_path()))
-    }
-}
-
-/// The files of a service's folder by path inside it: the content of text files, and the local paths of binary ones.
-#[derive(Debug, Clone, Default)]
-struct ServiceFiles {
-    texts: BTreeMap<String, String>,
-    /// Files that can't be templates but may be part of a package. They are only read when that is built.
-    binary_files: BTreeMap<String, PathBuf>,
-}
-
-/// The name of the descriptor in a service's folder.
-pub const DESCRIPTOR_FILE: &str = "service.yaml";
-
-/// A larger file counts as binary.
-const LONGEST_TEXT: u64 = 1 << 20;
-
-/// All services that sdtd can deploy, with the templates that they share and the fault drills.
-#[derive(Debug, Clone, Default)]
-pub struct Catalog {
-    /// The cell of a built-in service is empty until it is used. `None` in it stands for an invalid descriptor.
-    services: BTreeMap<ServiceName, OnceLock<Option<ServiceFolder>>>,
-    shared: Arc<BTreeMap<String, String>>,
-    /// The files from which the folder of each app is made.
-    app_files: BTreeMap<String, String>,
-    drills: BTreeMap<String, DrillFile>,
-}
-
-/// The unparsed YAML text of a fault drill in the catalog, and where it was read from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DrillFile {
-    /// Where it was read from, for messages.
-    pub origin: String,
-    /// Its YAML text.
-    pub text: String,
-}
-
 /// The folder of the templates that all services share, such as that of a systemd unit.
 const SHARED: &str = "_lib";
 /// The folder of the fault drills, one in each file.
@@ -158,61 +37,145 @@ const APP: &str = "_app";
 /// The folder inside an app's folder that has a template for each reference, named after it.
 const REFERENCES: &str = "references/";
 
-/// The files of several service folders, by folder name.
-type ServiceFolders = BTreeMap<String, ServiceFiles>;
+/// All services that sdtd can deploy, with the templates that they share and the fault drills.
+#[derive(Debug, Clone, Default)]
+pub struct Catalog {
+    /// The cell of a built-in service is empty until it is used. `None` in it stands for an
+    /// invalid descriptor.
+    services: BTreeMap<ServiceName, OnceLock<Option<ServiceFolder>>>,
+    /// The shared templates by the path with which services name them: `_lib/NAME`.
+    shared: Arc<BTreeMap<String, String>>,
+    /// The files from which the folder of each app is made.
+    app_files: BTreeMap<String, String>,
+    drills: BTreeMap<String, DrillFile>,
+}
 
+/// A fault drill in the catalog. The crate `drill` parses it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DrillFile {
+    /// Where it was read from, for messages.
+    pub origin: String,
+    /// Its YAML text.
+    pub text: String,
+}
+
+// Loading.
 impl Catalog {
-    /// Loads the embedded catalog and then the folders in `dirs`; a later service replaces an earlier one of its name.
+    /// Loads the built-in catalog, and adds each of `dirs` as [`Self::add_directory`] does.
     ///
     /// # Errors
-    /// When a folder can't be read, or a descriptor is wrong (with file, line and column).
+    /// When a folder can't be read, its name is not one for a service, or its descriptor is wrong.
     pub fn load(dirs: &[PathBuf]) -> Result<Self, CatalogError> {
         let mut catalog = Self::list_embedded()?;
         for dir in dirs {
+            debug!(folder = %dir.display(), "adding the user's services to the catalog");
             catalog.add_directory(dir)?;
         }
         Ok(catalog)
     }
 
-    /// Creates a catalog of the built-in services, shared templates and drills, without parsing any descriptor.
+    /// Creates the built-in catalog without parsing any descriptor.
     fn list_embedded() -> Result<Self, CatalogError> {
         let mut catalog = Self::default();
         let common_folders = read_embedded_folders(|name| [SHARED, APP, DRILLS].contains(&name));
-        catalog.add_services(common_folders, Path::new(EMBEDDED))?;
-        for path in EmbeddedTemplates::iter() {
-            if let Some((folder, DESCRIPTOR_FILE)) = path.split_once('/') {
-                let name = service_name_of_folder(Path::new(folder))?;
-                catalog.services.insert(name, OnceLock::new());
-            }
+        catalog.add_folders(common_folders, Path::new(EMBEDDED))?;
+
+        for name in embedded_service_names()? {
+            catalog.services.insert(name, OnceLock::new());
         }
         Ok(catalog)
     }
 
-    /// Adds the service in a directory, or else those in its subdirectories; replaces services of the same name.
+    /// Adds the service in `dir` if that has a `service.yaml`, and otherwise its subfolders.
     ///
     /// # Errors
-    /// As [`Self::load`].
+    /// The same as for [`Self::load`].
     pub fn add_directory(&mut self, dir: &Path) -> Result<(), CatalogError> {
-        if !dir.join(DESCRIPTOR_FILE).is_file() {
-            return self.add_services(read_service_folders(dir)?, dir);
+        if dir.join(DESCRIPTOR_FILE).is_file() {
+            let files = read_service_folder(dir)?;
+            self.add_service(service_name_of_folder(dir)?, files, dir)
+        } else {
+            self.add_folders(read_service_folders(dir)?, dir)
         }
-        let mut files = ServiceFiles::default();
-        collect_files(dir, "", &mut files)?;
-        self.add_service(service_name_of_folder(dir)?, files, dir)
     }
 
-    /// Adds a service for each app, made from the folder `_app`; replaces services of the same name.
+    fn add_folders(&mut self, folders: ServiceFolders, parent: &Path) -> Result<(), CatalogError> {
+        for (name, files) in folders {
+            match name.as_str() {
+                SHARED => self.add_shared_templates(files.texts),
+                APP => self.app_files.extend(files.texts),
+                DRILLS => self.add_drills(files.texts, parent),
+                _ => {
+                    let dir = parent.join(&name);
+                    self.add_service(service_name_of_folder(&dir)?, files, &dir)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_service(
+        &mut self,
+        name: ServiceName,
+        files: ServiceFiles,
+        dir: &Path,
+    ) -> Result<(), CatalogError> {
+        let folder = ServiceFolder::parse(files, dir, Arc::clone(&self.shared))?;
+        self.services.insert(name, OnceLock::from(Some(folder)));
+        Ok(())
+    }
+
+    fn add_shared_templates(&mut self, texts: BTreeMap<String, String>) {
+        let shared = Arc::make_mut(&mut self.shared);
+        for (file, text) in texts {
+            shared.insert(format!("{SHARED}/{file}"), text);
+        }
+
+        // Services that are parsed already still have the map as it was.
+        let parsed = self.services.values_mut().filter_map(OnceLock::get_mut);
+        for folder in parsed.flatten() {
+            folder.replace_shared_templates(Arc::clone(&self.shared));
+        }
+    }
+
+    fn add_drills(&mut self, texts: BTreeMap<String, String>, parent: &Path) {
+        for (file, text) in texts {
+            if let Some(name) = file.strip_suffix(".yaml") {
+                let origin = format!("{}/{DRILLS}/{file}", parent.display());
+                self.drills
+                    .insert(name.to_owned(), DrillFile { origin, text });
+            }
+        }
+    }
+
+    /// Returns `None` if the descriptor is invalid, which tests rule out.
+    fn parse_embedded(&self, name: &ServiceName) -> Option<ServiceFolder> {
+        let (folder, files) =
+            read_embedded_folders(|folder| folder == name.as_str()).pop_first()?;
+        let dir = Path::new(EMBEDDED).join(folder);
+        let parsed = ServiceFolder::parse(files, &dir, Arc::clone(&self.shared));
+
+        // A debug build reads `templates/` from disk, where a developer may have made a mistake.
+        debug_assert!(parsed.is_ok(), "{:?}", parsed.err().map(|e| e.to_string()));
+        parsed
+            .inspect_err(|error| debug!(%name, %error, "could not parse a built-in service"))
+            .ok()
+    }
+}
+
+// Apps.
+impl Catalog {
+    /// Adds a service for each app, made from the folder `_app`. It replaces one of the same name.
     ///
     /// # Errors
-    /// When the template of the descriptor is wrong.
+    /// [`CatalogError::Descriptor`] if `_app/service.yaml.j2` gives no valid descriptor.
     pub fn add_apps(
         &mut self,
         apps: &BTreeMap<ServiceName, AppDefinition>,
     ) -> Result<(), CatalogError> {
         for (name, app) in apps {
-            let texts = self.render_app_folder(name, app)?;
             let files = ServiceFiles {
-                texts,
+                texts: self.render_app_folder(name, app)?,
                 ..ServiceFiles::default()
             };
             self.add_service(name.clone(), files, Path::new(APP))?;
@@ -220,7 +183,6 @@ impl Catalog {
         Ok(())
     }
 
-    /// Generates an app's service folder as texts by path: `_app`'s files, rendered descriptor, lock file, references.
     fn render_app_folder(
         &self,
         name: &ServiceName,
@@ -235,18 +197,23 @@ impl Catalog {
                 message: error.to_string(),
                 key_path: String::new(),
             })?;
+
         let mut texts = self.app_files.clone();
         texts.insert(DESCRIPTOR_FILE.to_owned(), descriptor);
         if let Some(lock) = &app.requirements {
             texts.insert("requirements.lock".to_owned(), lock.clone());
         }
+
+        // The references become files, so that the template of an instance's environment can
+        // include those that the app uses.
         for (reference, template) in self.reference_templates() {
             texts.insert(format!("{REFERENCES}{reference}"), template.to_owned());
         }
         Ok(texts)
     }
 
-    /// Returns the template of each reference that apps can use, by its name: `<service>.<name>` or `cluster.<name>`.
+    /// Returns the template of each reference that apps can use, by its name: `<service>.<name>`
+    /// or `cluster.<name>`.
     #[must_use]
     pub fn reference_templates(&self) -> BTreeMap<String, &str> {
         let mut templates = BTreeMap::new();
@@ -255,12 +222,23 @@ impl Catalog {
                 templates.insert(name.to_owned(), template.as_str());
             }
         }
+
         for (service, folder) in self.iter() {
             for (name, template) in &folder.descriptor.references {
                 templates.insert(format!("{service}.{name}"), template.as_str());
             }
         }
         templates
+    }
+}
+
+// Looking things up.
+impl Catalog {
+    /// Returns the folder of a service, with its descriptor and its files.
+    #[must_use]
+    pub fn service_folder(&self, name: &ServiceName) -> Option<&ServiceFolder> {
+        let cell = self.services.get(name)?;
+        cell.get_or_init(|| self.parse_embedded(name)).as_ref()
     }
 
     /// Returns the descriptor of a role; `None` if the catalog has no such service or role.
@@ -269,32 +247,13 @@ impl Catalog {
         self.service_folder(service)?.descriptor.roles.get(role)
     }
 
-    /// Returns the folder of a service, with its descriptor and its files.
-    #[must_use]
-    pub fn service_folder(&self, name: &ServiceName) -> Option<&ServiceFolder> {
-        let cell = self.services.get(name)?;
-        cell.get_or_init(|| self.parse_embedded(name)).as_ref()
-    }
-
-    /// Reads and parses the folder of a built-in service; `None` if its descriptor is invalid, which tests rule out.
-    fn parse_embedded(&self, name: &ServiceName) -> Option<ServiceFolder> {
-        let (folder, files) =
-            read_embedded_folders(|folder| folder == name.as_str()).pop_first()?;
-        let dir = Path::new(EMBEDDED).join(folder);
-        let parsed = self.parse_folder(files, &dir);
-
-        // A debug build reads `templates/` from disk, where a developer may have made a mistake.
-        debug_assert!(parsed.is_ok(), "{:?}", parsed.err().map(|e| e.to_string()));
-        parsed.ok()
-    }
-
-    /// Returns the name of a service's folders on hosts, such as that in `/etc`: by default the service's own name.
+    /// Returns the name of a service's folders on hosts, such as that in `/etc`: by default the
+    /// service's own name.
     #[must_use]
     pub fn host_folder_name<'a>(&'a self, name: &'a ServiceName) -> &'a str {
-        let given = self
-            .service_folder(name)
-            .and_then(|f| f.descriptor.folder_name.as_deref());
-        given.unwrap_or(name.as_str())
+        self.service_folder(name)
+            .and_then(|folder| folder.descriptor.folder_name.as_deref())
+            .unwrap_or(name.as_str())
     }
 
     /// Returns the inventory key that sets the size of a service's memory: `heap` or `cache`.
@@ -304,18 +263,19 @@ impl Catalog {
             .map_or("heap", |folder| folder.descriptor.memory_key())
     }
 
-    /// Returns the hook that answers requests about a service's jobs; `None` if the service runs no jobs.
+    /// Returns the hook that answers requests about a service's jobs; `None` if it runs no jobs.
     #[must_use]
     pub fn job_agent_hook(&self, name: &ServiceName) -> Option<&str> {
         Some(&self.service_folder(name)?.descriptor.jobs.as_ref()?.agent)
     }
 
-    /// Returns the template values that a service's descriptor sets for a version; empty for an unknown version.
+    /// Returns what templates read as `release` for a version; empty for an unknown version.
     #[must_use]
     pub fn release_values(&self, service: &ServiceName, version: &str) -> BTreeMap<String, String> {
-        let folder = self.service_folder(service);
-        let release = folder.and_then(|folder| folder.descriptor.version_spec(version));
-        release.map(|v| v.values.clone()).unwrap_or_default()
+        self.service_folder(service)
+            .and_then(|folder| folder.descriptor.version_spec(version))
+            .map(|spec| spec.values.clone())
+            .unwrap_or_default()
     }
 
     /// Returns the names of all services, sorted.
@@ -323,7 +283,9 @@ impl Catalog {
         self.services.keys()
     }
 
-    /// Returns all services with their folders, sorted by name. Parses every descriptor; [`Self::folders_of`] does not.
+    /// Returns all services with their folders, sorted by name.
+    ///
+    /// This parses every descriptor. Prefer [`Self::folders_of`] where the names are known.
     pub fn iter(&self) -> impl Iterator<Item = (&ServiceName, &ServiceFolder)> {
         self.service_names()
             .filter_map(|name| Some((name, self.service_folder(name)?)))
@@ -348,7 +310,9 @@ impl Catalog {
             .filter_map(|(name, folder)| folder.descriptor.suggested.then_some(name))
     }
 
-    /// Returns these services and their dependencies in starting order, except unknown and package-only ones.
+    /// Returns these services and their dependencies in starting order. Unknown services are left
+    /// out, and so are those that are only a package.
+    ///
     /// A service that is not in `variants` needs what it needs with its default settings.
     #[must_use]
     pub fn with_dependencies(
@@ -356,14 +320,15 @@ impl Catalog {
         wanted: &[ServiceName],
         variants: &BTreeMap<ServiceName, ServiceVariant>,
     ) -> Vec<ServiceName> {
-        let (mut sorted, mut seen) = (Vec::new(), BTreeSet::new());
-        wanted
-            .iter()
-            .for_each(|name| self.visit_dependencies(name, variants, &mut seen, &mut sorted));
+        let mut sorted = Vec::new();
+        let mut seen = BTreeSet::new();
+        for name in wanted {
+            self.visit_dependencies(name, variants, &mut seen, &mut sorted);
+        }
         sorted
     }
 
-    /// Appends a service to `sorted`, after those that it needs; skips the ones in `seen` and those without roles.
+    /// Appends a service to `sorted`, after those that it needs.
     fn visit_dependencies(
         &self,
         name: &ServiceName,
@@ -377,18 +342,19 @@ impl Catalog {
         let Some(folder) = self.service_folder(name) else {
             return;
         };
+
         let descriptor = &folder.descriptor;
         let settings = descriptor.settings_of_variant(variants.get(name));
-        let needs = descriptor.dependencies_with(&settings);
-        needs
-            .iter()
-            .for_each(|need| self.visit_dependencies(need, variants, seen, sorted));
-        if !folder.descriptor.roles.is_empty() {
+        for dependency in descriptor.dependencies_with(&settings) {
+            self.visit_dependencies(&dependency, variants, seen, sorted);
+        }
+
+        if !descriptor.roles.is_empty() {
             sorted.push(name.clone());
         }
     }
 
-    /// Returns a template that all services share, such as that of a systemd unit, by its file name.
+    /// Returns a shared template, such as that of a systemd unit, by its path inside `_lib/`.
     #[must_use]
     pub fn shared_template(&self, path: &str) -> Option<&str> {
         self.shared
@@ -401,263 +367,6 @@ impl Catalog {
     pub fn drills(&self) -> &BTreeMap<String, DrillFile> {
         &self.drills
     }
-
-    /// Adds the services, shared templates and drills of one folder of services; replaces those of the same name.
-    fn add_services(&mut self, folders: ServiceFolders, origin: &Path) -> Result<(), CatalogError> {
-        for (name, files) in folders {
-            if name == SHARED {
-                Arc::make_mut(&mut self.shared).extend(
-                    files
-                        .texts
-                        .into_iter()
-                        .map(|(file, text)| (format!("{SHARED}/{file}"), text)),
-                );
-                let parsed = self.services.values_mut().filter_map(OnceLock::get_mut);
-                for folder in parsed.flatten() {
-                    folder.templates.replace_shared(Arc::clone(&self.shared));
-                }
-                continue;
-            }
-            if name == APP {
-                self.app_files.extend(files.texts);
-                continue;
-            }
-            if name == DRILLS {
-                self.add_drills(files.texts, &origin.display().to_string());
-                continue;
-            }
-            let dir = origin.join(name);
-            self.add_service(service_name_of_folder(&dir)?, files, &dir)?;
-        }
-        Ok(())
-    }
-
-    /// Adds or replaces the service read from `dir`; fails on a bad descriptor.
-    fn add_service(
-        &mut self,
-        service: ServiceName,
-        files: ServiceFiles,
-        dir: &Path,
-    ) -> Result<(), CatalogError> {
-        let folder = self.parse_folder(files, dir)?;
-        self.services.insert(service, OnceLock::from(Some(folder)));
-        Ok(())
-    }
-
-    /// Parses the files of a service that were read from `dir`.
-    fn parse_folder(&self, files: ServiceFiles, dir: &Path) -> Result<ServiceFolder, CatalogError> {
-        let place = dir.components().as_path().display().to_string();
-        let descriptor = parse_descriptor(&files.texts, &place)?;
-        let folder = ServiceFolder {
-            descriptor,
-            origin: place,
-            templates: FolderTemplates::new(files.texts, Arc::clone(&self.shared)),
-            binary_files: files.binary_files,
-        };
-        Ok(folder)
-    }
-
-    /// Adds the fault drills of one folder of services: each `.yaml` file is one, named after the file.
-    fn add_drills(&mut self, files: BTreeMap<String, String>, origin: &str) {
-        for (file, text) in files {
-            if let Some(name) = file.strip_suffix(".yaml") {
-                let origin = format!("{origin}/{DRILLS}/{file}");
-                self.drills
-                    .insert(name.to_owned(), DrillFile { origin, text });
-            }
-        }
-    }
-}
-
-/// Returns the name of the service in a folder, which is the folder's name; also for a path such as `.`.
-///
-/// # Errors
-/// When that is not a valid name for a service.
-pub fn service_name_of_folder(dir: &Path) -> Result<ServiceName, CatalogError> {
-    let name = file_name(dir).or_else(|| file_name(&dir.canonicalize().ok()?));
-    name.unwrap_or_default()
-        .parse()
-        .map_err(|source| CatalogError::Name {
-            path: dir.to_owned(),
-            source,
-        })
-}
-
-/// Parses and validates a folder's `service.yaml`.
-fn parse_descriptor(
-    files: &BTreeMap<String, String>,
-    place: &str,
-) -> Result<ServiceDescriptor, CatalogError> {
-    let place = format!("{place}/service.yaml");
-    let wrong = |message: String| CatalogError::Descriptor {
-        place: place.clone(),
-        message,
-        key_path: String::new(),
-    };
-    let text = files
-        .get(DESCRIPTOR_FILE)
-        .ok_or_else(|| wrong("the file does not exist".into()))?;
-    let descriptor = serde_yaml::from_str(text).map_err(|error| wrong(error.to_string()))?;
-    validate_descriptor(&descriptor).map_err(|(key_path, message)| CatalogError::Descriptor {
-        place,
-        message,
-        key_path,
-    })?;
-    Ok(descriptor)
-}
-
-/// Checks a descriptor's conflict rules, settings and roles; the error is the key path and message of the first flaw.
-fn validate_descriptor(descriptor: &ServiceDescriptor) -> Result<(), (String, String)> {
-    for (key, rules) in [
-        ("refuses", &descriptor.refuses),
-        ("warns", &descriptor.warns),
-    ] {
-        for (index, rule) in rules.iter().enumerate() {
-            if let Err(message) = rule.validate() {
-                return Err((
-                    format!("{key}.{index}"),
-                    format!("a rule in `refuses` or `warns` is not valid: {message}"),
-                ));
-            }
-        }
-    }
-    for (name, setting) in &descriptor.settings {
-        if let Err(message) = setting.validate(name) {
-            return Err((
-                format!("settings.{name}"),
-                format!("the setting `{name}` is not valid: {message}"),
-            ));
-        }
-    }
-    for (name, variant) in &descriptor.variants {
-        let mut settings = variant.settings.keys();
-        if let Some(unknown) = settings.find(|key| !descriptor.settings.contains_key(*key)) {
-            return Err((
-                format!("variants.{name}.settings"),
-                format!("the variant `{name}` sets `{unknown}`, which is not in `settings`"),
-            ));
-        }
-    }
-    for (name, role) in &descriptor.roles {
-        if descriptor.has_cache() && role.memory.is_some_and(|memory| memory.heap.is_some()) {
-            return Err((
-                format!("roles.{name}.memory"),
-                "a service can't have both a `heap` and a `cache`".to_owned(),
-            ));
-        }
-        if role
-            .memory
-            .and_then(|memory| memory.size_rule())
-            .is_some_and(|rule| rule.min > rule.max)
-        {
-            return Err((
-                format!("roles.{name}.memory"),
-                format!("`min` is larger than `max` in the memory of the role `{name}`"),
-            ));
-        }
-        for (endpoint, spec) in &role.endpoints {
-            if spec
-                .check
-                .as_ref()
-                .is_some_and(|check| check.port_name().is_none())
-            {
-                let message = format!(
-                    "the `check` of the endpoint `{endpoint}` must be a `tcp`, `http` or `send` probe"
-                );
-                return Err((format!("roles.{name}.endpoints.{endpoint}.check"), message));
-            }
-        }
-        if let Err(message) = role.validate() {
-            return Err((
-                format!("roles.{name}"),
-                format!("the role `{name}` is not valid: {message}"),
-            ));
-        }
-    }
-    Ok(())
-}
-
-/// Reads the folders in the binary whose names `is_wanted` accepts, with every file as text.
-fn read_embedded_folders(is_wanted: impl Fn(&str) -> bool) -> ServiceFolders {
-    let mut folders = ServiceFolders::new();
-    for path in EmbeddedTemplates::iter() {
-        let Some((folder, rest)) = path.split_once('/').filter(|(name, _)| is_wanted(name)) else {
-            continue;
-        };
-        let Some(file) = EmbeddedTemplates::get(&path) else {
-            continue;
-        };
-        let text = String::from_utf8_lossy(&file.data).into_owned();
-        let files = folders.entry(folder.to_owned()).or_default();
-        files.texts.insert(rest.to_owned(), text);
-    }
-    folders
-}
-
-/// Reads each subdirectory that is not hidden as a service folder, with all its files.
-fn read_service_folders(dir: &Path) -> Result<ServiceFolders, CatalogError> {
-    let mut folders = ServiceFolders::new();
-    for (path, is_dir) in list_directory(dir)? {
-        // Hidden folders, such as `.git`, are not services.
-        if is_dir && let Some(name) = file_name(&path).filter(|name| !name.starts_with('.')) {
-            let mut files = ServiceFiles::default();
-            collect_files(&path, "", &mut files)?;
-            folders.insert(name, files);
-        }
-    }
-    Ok(folders)
-}
-
-/// Reads a directory tree into `into`, by `prefix` plus relative path: text files' content, binary files' paths.
-fn collect_files(dir: &Path, prefix: &str, into: &mut ServiceFiles) -> Result<(), CatalogError> {
-    for (path, is_dir) in list_directory(dir)? {
-        let Some(name) = file_name(&path) else {
-            continue;
-        };
-        let name = format!("{prefix}{name}");
-        if is_dir {
-            collect_files(&path, &format!("{name}/"), into)?;
-        } else if let Some(text) = read_text_file(&path)? {
-            into.texts.insert(name, text);
-        } else {
-            into.binary_files.insert(name, path);
-        }
-    }
-    Ok(())
-}
-
-/// Reads a text file; `None` if it is larger than 1 MiB or is not UTF-8.
-fn read_text_file(path: &Path) -> Result<Option<String>, CatalogError> {
-    let read = std::fs::metadata(path).and_then(|data| match data.len() {
-        0..=LONGEST_TEXT => std::fs::read(path).map(|bytes| String::from_utf8(bytes).ok()),
-        _ => Ok(None),
-    });
-    read.map_err(|source| CatalogError::Read {
-        path: path.to_owned(),
-        source,
-    })
-}
-
-/// Lists the entries of a directory in order, and whether each is a directory.
-fn list_directory(dir: &Path) -> Result<Vec<(PathBuf, bool)>, CatalogError> {
-    let wrap = |source| CatalogError::Read {
-        path: dir.to_owned(),
-        source,
-    };
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(dir).map_err(wrap)? {
-        let path = entry.map_err(wrap)?.path();
-        let is_dir = path.is_dir();
-        found.push((path, is_dir));
-    }
-    found.sort();
-    Ok(found)
-}
-
-/// Returns the last component of a path.
-fn file_name(path: &Path) -> Option<String> {
-    path.file_name()
-        .map(|name| name.to_string_lossy().into_owned())
 }
 
 #[cfg(test)]
@@ -681,7 +390,7 @@ mod tests {
     fn services_parsed_on_first_use_equal_those_parsed_at_once() {
         let mut at_once = Catalog::default();
         let folders = read_embedded_folders(|_| true);
-        at_once.add_services(folders, Path::new(EMBEDDED)).unwrap();
+        at_once.add_folders(folders, Path::new(EMBEDDED)).unwrap();
 
         let on_first_use = Catalog::list_embedded().unwrap();
         assert_eq!(on_first_use.iter().count(), at_once.iter().count());
@@ -694,7 +403,7 @@ mod tests {
         let mut shared = ServiceFiles::default();
         shared.texts.insert("mine.j2".into(), "mine".into());
         let folders = ServiceFolders::from([(SHARED.to_owned(), shared)]);
-        catalog.add_services(folders, Path::new("own")).unwrap();
+        catalog.add_folders(folders, Path::new("own")).unwrap();
 
         let (_, folder) = catalog.iter().next().unwrap();
         let text = folder

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// The values for the templates of `package` in `service.yaml`: the version, its `values`, and the architecture.
+/// The values for the templates of `package` in `service.yaml`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct PackageTemplateValues {
     /// The version of the service.
@@ -28,7 +28,7 @@ pub struct ArchitectureNames {
     pub short: String,
 }
 
-/// The values for the templates of `tools` in `service.yaml`: folders, the version's `values`, and all packages.
+/// The values for the templates of `tools` in `service.yaml`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ToolTemplateValues {
     /// The folders of the service.
@@ -65,7 +65,8 @@ pub struct ProfileTemplateValues {
 /// The folders of a service that login shells can use: its package, its configuration and its logs.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ProfilePaths {
-    /// The link that points at the installed package, such as `/opt/thing`; empty if the service has none.
+    /// The link that points at the installed package, such as `/opt/thing`;
+    /// empty if the service has none.
     pub link: String,
     /// The service's configuration folder, such as `/etc/thing`.
     pub config: String,

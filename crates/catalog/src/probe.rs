@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_model::id::RoleName;
 
-/// A check of an instance or service by TCP, HTTP, sent text, hook, quorum state or driver, or a combination of these.
-/// An example is `tcp: client`. The answer is yes, not yet or broken, and can have a captured value.
+/// A check of an instance or service, such as `tcp: client`.
+/// The answer is yes, not yet or broken, and can have a captured value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Probe {
@@ -18,7 +18,8 @@ pub enum Probe {
         port: String,
         /// The path, such as `/status`.
         path: String,
-        /// The request's method, for services that handle a check by another method than GET better.
+        /// The request's method, for services that handle a check by another method
+        /// than GET better.
         #[serde(default)]
         method: HttpMethod,
         /// The expected status code, for services that answer a check without content.
@@ -28,8 +29,9 @@ pub enum Probe {
         #[serde(default)]
         pattern: Option<String>,
     },
-    /// A text that is sent to a port has the expected answer, for services with a plain-text protocol for checks.
-    /// The service must close the connection after its answer, so end the text with its command for that.
+    /// A text that is sent to a port has the expected answer, for services with a plain-text
+    /// protocol for checks. The service must close the connection after its answer, so end
+    /// the text with its command for that.
     Send {
         /// The port's name.
         port: String,
@@ -38,8 +40,8 @@ pub enum Probe {
         /// A regular expression that the answer must match; its first group is the captured value.
         pattern: String,
     },
-    /// A hook that runs on the host as the service's user: exit code 0 is yes, 1 not yet, 2 broken; the last line of
-    /// its standard output is the captured value.
+    /// A hook that runs on the host as the service's user: exit code 0 is yes, 1 not yet,
+    /// 2 broken; the last line of its standard output is the captured value.
     Exec {
         /// The hook in the service's folder, such as `hooks/ready.sh`.
         hook: String,
@@ -49,7 +51,8 @@ pub enum Probe {
     },
     /// The role's static quorum is healthy: one leader, and all others follow it in sync.
     Quorum,
-    /// The role's static quorum would be healthy without this instance: the other members are a majority.
+    /// The role's static quorum would be healthy without this instance:
+    /// the other members are a majority.
     QuorumOfOthers,
     /// The instance is the leader of its static quorum.
     QuorumLeader,
@@ -69,7 +72,7 @@ pub enum Probe {
 }
 
 impl Probe {
-    /// Returns the name of the port to which a `tcp`, `http` or `send` probe connects; `None` for other probes.
+    /// Returns the name of the port to which a `tcp`, `http` or `send` probe connects.
     #[must_use]
     pub fn port_name(&self) -> Option<&str> {
         match self {
@@ -78,7 +81,7 @@ impl Probe {
         }
     }
 
-    /// Whether it is or contains a hook, which only a program with root's privileges on the host can run.
+    /// Whether it is or contains a hook. To run one, sdtd needs root's privileges on the host.
     #[must_use]
     pub fn runs_hook(&self) -> bool {
         match self {
@@ -104,7 +107,6 @@ pub enum HttpMethod {
 }
 
 impl std::fmt::Display for HttpMethod {
-    /// Writes the method as a request has it, such as `GET`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Get => "GET",
@@ -114,12 +116,10 @@ impl std::fmt::Display for HttpMethod {
     }
 }
 
-/// Returns the HTTP status that a probe expects by default: 200.
 fn default_http_status() -> u16 {
     200
 }
 
-/// Returns the seconds that a probe's hook may take by default: 30.
 fn default_hook_timeout() -> u64 {
     30
 }
@@ -136,9 +136,7 @@ pub struct DriverAction {
 }
 
 impl TryFrom<String> for DriverAction {
-    /// The message for a text that is no driver action.
     type Error = String;
-    /// Parses `<driver>/<action>`, of which neither part may be empty.
     fn try_from(text: String) -> Result<Self, String> {
         match text.split_once('/') {
             Some((driver, action)) if !driver.is_empty() && !action.is_empty() => Ok(Self {
@@ -153,14 +151,12 @@ impl TryFrom<String> for DriverAction {
 }
 
 impl From<DriverAction> for String {
-    /// Writes the action as `<driver>/<action>`.
     fn from(action: DriverAction) -> Self {
         action.to_string()
     }
 }
 
 impl std::fmt::Display for DriverAction {
-    /// Writes the action as `<driver>/<action>`.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}/{}", self.driver, self.action)
     }

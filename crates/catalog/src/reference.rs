@@ -1,9 +1,12 @@
-//! Writes the references of a service's folder as Markdown, from the types and tables that the program itself uses.
+//! Writes the references of a service's folder as Markdown.
+//!
+//! They are made from the types and tables that the program itself uses: `schemars` turns the doc
+//! comments into the descriptions of a JSON schema, and each type of that becomes a section.
 
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use schemars::{JsonSchema, Schema, schema_for};
-use serde_json::{Map, Value as Json};
+use serde_json::Value as Json;
 
 use super::ServiceDescriptor;
 use super::filters::FILTERS;
@@ -100,7 +103,7 @@ pub fn template_value_schema() -> Json {
     schema_for!(TemplateValues).to_value()
 }
 
-/// Returns the text of `docs/reference/templates.md`: the values, filters and variables for templates and hooks.
+/// Returns the text of `docs/reference/templates.md`: what templates and hooks can use.
 #[must_use]
 pub fn template_reference() -> String {
     let mut out = TEMPLATES_HEAD.to_owned();
@@ -108,6 +111,7 @@ pub fn template_reference() -> String {
     out.push_str(&value_reference::<PackageTemplateValues>("Package values"));
     out.push_str(&value_reference::<ToolTemplateValues>("Tool values"));
     out.push_str(&value_reference::<ProfileTemplateValues>("Profile values"));
+
     out.push_str(FILTERS_HEAD);
     for filter in FILTERS {
         let example = format!("`{}` | `{}`", escape_cell(filter.example), filter.result);
@@ -116,6 +120,7 @@ pub fn template_reference() -> String {
             filter.name, filter.help
         ));
     }
+
     out.push_str(HOOKS_HEAD);
     for variable in HOOK_VARIABLES {
         let value = variable.value.trim_start();
@@ -127,7 +132,7 @@ pub fn template_reference() -> String {
     out
 }
 
-/// Returns Markdown sections on the template values `T` and its inner types, with no key marked as required.
+/// Returns the sections on the template values `T` and the types inside it.
 fn value_reference<T: JsonSchema>(title: &str) -> String {
     // Templates only read the values, so none is required.
     let remove_required = RecursiveTransform(|schema: &mut Schema| {
@@ -138,30 +143,30 @@ fn value_reference<T: JsonSchema>(title: &str) -> String {
     schema_reference("", title, &schema.to_value())
 }
 
-/// Returns the reference of a file format as Markdown: `head`, then a section for each type in the JSON schema.
+/// Returns the reference of a file format as Markdown: `head`, a section with the title `file`,
+/// and one for each type that the JSON schema names.
 #[must_use]
 pub fn schema_reference(head: &str, file: &str, schema: &Json) -> String {
-    let empty = Map::new();
-    let types = schema
-        .get("$defs")
-        .and_then(Json::as_object)
-        .unwrap_or(&empty);
     let mut out = head.to_owned();
     write_type_section(&mut out, file, schema);
-    let mut names: Vec<String> = Vec::new();
+
+    // Breadth first, so that the types near the top of the file come first. The list grows while
+    // it is read.
+    let mut names = Vec::new();
     collect_type_names(schema, &mut names);
     let mut next = 0;
     while let Some(name) = names.get(next).cloned() {
-        if let Some(definition) = types.get(&name) {
+        if let Some(definition) = schema["$defs"].get(&name) {
             write_type_section(&mut out, &name, definition);
             collect_type_names(definition, &mut names);
         }
         next += 1;
     }
+
     tidy_markdown(&out)
 }
 
-/// Collapses repeated empty lines, strips the brackets of rustdoc links, and ends the text with one line break.
+/// Removes the brackets of rustdoc's links, which lead nowhere in Markdown, and spare empty lines.
 fn tidy_markdown(text: &str) -> String {
     let mut out = text.replace("[`", "`").replace("`]", "`");
     while out.contains("\n\n\n") {
@@ -186,40 +191,36 @@ fn collect_type_names(schema: &Json, names: &mut Vec<String>) {
                 }
             }
         }
-        Json::Array(items) => items
-            .iter()
-            .for_each(|item| collect_type_names(item, names)),
+        Json::Array(items) => {
+            for item in items {
+                collect_type_names(item, names);
+            }
+        }
         _ => {}
     }
 }
 
-/// Returns the name of a type from a schema reference such as `#/$defs/Name`.
 fn type_name_of_path(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
-/// Appends the Markdown section for one type of a JSON schema: its title, description, table of keys and variants.
 fn write_type_section(out: &mut String, name: &str, schema: &Json) {
     out.push_str(&format!("\n## {}\n\n", section_title(name)));
-    if let Some(help) = schema_text(schema, "description") {
+    if let Some(help) = schema["description"].as_str() {
         out.push_str(&format!("{help}\n\n"));
     }
+
+    // A struct has properties.
     if schema.get("properties").is_some() {
         write_properties(out, schema);
     }
-    let choices = schema
-        .get("oneOf")
-        .or_else(|| schema.get("anyOf"))
-        .and_then(Json::as_array);
-    for choice in choices.into_iter().flatten() {
+
+    // An enum has alternatives, or only names.
+    let choices = schema.get("oneOf").unwrap_or(&schema["anyOf"]);
+    for choice in array_items(choices) {
         write_variant(out, choice);
     }
-    for name in schema
-        .get("enum")
-        .and_then(Json::as_array)
-        .into_iter()
-        .flatten()
-    {
+    for name in array_items(&schema["enum"]) {
         out.push_str(&format!("- `{}`\n", name.as_str().unwrap_or_default()));
     }
 }
@@ -233,67 +234,53 @@ fn section_title(name: &str) -> String {
     }
 }
 
-/// Appends one alternative of a `oneOf` or `anyOf` as list items or a table; nothing if it has no names or keys.
+/// Appends one alternative of a `oneOf` or `anyOf`; nothing if it has no names or keys.
 fn write_variant(out: &mut String, choice: &Json) {
-    let help = schema_text(choice, "description")
+    let help = choice["description"]
+        .as_str()
         .map(|help| format!(": {help}"))
         .unwrap_or_default();
-    if let Some(name) = choice.get("const").and_then(Json::as_str) {
+
+    // A variant without data is written as its name alone.
+    if let Some(name) = choice["const"].as_str() {
         out.push_str(&format!("- `{name}`{help}\n"));
         return;
     }
-    for name in choice
-        .get("enum")
-        .and_then(Json::as_array)
-        .into_iter()
-        .flatten()
-    {
-        out.push_str(&format!(
-            "- `{}`{help}\n",
-            name.as_str().unwrap_or_default()
-        ));
+    for name in array_items(&choice["enum"]) {
+        let name = name.as_str().unwrap_or_default();
+        out.push_str(&format!("- `{name}`{help}\n"));
     }
-    let properties = choice.get("properties").and_then(Json::as_object);
-    for (name, value) in properties.into_iter().flatten() {
+
+    // A variant with data is a map whose only key is its name.
+    for (name, value) in properties(choice) {
         if value.get("properties").is_some() {
             out.push_str(&format!("\n**`{name}:`**{help}\n\n"));
             write_properties(out, value);
             out.push('\n');
         } else {
-            out.push_str(&format!(
-                "- `{name}:` {}{help}\n",
-                describe_value_type(value)
-            ));
+            let value_type = describe_value_type(value);
+            out.push_str(&format!("- `{name}:` {value_type}{help}\n"));
         }
     }
 }
 
-/// Appends the table of a type's keys, with their defaults and whether they are required.
+/// Appends the table of a type's keys.
 fn write_properties(out: &mut String, schema: &Json) {
-    let required: Vec<&str> = schema
-        .get("required")
-        .and_then(Json::as_array)
-        .map(|keys| keys.iter().filter_map(Json::as_str).collect())
-        .unwrap_or_default();
+    let required: Vec<&str> = array_items(&schema["required"])
+        .iter()
+        .filter_map(Json::as_str)
+        .collect();
+
     out.push_str("| key | value | meaning |\n|---|---|---|\n");
-    for (name, value) in schema
-        .get("properties")
-        .and_then(Json::as_object)
-        .into_iter()
-        .flatten()
-    {
-        let mut help = schema_text(value, "description").unwrap_or_default();
+    for (name, value) in properties(schema) {
+        let mut help = value["description"].as_str().unwrap_or_default().to_owned();
         if required.contains(&name.as_str()) {
             help.push_str(" Required.");
-        } else if let Some(default) = value
-            .get("default")
-            .filter(|value| is_default_worth_showing(value))
-        {
-            help.push_str(&format!(
-                " `{}` if not given.",
-                default.to_string().trim_matches('"')
-            ));
+        } else if is_default_worth_showing(&value["default"]) {
+            let default = value["default"].to_string();
+            help.push_str(&format!(" `{}` if not given.", default.trim_matches('"')));
         }
+
         out.push_str(&format!(
             "| `{name}` | {} | {} |\n",
             escape_cell(&describe_value_type(value)),
@@ -302,83 +289,75 @@ fn write_properties(out: &mut String, schema: &Json) {
     }
 }
 
-/// Whether the reference shows a default value: only `true`, numbers and texts that are not empty.
+/// Readers expect a key that is not given to be false or empty, so only other defaults are shown.
 fn is_default_worth_showing(default: &Json) -> bool {
     matches!(default, Json::Bool(true) | Json::Number(_))
         || default.as_str().is_some_and(|text| !text.is_empty())
 }
 
-/// Describes a JSON schema's type in Markdown, such as `a list: a text`, or as a link to a named type's section.
+/// Describes a type in Markdown, such as `a list: a text`, or links to the section of a named one.
+///
+/// An `Option` also accepts null in the schema. That is left out: users omit the key instead.
 fn describe_value_type(schema: &Json) -> String {
-    if let Some(path) = schema.get("$ref").and_then(Json::as_str) {
+    if let Some(path) = schema["$ref"].as_str() {
         let name = type_name_of_path(path);
         return format!("[{name}](#{})", name.to_lowercase());
     }
-    if let Some(choices) = schema
-        .get("anyOf")
-        .or_else(|| schema.get("allOf"))
-        .and_then(Json::as_array)
-    {
-        let kinds: Vec<String> = choices
+
+    if let Some(choices) = schema.get("anyOf").unwrap_or(&schema["allOf"]).as_array() {
+        let descriptions: Vec<String> = choices
             .iter()
-            .filter(|choice| !is_null_type(choice))
+            .filter(|choice| choice["type"] != "null")
             .map(describe_value_type)
             .collect();
-        return kinds.join(" or ");
+        return descriptions.join(" or ");
     }
-    let types: Vec<&str> = match schema.get("type") {
-        Some(Json::String(one)) => vec![one],
-        Some(Json::Array(several)) => several
+
+    let types: Vec<&str> = match &schema["type"] {
+        Json::String(name) => vec![name],
+        Json::Array(names) => names
             .iter()
             .filter_map(Json::as_str)
             .filter(|name| *name != "null")
             .collect(),
         _ => Vec::new(),
     };
-    let describe_type = |name: &&str| match *name {
+    if types.is_empty() {
+        return "anything".to_owned();
+    }
+    let descriptions: Vec<String> = types
+        .iter()
+        .map(|name| describe_json_type(name, schema))
+        .collect();
+    descriptions.join(" or ")
+}
+
+fn describe_json_type(name: &str, schema: &Json) -> String {
+    match name {
         "string" => "a text".to_owned(),
         "integer" | "number" => "a number".to_owned(),
         "boolean" => "`true` or `false`".to_owned(),
-        "array" => schema.get("items").map_or_else(
-            || "a list".to_owned(),
-            |items| format!("a list: {}", describe_value_type(items)),
-        ),
-        "object" => describe_map_type(schema),
+        "array" => match schema.get("items") {
+            Some(items) => format!("a list: {}", describe_value_type(items)),
+            None => "a list".to_owned(),
+        },
+        "object" => match &schema["additionalProperties"] {
+            values @ Json::Object(_) => format!("a map: {}", describe_value_type(values)),
+            _ => "a map".to_owned(),
+        },
         other => other.to_owned(),
-    };
-    if types.is_empty() {
-        "anything".to_owned()
-    } else {
-        types
-            .iter()
-            .map(describe_type)
-            .collect::<Vec<_>>()
-            .join(" or ")
     }
 }
 
-/// Describes the maps that a schema accepts, such as `a map: a number`.
-fn describe_map_type(schema: &Json) -> String {
-    let values = schema
-        .get("additionalProperties")
-        .filter(|values| values.is_object());
-    values.map_or_else(
-        || "a map".to_owned(),
-        |values| format!("a map: {}", describe_value_type(values)),
-    )
+/// Returns nothing for a value that is no array, such as that of a missing key.
+fn array_items(value: &Json) -> &[Json] {
+    value.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Whether a schema accepts only `null`.
-fn is_null_type(schema: &Json) -> bool {
-    schema.get("type").and_then(Json::as_str) == Some("null")
+fn properties(schema: &Json) -> impl Iterator<Item = (&String, &Json)> {
+    schema["properties"].as_object().into_iter().flatten()
 }
 
-/// Returns the text under a key of a schema, such as its `description`.
-fn schema_text(schema: &Json, key: &str) -> Option<String> {
-    schema.get(key).and_then(Json::as_str).map(str::to_owned)
-}
-
-/// Escapes a text for a cell of a Markdown table.
 fn escape_cell(text: &str) -> String {
     text.replace('|', "\\|").replace('\n', " ")
 }

@@ -19,13 +19,17 @@ pub fn is_older_version(a: &str, b: &str) -> bool {
 /// Returns the line of a patch: `3.9` for `3.9.1`; `None` unless the version is three numbers.
 #[must_use]
 pub fn release_line(version: &str) -> Option<&str> {
-    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
     let (line, patch) = version.rsplit_once('.')?;
     let (major, minor) = line.split_once('.')?;
     [major, minor, patch]
         .into_iter()
         .all(is_number)
         .then_some(line)
+}
+
+/// Unlike `parse`, this refuses a sign, as in `+1`.
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// Whether two versions are equal, or patches of one line.

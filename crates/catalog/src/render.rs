@@ -1,7 +1,7 @@
 //! Renders a service's templates: strict, and with errors that point at the template's line.
 //!
-//! Undefined names and null values are errors, never empty text in a configuration file. The filters that write
-//! values into the services' file formats are in [`super::filters`].
+//! Undefined names and null values are errors, never empty text in a configuration file. The
+//! filters that write values into the services' file formats are in [`super::filters`].
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -27,7 +27,7 @@ pub struct RenderError {
     pub source_line: Option<String>,
 }
 
-/// Renders template strings and evaluates expressions with a shared minijinja engine that rejects undefined names.
+/// Renders the texts and evaluates the expressions of descriptors. They can't include files.
 #[derive(Clone, Copy)]
 pub struct TemplateRenderer {
     env: &'static Environment<'static>,
@@ -37,7 +37,6 @@ pub struct TemplateRenderer {
 static ENGINE: LazyLock<Environment<'static>> = LazyLock::new(create_text_engine);
 
 impl Default for TemplateRenderer {
-    /// Returns the same renderer as [`Self::new`].
     fn default() -> Self {
         Self::new()
     }
@@ -55,9 +54,11 @@ impl TemplateRenderer {
     /// # Errors
     /// A [`RenderError`] with the line at which rendering stopped.
     pub fn render(&self, name: &str, text: &str, values: &Value) -> Result<String, RenderError> {
+        // Every tag of a template begins with a brace.
         if !text.contains('{') {
             return Ok(text.to_owned());
         }
+
         self.env
             .get_template(text)
             .and_then(|template| template.render(values))
@@ -75,7 +76,7 @@ impl TemplateRenderer {
             .map_err(|error| describe_error(name, text, &error))
     }
 
-    /// Lists the values that a template reads in any of its branches, such as `host.name`, without rendering it.
+    /// Lists the values that a template reads in any of its branches, such as `host.name`.
     ///
     /// # Errors
     /// A [`RenderError`] for a mistake in its syntax.
@@ -88,18 +89,15 @@ impl TemplateRenderer {
     }
 
     /// Fails if a text is not a valid template expression.
-    ///
-    /// # Errors
-    /// A [`RenderError`] that says what is wrong.
-    pub fn check_expression(&self, text: &str) -> Result<(), RenderError> {
-        let compiled = self.env.compile_expression_owned(text.to_owned());
-        compiled
+    pub(crate) fn check_expression(&self, text: &str) -> Result<(), RenderError> {
+        self.env
+            .compile_expression_owned(text.to_owned())
             .map(drop)
             .map_err(|error| describe_error("", text, &error))
     }
 }
 
-/// The text files of a service's folder and the shared ones, with a lazily built engine that renders them as templates.
+/// The text files of a service's folder and the shared ones, as templates that include each other.
 #[derive(Debug, Clone)]
 pub(super) struct FolderTemplates {
     /// The texts by path inside the folder.
@@ -110,7 +108,7 @@ pub(super) struct FolderTemplates {
 }
 
 impl FolderTemplates {
-    /// Creates the templates from a folder's own texts and the shared ones. Each is compiled when it is first rendered.
+    /// Compiles nothing yet: each template is compiled when it is first rendered.
     pub(super) fn new(
         texts: BTreeMap<String, String>,
         shared: Arc<BTreeMap<String, String>>,
@@ -137,30 +135,36 @@ impl FolderTemplates {
         path: &str,
         values: &Value,
     ) -> Result<String, RenderError> {
-        let engine = self.engine.get_or_init(|| {
-            let (mut engine, texts) = (create_engine(), Arc::clone(&self.texts));
+        self.engine()
+            .get_template(path)
+            .and_then(|template| template.render(values))
+            .map_err(|error| self.locate_error(origin, path, &error))
+    }
+
+    fn engine(&self) -> &Environment<'static> {
+        self.engine.get_or_init(|| {
+            let texts = Arc::clone(&self.texts);
             let shared = Arc::clone(&self.shared);
+            let mut engine = create_engine();
             engine.set_loader(move |path| Ok(texts.get(path).or(shared.get(path)).cloned()));
             engine
-        });
-        let rendered = engine
-            .get_template(path)
-            .and_then(|template| template.render(values));
-        rendered.map_err(|error| {
-            // The error of an included file is the source of the error of the file that includes it.
-            let mut error = &error;
-            while let Some(inner) = error.source().and_then(|source| source.downcast_ref()) {
-                error = inner;
-            }
-            let path = error.name().unwrap_or(path);
-            match (self.texts.get(path), self.shared.get(path)) {
-                (None, Some(shared_text)) => describe_error(path, shared_text, error),
-                (own_text, _) => {
-                    let text = own_text.map_or("", String::as_str);
-                    describe_error(&format!("{origin}/{path}"), text, error)
-                }
-            }
         })
+    }
+
+    fn locate_error(&self, origin: &str, path: &str, mut error: &Error) -> RenderError {
+        // The error of an included file is the source of the error of the file that includes it.
+        while let Some(inner) = error.source().and_then(|source| source.downcast_ref()) {
+            error = inner;
+        }
+
+        let path = error.name().unwrap_or(path);
+        match (self.texts.get(path), self.shared.get(path)) {
+            (None, Some(shared_text)) => describe_error(path, shared_text, error),
+            (own_text, _) => {
+                let text = own_text.map_or("", String::as_str);
+                describe_error(&format!("{origin}/{path}"), text, error)
+            }
+        }
     }
 }
 
@@ -168,19 +172,27 @@ impl FolderTemplates {
 fn create_engine() -> Environment<'static> {
     let mut env = Environment::new();
     env.set_undefined_behavior(UndefinedBehavior::Strict);
+    // Each file format has a filter that escapes for it; a file's name decides nothing.
     env.set_auto_escape_callback(|_| AutoEscape::None);
     env.set_syntax(template_syntax());
+
+    // Strict mode refuses undefined values only. It would write a null one as a word.
     env.set_formatter(|out, state, value| {
         if value.is_none() {
             return Err(Error::new(ErrorKind::InvalidOperation, "a value is null"));
         }
         minijinja::escape_formatter(out, state, value)
     });
+
     filters::add_filters(&mut env);
     env
 }
 
-/// Creates the engine for inline templates: it takes a template's name as its source text, and refuses includes.
+/// Creates the engine for the texts of descriptors.
+///
+/// A template's name is its text, so that the engine's own cache compiles each text only once.
+/// An `include` would then render the name of its file as if that were a template, so the loader
+/// has to tell included names apart, and refuses them.
 fn create_text_engine() -> Environment<'static> {
     let mut env = create_engine();
     env.set_path_join_callback(|name, _| format!("{INCLUDED}{name}").into());
@@ -191,15 +203,14 @@ fn create_text_engine() -> Environment<'static> {
     env
 }
 
-/// Stands before the name of a template that another one includes; no template's text begins like this.
+/// Stands before the name of an included template. No template's text begins like this.
 const INCLUDED: char = '\0';
 
-/// Returns the error message that a text in `service.yaml` can't include the file `name`.
 fn include_error(name: &str) -> String {
     format!("a text in service.yaml can't include `{name}`: only the templates under `files:` can")
 }
 
-/// Returns the template syntax: lines with only a control tag are dropped, and the final newline is kept.
+/// A line with only a control tag leaves nothing behind, and a file keeps its final newline.
 fn template_syntax() -> SyntaxConfig {
     let mut builder = SyntaxConfig::builder();
     builder
@@ -209,19 +220,25 @@ fn template_syntax() -> SyntaxConfig {
     builder.build().unwrap_or_default()
 }
 
-/// Converts an error of the template engine into one with the line, the cause and the text of the line.
 fn describe_error(name: &str, text: &str, error: &Error) -> RenderError {
-    let line = error.line().unwrap_or(1);
-    let what = error
+    let detail = error
         .detail()
         .map_or_else(|| error.kind().to_string(), str::to_owned);
-    let name_of = |range: std::ops::Range<usize>| text.get(range).map(str::trim).map(str::to_owned);
-    let expression = error.range().and_then(name_of).filter(|t| !t.is_empty());
-    let cause = match (error.kind(), expression) {
-        (ErrorKind::UndefinedError, Some(e)) => format!("`{e}` is not defined"),
-        (_, Some(e)) if e.len() < 60 => format!("{what} (`{e}`)"),
-        _ => what,
+    let expression = error
+        .range()
+        .and_then(|range| text.get(range))
+        .map(str::trim)
+        .filter(|expression| !expression.is_empty());
+
+    let cause = match expression {
+        Some(expression) if error.kind() == ErrorKind::UndefinedError => {
+            format!("`{expression}` is not defined")
+        }
+        Some(expression) if expression.len() < 60 => format!("{detail} (`{expression}`)"),
+        _ => detail,
     };
+
+    let line = error.line().unwrap_or(1);
     RenderError {
         template: name.to_owned(),
         line,

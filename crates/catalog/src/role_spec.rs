@@ -1,4 +1,5 @@
-//! Roles: how many instances there are, what they read and write, how they run, and how they are restarted and checked.
+//! Roles: how many instances there are, what they read and write, how they run, and how they are
+//! restarted and checked.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +20,7 @@ use super::scaling_spec::ScalingSpec;
 use super::security_spec::RoleTlsSpec;
 use super::setting_condition::SettingCondition;
 
-/// A kind of process of a service, such as a worker: its count, ports, files, command, probes and restart rules.
-/// Each of its processes is an instance.
+/// A kind of process of a service, such as a worker. Each of its processes is an instance.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleSpec {
@@ -29,11 +29,13 @@ pub struct RoleSpec {
     pub when: SettingCondition,
     /// The number of instances.
     pub count: CountRule,
-    /// Other roles of the service with which this one never shares a host, for services in which one role is the spare
-    /// of another. It is enough that one of two roles names the other.
+    /// Other roles of the service with which this one never shares a host, for services in
+    /// which one role is the spare of another. It is enough that one of two roles names
+    /// the other.
     #[serde(default)]
     pub never_with: Vec<RoleName>,
-    /// The numbers of instances, such as broker IDs, if the service has any. Templates read them as `instance.id`.
+    /// The numbers of instances, such as broker IDs, if the service has any. Templates read
+    /// them as `instance.id`.
     #[serde(default)]
     pub id: Option<InstanceNumberRule>,
     /// The ports of an instance, by name; the first is the port for clients.
@@ -50,20 +52,22 @@ pub struct RoleSpec {
     /// For services whose members tell clients where the others are.
     #[serde(default)]
     pub outside: Option<OutsideListener>,
-    /// How the role uses TLS with `security: on`. Without this key, plans say that all its ports stay open.
+    /// How the role uses TLS with `security: on`. Without this key, plans say that
+    /// all its ports stay open.
     #[serde(default)]
     pub tls: Option<RoleTlsSpec>,
-    /// Whether the role is a load balancer: each of its instances opens the balancer's ports of all `endpoints`. Its
-    /// templates read them as the list `endpoints`.
+    /// Whether the role is a load balancer: each of its instances opens the balancer's ports
+    /// of all `endpoints`. Its templates read them as the list `endpoints`.
     /// For services that forward the clients of others.
     #[serde(default)]
     pub load_balancer: bool,
-    /// Makes the role a monitor: its templates read `cluster.description`, and with security its certificate may look
-    /// at topics and groups. For services that watch the others.
+    /// Makes the role a monitor: its templates read `cluster.description`, and with security its
+    /// certificate may look at topics and groups. For services that watch the others.
     #[serde(default)]
     pub monitor: Option<MonitorSpec>,
-    /// The names of ports whose addresses other members store in their data. These ports and the hosts' addresses can't
-    /// change after the first deployment, unless the role has a `dynamic_quorum`, whose driver updates them.
+    /// The names of ports whose addresses other members store in their data. These ports and
+    /// the hosts' addresses can't change after the first deployment, unless the role has a
+    /// `dynamic_quorum`, whose driver updates them.
     #[serde(default)]
     pub stored_addresses: Vec<String>,
     /// The memory that an instance needs.
@@ -80,21 +84,23 @@ pub struct RoleSpec {
     pub init: Vec<InitStepSpec>,
     /// The process of an instance.
     pub run: ProcessSpec,
-    /// Regular expressions of log lines that sdtd's own probes cause; they are hidden when the log is shown. For
-    /// services that log each check.
+    /// Regular expressions of log lines that sdtd's own probes cause; they are hidden when
+    /// the log is shown. For services that log each check.
     #[serde(default)]
     pub hidden_log_lines: Vec<String>,
-    /// Probes that must hold after an instance was started or restarted, before anything else changes.
+    /// Probes that must hold after an instance was started or restarted, before
+    /// anything else changes.
     #[serde(default)]
     pub ready: Vec<Probe>,
     /// How running instances are restarted.
     #[serde(default)]
     pub restart: RestartSpec,
-    /// How the members of the role depend on each other; if not given, the others go on while one restarts.
+    /// How the members of the role depend on each other; if not given, the others go on
+    /// while one restarts.
     #[serde(default)]
     pub lifecycle: Lifecycle,
-    /// The driver action that changes settings of a running instance: the keys in `dynamic_keys` of its files.
-    /// For services that change settings through their own protocol.
+    /// The driver action that changes settings of a running instance: the keys in
+    /// `dynamic_keys` of its files. For services that change settings through their own protocol.
     #[serde(default)]
     pub dynamic_config: Option<DriverAction>,
     /// How members are added and removed.
@@ -111,7 +117,7 @@ pub struct RoleSpec {
     pub verify: Vec<Probe>,
 }
 
-/// How many instances a role has: a number from the inventory, one on each host, or one on each host of another role.
+/// How many instances a role has.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum CountRule {
@@ -123,7 +129,7 @@ pub enum CountRule {
         #[serde(default)]
         default: Option<u16>,
         /// The smallest number allowed, such as 0 for roles that are optional.
-        #[serde(default = "one")]
+        #[serde(default = "default_min_count")]
         min: u16,
         /// The largest number allowed, for roles such as a single primary.
         #[serde(default)]
@@ -131,29 +137,28 @@ pub enum CountRule {
         /// Whether the number must be odd, since an even one adds no safety to a majority.
         #[serde(default)]
         odd: bool,
-        /// Whether a host may have several instances (`per_host:` in the inventory): the ports of the second are one
-        /// higher, and its folders, files and unit get a number. For services of which one process can't use a large
-        /// host.
+        /// Whether a host may have several instances (`per_host:` in the inventory): the
+        /// ports of the second are one higher, and its folders, files and unit get a number.
+        /// For services of which one process can't use a large host.
         #[serde(default)]
         per_host: bool,
     },
     /// One instance on each host that `on:` in the inventory names; on all hosts if not given.
     Everywhere,
-    /// One instance on each host of another role of the service, which must be listed before this one. For processes
-    /// that watch over another one on the same host.
+    /// One instance on each host of another role of the service, which must be listed before
+    /// this one. For processes that watch over another one on the same host.
     SameHostsAs(RoleName),
-    /// One instance on each host of the first role of another service, which must be under `needs`. For services that
-    /// work for another one on the same host.
+    /// One instance on each host of the first role of another service, which must be under
+    /// `needs`. For services that work for another one on the same host.
     SameHostsAsService(ServiceName),
 }
 
-/// Returns the default of a count: one.
-fn one() -> u16 {
+fn default_min_count() -> u16 {
     1
 }
 
 impl RoleSpec {
-    /// Whether a port exists in a security phase; always true for a role without `tls`, even for an unknown port.
+    /// Whether a port exists in a security phase. Without `tls` any port does, even an unknown one.
     #[must_use]
     pub fn has_port_in(&self, port: &str, phase: SecurityPhase) -> bool {
         self.tls
@@ -161,35 +166,37 @@ impl RoleSpec {
             .is_none_or(|tls| tls.has_port_in(port, phase))
     }
 
-    /// Returns the static quorum, whose members join one at a time; `None` if the role has none or can't be scaled.
+    /// Returns the static quorum, if the role has one and can be scaled.
     #[must_use]
     pub fn scalable_static_quorum(&self) -> Option<&StaticQuorumSpec> {
-        let quorum = self.lifecycle.static_quorum.as_ref();
-        quorum.filter(|_| self.scale.is_some())
+        self.scale
+            .as_ref()
+            .and(self.lifecycle.static_quorum.as_ref())
     }
 
-    /// Returns the roles whose files must list this role's leaving members before these stop (`scale.announced_to`).
+    /// Returns the roles whose files must list this role's leaving members before these stop.
     #[must_use]
     pub fn roles_listing_leavers(&self) -> &[RoleName] {
-        let scale = self.scale.as_ref();
-        scale.map_or(&[], |scale| &scale.announced_to)
+        self.scale.as_ref().map_or(&[], |scale| &scale.announced_to)
     }
 
-    /// Returns the dynamic quorum, which adds and removes voters; `None` if the role has none or can't be scaled.
+    /// Returns the dynamic quorum, if the role has one and can be scaled.
     #[must_use]
     pub fn scalable_dynamic_quorum(&self) -> Option<&DynamicQuorumSpec> {
-        let quorum = self.lifecycle.dynamic_quorum.as_ref();
-        quorum.filter(|_| self.scale.is_some())
+        self.scale
+            .as_ref()
+            .and(self.lifecycle.dynamic_quorum.as_ref())
     }
 
-    /// Returns the driver action that moves data as members join or leave; `None` if there is none, or no `scale`.
+    /// Returns the driver action that moves data as members join or leave, if the role has one and
+    /// can be scaled.
     #[must_use]
     pub fn data_moves(&self) -> Option<&DriverAction> {
-        let data = self.lifecycle.replicated_data.as_ref();
-        data.filter(|_| self.scale.is_some())?.moves.as_ref()
+        let data = self.lifecycle.replicated_data.as_ref()?;
+        self.scale.as_ref().and(data.moves.as_ref())
     }
 
-    /// Returns how many instances a host may have: the inventory's `per_host` if the role allows several, else 1.
+    /// Returns how many instances a host may have, given the inventory's `per_host`.
     #[must_use]
     pub fn max_per_host(&self, per_host: u16) -> u16 {
         match self.count {
@@ -198,10 +205,7 @@ impl RoleSpec {
         }
     }
 
-    /// Fails if the role has `scale` and a static quorum that lacks `joined` or `second_joined` probes.
-    ///
-    /// # Errors
-    /// A text that says what is missing.
+    /// Checks that a static quorum which can grow has probes for its new members.
     pub(super) fn validate(&self) -> Result<(), String> {
         match self.scalable_static_quorum() {
             Some(quorum) if quorum.joined.is_empty() || quorum.second_joined.is_empty() => {
@@ -213,7 +217,7 @@ impl RoleSpec {
 }
 
 impl CountRule {
-    /// Returns the inventory key that sets the number of instances, such as `workers`; `None` if hosts decide it.
+    /// Returns the inventory key that sets the number, such as `workers`; `None` if hosts decide.
     #[must_use]
     pub fn inventory_key(&self) -> Option<&str> {
         match self {
@@ -223,7 +227,7 @@ impl CountRule {
     }
 }
 
-/// The range from which instances get their numbers, and the setting that can change where it begins.
+/// The range from which instances get their numbers.
 /// A number is assigned once, recorded on the hosts, and never changes.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -232,19 +236,21 @@ pub struct InstanceNumberRule {
     pub first: u32,
     /// The last number.
     pub last: u32,
-    /// The setting with the first number, instead of `first`, for services whose users work with the numbers.
+    /// The setting with the first number, instead of `first`, for services whose users
+    /// work with the numbers.
     #[serde(default)]
     pub first_setting: Option<String>,
 }
 
 impl InstanceNumberRule {
-    /// Returns the first instance number: the value of the setting that `first_setting` names, else `first`.
+    /// Returns the first instance number: that of the setting `first_setting`, else `first`.
     #[must_use]
     pub fn first_number(&self, settings: &BTreeMap<String, serde_json::Value>) -> u32 {
-        let setting = self.first_setting.as_ref();
-        let given = setting.and_then(|name| settings.get(name));
-        let number = given.and_then(|value| u32::try_from(value.as_u64()?).ok());
-        number.unwrap_or(self.first)
+        self.first_setting
+            .as_ref()
+            .and_then(|name| settings.get(name)?.as_u64())
+            .and_then(|number| u32::try_from(number).ok())
+            .unwrap_or(self.first)
     }
 }
 
@@ -255,11 +261,13 @@ pub struct MemorySpec {
     /// The heap: a share of the host's memory within limits; the inventory's `heap:` overrides it.
     #[serde(default)]
     pub heap: Option<MemorySizeRule>,
-    /// The same for services without a Java heap that are told how much memory to use. The inventory's `cache:`
-    /// overrides it, and templates read it as `instance.cache_mb`. A service has heaps or caches, not both.
+    /// The same for services without a Java heap that are told how much memory to use. The
+    /// inventory's `cache:` overrides it, and templates read it as `instance.cache_mb`. A service
+    /// has heaps or caches, not both.
     #[serde(default)]
     pub cache: Option<MemorySizeRule>,
-    /// Memory of the process besides its heap or cache, in MiB. sdtd plans with it, but does not enforce it.
+    /// Memory of the process besides its heap or cache, in MiB. sdtd plans with it,
+    /// but does not enforce it.
     pub overhead: u64,
 }
 
@@ -271,7 +279,7 @@ impl MemorySpec {
     }
 }
 
-/// The size of a heap or cache as a percentage of the host's memory, within limits, and whether users can override it.
+/// The size of a heap or cache, as a percentage of the host's memory within limits.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MemorySizeRule {
@@ -281,7 +289,8 @@ pub struct MemorySizeRule {
     pub min: u64,
     /// The largest size, in MiB.
     pub max: u64,
-    /// Whether this rule always applies, and the inventory's `heap:` only sets the heap of the service's other roles.
+    /// Whether this rule always applies, and the inventory's `heap:` only sets the heap of the
+    /// service's other roles.
     #[serde(default)]
     pub fixed_rule: bool,
 }
@@ -290,10 +299,11 @@ pub struct MemorySizeRule {
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleFileSpec {
-    /// The template in the service's folder, such as `files/server.conf.j2`, or a shared one in `_lib/`.
+    /// The template in the service's folder, such as `files/server.conf.j2`,
+    /// or a shared one in `_lib/`.
     pub template: String,
-    /// Its path on the host (*template*), such as `{{ paths.config }}/server.conf`. An empty text leaves out the file,
-    /// for versions that don't need it.
+    /// Its path on the host (*template*), such as `{{ paths.config }}/server.conf`.
+    /// An empty text leaves out the file, for versions that don't need it.
     pub path: String,
     /// Its permissions, in octal.
     #[serde(default = "default_file_mode")]
@@ -304,21 +314,22 @@ pub struct RoleFileSpec {
     /// Whether the file is written only as long as no instance of the role has data.
     #[serde(default)]
     pub first_start_only: bool,
-    /// A key in the file (`key=a,b,c`) that lists the members by which an instance finds the others at its start, for
-    /// services that learn the rest from any member. If only this list changes, an instance needs no restart as long as
-    /// the list from its last start has more than half of the members, and never if the role has a `dynamic_quorum`,
-    /// whose members store each other in their data.
+    /// A key in the file (`key=a,b,c`) that lists the members by which an instance finds the
+    /// others at its start, for services that learn the rest from any member. If only this list
+    /// changes, an instance needs no restart as long as the list from its last start has more
+    /// than half of the members, and never if the role has a `dynamic_quorum`, whose members store
+    /// each other in their data.
     #[serde(default)]
     pub member_list: Option<String>,
-    /// A file in the service's folder that lists the keys (`key=value`) that can change without a restart, one per
-    /// line: the key; or the key, its dynamic name, and a factor for its value. If only such keys change, the role's
-    /// `dynamic_config` applies them; without it they apply from the next start.
-    /// For services that change settings through their own protocol.
+    /// A file in the service's folder that lists the keys (`key=value`) that can change without a
+    /// restart, one per line: the key; or the key, its dynamic name, and a factor for
+    /// its value. If only such keys change, the role's `dynamic_config` applies them; without it
+    /// they apply from the next start. For services that change settings
+    /// through their own protocol.
     #[serde(default)]
     pub dynamic_keys: Option<String>,
 }
 
-/// Returns the default permissions of a role's file: `0644`.
 fn default_file_mode() -> String {
     "0644".to_owned()
 }
@@ -338,27 +349,29 @@ pub enum FileChangeAction {
     Restart,
 }
 
-/// A hook that initializes an instance once, such as by formatting its data folder, with where and when it runs.
+/// A hook that initializes an instance once, such as by formatting its data folder.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InitStepSpec {
-    /// The step's name, such as `format`. Hosts record under it that the step is done, so it must not change.
+    /// The step's name, such as `format`. Hosts record under it that the step is done,
+    /// so it must not change.
     pub name: String,
-    /// The hook in the service's folder: exit code 0 means done, any other is a failure. It gets `SDTD_RESUMED=1` if it
-    /// was interrupted before, and `SDTD_JOINS=1` if other instances have data already.
+    /// The hook in the service's folder: exit code 0 means done, any other is a failure.
+    /// It gets `SDTD_RESUMED=1` if it was interrupted before, and `SDTD_JOINS=1` if other instances
+    /// have data already.
     pub hook: String,
     /// The settings with which it runs, for services that need it only in one of their modes.
     #[serde(default)]
     pub when: SettingCondition,
-    /// Whether it runs for each data folder, and again when a folder is added, for services that mark each of their
-    /// folders.
+    /// Whether it runs for each data folder, and again when a folder is added, for services
+    /// that mark each of their folders.
     #[serde(default)]
     pub each_folder: bool,
     /// The instances on which it runs.
     #[serde(default)]
     pub instances: InitStepScope,
-    /// Whether it runs once all members are ready, including new ones, instead of before the first start. For services
-    /// in which a running member must be told something once.
+    /// Whether it runs once all members are ready, including new ones, instead of before the
+    /// first start. For services in which a running member must be told something once.
     #[serde(default)]
     pub after_start: bool,
     /// Time limit in seconds.
@@ -377,19 +390,18 @@ pub enum InitStepScope {
     First,
 }
 
-/// Returns the seconds that an initialization step may take, or an instance to become ready, by default: 120.
 fn default_start_timeout() -> u64 {
     120
 }
 
-/// The process of an instance: its command, environment, permissions and limits, and how it reloads and stops.
+/// The process of an instance: how it starts, reloads and stops.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProcessSpec {
     /// The command and its arguments (*templates*; empty arguments are left out).
     pub command: Vec<String>,
-    /// The argument of `command` before which the options of the inventory's `jvm:` are inserted, such as `-cp`.
-    /// Without it the role does not run Java, and `jvm:` is refused.
+    /// The argument of `command` before which the options of the inventory's `jvm:` are inserted,
+    /// such as `-cp`. Without it the role does not run Java, and `jvm:` is refused.
     #[serde(default)]
     pub jvm_options_before: Option<String>,
     /// Its environment variables (*templates*).
@@ -398,27 +410,29 @@ pub struct ProcessSpec {
     /// The command that makes it reload its files (*templates*), for `on_change: reload`.
     #[serde(default)]
     pub reload: Vec<String>,
-    /// The signal that replaces the command `reload`, for services that read their files again when they get one.
+    /// The signal that replaces the command `reload`, for services that read their files
+    /// again when they get one.
     #[serde(default)]
     pub reload_signal: Option<ReloadSignal>,
-    /// Whether a stop sends SIGTERM only to the main process, for services that end their child processes themselves.
+    /// Whether a stop sends SIGTERM only to the main process, for services that end
+    /// their child processes themselves.
     #[serde(default)]
     pub stops_own_children: bool,
-    /// Whether it is also started again after exit code 0, for services that end that way when they lose an election.
+    /// Whether it is also started again after exit code 0, for services that end that way
+    /// when they lose an election.
     #[serde(default)]
     pub always_restart: bool,
-    /// Whether a local host never starts it again after it has ended during a deploy, for services that must not do
-    /// their work twice. These end with exit code 0, so that systemd does not either.
+    /// Whether a local host never starts it again after it has ended during a deploy, for
+    /// services that must not do their work twice. These end with exit code 0, so that systemd
+    /// does not either.
     #[serde(default)]
     pub starts_once: bool,
-    /// Linux capabilities that the process gets although it does not run as root, such as `CAP_NET_BIND_SERVICE` for
-    /// ports below 1024.
-    /// For processes that would otherwise need root.
+    /// Linux capabilities that the process gets although it does not run as root, such as
+    /// `CAP_NET_BIND_SERVICE` for ports below 1024. For processes that would otherwise need root.
     #[serde(default)]
     pub capabilities: Vec<String>,
-    /// Paths that it writes besides its data and logs (*templates*; empty paths are left out), such as a folder that
-    /// all hosts mount.
-    /// For services that keep files at a place of the user.
+    /// Paths that it writes besides its data and logs (*templates*; empty paths are left out),
+    /// such as a folder that all hosts mount. For services that keep files at a place of the user.
     #[serde(default)]
     pub writes: Vec<String>,
     /// The largest number of files and connections that it may have open.
@@ -447,18 +461,15 @@ pub enum ReloadSignal {
     Usr2,
 }
 
-/// Returns the default limit of open files: 65,536.
 fn default_open_files() -> u64 {
     65_536
 }
 
-/// Returns the seconds that an instance may take to stop by default: 30.
 fn default_stop_timeout() -> u64 {
     30
 }
 
-/// The rules for restarts: probes before a stop, a time limit, drain hooks, and which unhealthy instances go first.
-/// Instances restart one at a time, unless the user allows more.
+/// The rules for restarts. Instances restart one at a time, unless the user allows more.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RestartSpec {
@@ -474,18 +485,20 @@ pub struct RestartSpec {
     /// Which instances restart before all others: those that run but are unhealthy.
     #[serde(default)]
     pub unhealthy_first: Option<UnhealthyRestartSpec>,
-    /// Whether the service gets its earlier files and package back by itself if a changed instance does not become
-    /// ready. For services without data, whose earlier version can always run again.
+    /// Whether the service gets its earlier files and package back by itself if a changed instance
+    /// does not become ready. For services without data, whose earlier version can always
+    /// run again.
     #[serde(default)]
     pub roll_back_on_failure: bool,
 }
 
-/// The probes that find running but unhealthy instances, which restart first, and those that must hold before they do.
-/// The others can't become healthy before.
+/// How to find instances that run but are unhealthy. They restart first, since the others can't
+/// become healthy before.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UnhealthyRestartSpec {
-    /// Probes that hold for each healthy instance; one for which they do not hold for 20 seconds is restarted first.
+    /// Probes that hold for each healthy instance; one for which they do not hold for
+    /// 20 seconds is restarted first.
     pub healthy: Vec<Probe>,
     /// Probes that must hold before such an instance is stopped, instead of `before` of `restart`.
     #[serde(default)]
@@ -493,20 +506,22 @@ pub struct UnhealthyRestartSpec {
 }
 
 /// Hooks that move an instance's work to others before it stops, and back after it starts.
-/// For services that don't hand over by themselves. Each may run more than once: after an interrupted or failed run the
-/// next one moves the work back again.
+/// For services that don't hand over by themselves. Each may run more than once: after an
+/// interrupted or failed run the next one moves the work back again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DrainHooks {
-    /// The hook that runs before a restart or maintenance, but not for `sdtd stop`; plans call it `drain`. Exit code 0
-    /// means done; after any other the instance is not stopped.
+    /// The hook that runs before a restart or maintenance, but not for `sdtd stop`;
+    /// plans call it `drain`. Exit code 0 means done; after any other the instance is not
+    /// stopped.
     #[serde(default)]
     pub before_stop: Option<String>,
-    /// The hook that runs once a drained instance was started again, before it is ready; plans call it `fill`.
+    /// The hook that runs once a drained instance was started again, before it is ready;
+    /// plans call it `fill`.
     #[serde(default)]
     pub after_start: Option<String>,
-    /// The hook that runs instead of `before_stop` before an instance is removed; if the instance stays after all,
-    /// `after_start` runs.
+    /// The hook that runs instead of `before_stop` before an instance is removed; if the
+    /// instance stays after all, `after_start` runs.
     #[serde(default)]
     pub before_removal: Option<String>,
     /// Time limit for each, in seconds.
@@ -514,13 +529,11 @@ pub struct DrainHooks {
     pub within: u64,
 }
 
-/// Returns the seconds that the probes and the drain hooks of a restart may take by default: 600.
 fn default_restart_timeout() -> u64 {
     600
 }
 
 impl Default for RestartSpec {
-    /// Returns restart rules without probes, hooks or rollback, and with a time limit of 600 seconds.
     fn default() -> Self {
         Self {
             before: Vec::new(),
@@ -532,7 +545,7 @@ impl Default for RestartSpec {
     }
 }
 
-/// The probes by which `sdtd status` finds an instance's role in the cluster, its version and its health.
+/// The probes by which `sdtd status` finds an instance's role, version and health.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StatusProbes {
@@ -548,14 +561,13 @@ pub struct StatusProbes {
     /// Probes that hold if the instance is healthy. Values captured by a pattern are not shown.
     #[serde(default)]
     pub health: Vec<Probe>,
-    /// What the last captured value of `health` counts, such as `region`: `sdtd status` then shows `2 regions`.
-    /// For roles whose members share their work.
+    /// What the last captured value of `health` counts, such as `region`:
+    /// `sdtd status` then shows `2 regions`. For roles whose members share their work.
     #[serde(default)]
     pub counted: Option<String>,
 }
 
-/// Marks a role as a monitor of the cluster, and names the settings with which it may also read messages.
-/// For services that watch the others.
+/// Marks a role as a monitor of the cluster. For services that watch the others.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MonitorSpec {
@@ -564,14 +576,15 @@ pub struct MonitorSpec {
     pub reads_messages_when: Option<SettingCondition>,
 }
 
-/// A probe that returns a text, the patterns that find gauges, counters and exported numbers in it, and alert limits.
+/// A probe that returns a text, and the patterns that find numbers in it.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MetricsSpec {
-    /// The probe whose captured value is the text. An `http` probe without a pattern captures the entire body.
+    /// The probe whose captured value is the text. An `http` probe without a pattern
+    /// captures the entire body.
     pub probe: Probe,
-    /// Numbers that are shown as they are: regular expressions by name. The first group is the number, and several
-    /// matches are added up.
+    /// Numbers that are shown as they are: regular expressions by name. The first group is the
+    /// number, and several matches are added up.
     #[serde(default)]
     pub gauges: IndexMap<String, String>,
     /// Numbers that only grow, and are shown per second; written like `gauges`.
@@ -580,8 +593,9 @@ pub struct MetricsSpec {
     /// The highest normal value of gauges, by name. A gauge that stays above it raises an alert.
     #[serde(default)]
     pub limits: IndexMap<String, f64>,
-    /// A regular expression for numbers that `/metrics` shows under their own names: the first group is the name, the
-    /// second the number. For services whose metrics have well-known names in Prometheus.
+    /// A regular expression for numbers that `/metrics` shows under their own names: the
+    /// first group is the name, the second the number. For services whose metrics have
+    /// well-known names in Prometheus.
     #[serde(default)]
     pub export: Option<String>,
 }

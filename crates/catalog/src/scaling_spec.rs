@@ -7,19 +7,20 @@ use sdtd_model::id::RoleName;
 
 use super::probe::Probe;
 
-/// Lets a role scale: its option of `sdtd scale`, its smallest size, and the probes and notices before a removal.
-/// Without it the members of a role with data can't change.
+/// Lets a role scale. Without it the members of a role with data can't change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ScalingSpec {
-    /// The option of `sdtd scale` that sets the number of members: `workers` gives `sdtd scale --workers 5`.
+    /// The option of `sdtd scale` that sets the number of members: `workers` gives
+    /// `sdtd scale --workers 5`.
     pub option: String,
     /// Probes that must hold for a leaving member before it stops.
     #[serde(default)]
     pub before_removal: Vec<Probe>,
-    /// Earlier roles whose files list the leaving members (templates read them as `leaving.<role>`), for services that
-    /// move the data away themselves once they know who leaves. These files are updated before the first member stops,
-    /// and again once all are gone.
+    /// Earlier roles whose files list the leaving members (templates read them as
+    /// `leaving.<role>`), for services that move the data away themselves once they know who
+    /// leaves. These files are updated before the first member stops, and again once all are
+    /// gone.
     #[serde(default)]
     pub announced_to: Vec<RoleName>,
     /// How many members must remain, for services whose number of replicas is a key of `config:`.
@@ -27,7 +28,7 @@ pub struct ScalingSpec {
     pub min_members: Option<MinimumMembersSpec>,
 }
 
-/// The key of `config:` with the number of replicas, and its default: at least that many members must remain.
+/// Where the number of replicas is set. At least that many members must remain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MinimumMembersSpec {

@@ -9,56 +9,61 @@ use sdtd_model::security::SecurityPhase;
 use super::probe::{DriverAction, Probe};
 use super::release_line::names_version;
 
-/// A service's rules for `security: on`: refused versions and keys, how users are created, and a hook after each phase.
-/// The rules of its roles are in their `tls`.
+/// A service's rules for `security: on`. The rules of its roles are in their `tls`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceSecuritySpec {
     /// Versions or lines with which security is refused.
     #[serde(default)]
     pub unsupported_versions: Vec<String>,
-    /// Upstream keys that `config:` can't have with security; `prefix.*` matches all with this prefix.
+    /// Upstream keys that `config:` can't have with security; `prefix.*` matches all
+    /// with this prefix.
     #[serde(default)]
     pub reserved_keys: Vec<String>,
-    /// The driver action that creates the inventory's `users:`, for services that store messages in topics.
+    /// The driver action that creates the inventory's `users:`, for services that store
+    /// messages in topics.
     #[serde(default)]
     pub users: Option<DriverAction>,
-    /// A hook that runs on one instance after all have got another phase, for services that keep permissions outside of
-    /// their files. It may run more than once, for five minutes at most.
+    /// A hook that runs on one instance after all have got another phase, for services that
+    /// keep permissions outside of their files. It may run more than once, for five minutes
+    /// at most.
     #[serde(default)]
     pub after_phase: Option<String>,
 }
 
-/// How a role uses TLS: which ports it adds, replaces or leaves open, and its certificates' names and reloading.
-/// Each of its instances gets a certificate, and its templates follow the values in `security`.
+/// How a role uses TLS. Each of its instances gets a certificate, and its templates follow the
+/// values in `security`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RoleTlsSpec {
-    /// The ports that exist only with security and accept only TLS, for roles that can't accept both on one port.
+    /// The ports that exist only with security and accept only TLS, for roles that can't
+    /// accept both on one port.
     #[serde(default)]
     pub ports: Vec<String>,
-    /// The plaintext ports that the phase `closed` no longer has, for roles that can't accept both on one port. Each
-    /// names the TLS port to which probes and drivers connect instead.
+    /// The plaintext ports that the phase `closed` no longer has, for roles that can't accept
+    /// both on one port. Each names the TLS port to which probes and drivers connect instead.
     #[serde(default)]
     pub replaced_ports: IndexMap<String, String>,
-    /// More names or addresses for the certificate, separated by blanks (*template*). It has those of its host anyway,
-    /// and those of the load balancer's hosts if the role has `endpoints`.
+    /// More names or addresses for the certificate, separated by blanks (*template*).
+    /// It has those of its host anyway, and those of the load balancer's hosts if the role has
+    /// `endpoints`.
     #[serde(default)]
     pub names: String,
     /// Whether a reload is enough for a new certificate; otherwise the instance restarts.
     #[serde(default)]
     pub reloads: bool,
-    /// The ports that strangers can still use in the phase `closed`, each with what they can do there (*template*).
-    /// An empty text means nothing.
+    /// The ports that strangers can still use in the phase `closed`, each with what they
+    /// can do there (*template*). An empty text means nothing.
     #[serde(default)]
     pub stays_open: IndexMap<String, String>,
-    /// A probe whose "not yet" describes clients that were refused lately, for roles that log them. `status` shows it.
+    /// A probe whose "not yet" describes clients that were refused lately, for roles that
+    /// log them. `status` shows it.
     #[serde(default)]
     pub refused_clients: Option<Probe>,
 }
 
 impl RoleTlsSpec {
-    /// Whether a port exists in a phase: all do, except TLS-only ports in `Plain` and replaced ports in `Closed`.
+    /// Whether a port exists in a phase. Between `Plain` and `Closed`, all of them do.
     #[must_use]
     pub fn has_port_in(&self, port: &str, phase: SecurityPhase) -> bool {
         match phase {
@@ -73,7 +78,8 @@ impl ServiceSecuritySpec {
     /// Whether security is refused with this version of the service.
     #[must_use]
     pub fn refuses_version(&self, version: &str) -> bool {
-        let mut unsupported = self.unsupported_versions.iter();
-        unsupported.any(|name| names_version(name, version))
+        self.unsupported_versions
+            .iter()
+            .any(|name| names_version(name, version))
     }
 }

@@ -17,12 +17,13 @@ impl SettingCondition {
     /// Whether these settings satisfy the condition.
     #[must_use]
     pub fn holds_with(&self, settings: &BTreeMap<String, Json>) -> bool {
-        let matches_value = |value: &Json, wanted: &Json| match wanted {
-            Json::Array(several) => several.contains(value),
-            one => value == one,
-        };
-        let given = |name| settings.get(name).unwrap_or(&Json::Null);
-        (self.0.iter()).all(|(name, wanted)| matches_value(given(name), wanted))
+        self.0.iter().all(|(name, wanted)| {
+            let given = settings.get(name).unwrap_or(&Json::Null);
+            match wanted {
+                Json::Array(allowed) => allowed.contains(given),
+                _ => given == wanted,
+            }
+        })
     }
 
     /// Returns the names of the settings that the condition depends on.
@@ -31,12 +32,12 @@ impl SettingCondition {
     }
 
     /// Returns each setting with the value that a user would write for it.
-    pub fn values_as_text(&self) -> impl Iterator<Item = (&str, String)> {
+    pub(crate) fn values_as_text(&self) -> impl Iterator<Item = (&str, String)> {
         self.0.iter().map(|(name, wanted)| {
             // The values after the first are intermediate values of migrations.
             let first = match wanted {
-                Json::Array(several) => several.first().unwrap_or(&Json::Null),
-                one => one,
+                Json::Array(allowed) => allowed.first().unwrap_or(&Json::Null),
+                _ => wanted,
             };
             let text = first
                 .as_str()
@@ -53,7 +54,7 @@ impl SettingCondition {
 }
 
 impl std::fmt::Display for SettingCondition {
-    /// Writes the condition as in an inventory, such as `mode: other, sharded: true`; of a list, only the first value.
+    /// Writes it as an inventory does: `mode: other, sharded: true`. Of a list, the first value.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let parts = self
             .values_as_text()
@@ -80,7 +81,8 @@ pub struct ConditionalDependency {
     pub service: ServiceName,
     /// The settings.
     pub when: SettingCondition,
-    /// Whether it must have the version of this service, for packages that are an optional part of one release.
+    /// Whether it must have the version of this service, for packages that are an optional
+    /// part of one release.
     #[serde(default)]
     pub same_version: bool,
 }
@@ -91,7 +93,7 @@ impl ServiceDependency {
     pub fn service(&self) -> &ServiceName {
         match self {
             Self::Always(service) => service,
-            Self::Sometimes(sometimes) => &sometimes.service,
+            Self::Sometimes(dependency) => &dependency.service,
         }
     }
 
@@ -106,7 +108,7 @@ impl ServiceDependency {
     pub fn condition(&self) -> Option<&SettingCondition> {
         match self {
             Self::Always(_) => None,
-            Self::Sometimes(sometimes) => Some(&sometimes.when),
+            Self::Sometimes(dependency) => Some(&dependency.when),
         }
     }
 }

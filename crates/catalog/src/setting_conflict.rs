@@ -20,30 +20,35 @@ pub enum KeyScope {
 }
 
 /// A combination of settings, or of upstream keys, that is refused or gives a warning.
-/// With `keys`, the texts are *templates*. They and the expressions can use `key`, `value`, `limit`, `config` (the
-/// upstream keys in the inventory), `count` (the numbers of instances, by inventory key), `service` (the settings), and
-/// `config`, `count` and `service` of other services as `services.<name>`.
+/// With `keys`, the texts are *templates*. They and the expressions can use `key`, `value`,
+/// `limit`, `config` (the upstream keys in the inventory), `count` (the numbers of instances, by
+/// inventory key), `service` (the settings), and `config`, `count` and `service` of other services
+/// as `services.<name>`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SettingConflict {
     /// The rule applies only with these settings; always if not given.
     #[serde(default)]
     pub when: SettingCondition,
-    /// The rule applies only if the instances of these roles are not all on one host, for services that can store data
-    /// on the disk of a single host. It is checked when planning.
+    /// The rule applies only if the instances of these roles are not all on one host, for
+    /// services that can store data on the disk of a single host. It is checked when
+    /// planning.
     #[serde(default)]
     pub on_different_hosts: Vec<RoleName>,
-    /// The rule applies only if the inventory sets one of these upstream keys; each is checked separately.
+    /// The rule applies only if the inventory sets one of these upstream keys;
+    /// each is checked separately.
     #[serde(default)]
     pub keys: Vec<String>,
-    /// Whose `keys` the rule is about: those of the service, or those of each topic. `config` has the same ones.
-    /// For services that store messages in topics.
+    /// Whose `keys` the rule is about: those of the service, or those of each topic.
+    /// `config` has the same ones. For services that store messages in topics.
     #[serde(default)]
     pub keys_of: KeyScope,
-    /// The rule applies only if the key's value is above this number (an *expression*); texts can use it as `limit`.
+    /// The rule applies only if the key's value is above this number (an *expression*);
+    /// texts can use it as `limit`.
     #[serde(default)]
     pub above: Option<String>,
-    /// The rule applies only if the key's value is below this number (an *expression*); texts can use it as `limit`.
+    /// The rule applies only if the key's value is below this number (an *expression*);
+    /// texts can use it as `limit`.
     #[serde(default)]
     pub below: Option<String>,
     /// The rule applies only if this *expression* is true.
@@ -56,20 +61,21 @@ pub struct SettingConflict {
 }
 
 impl SettingConflict {
-    /// Whether the rule lists `keys` of the inventory's `config:` to check, rather than only settings or placement.
+    /// Whether the rule is about keys of `config:`, rather than only settings or placement.
     #[must_use]
     pub fn checks_keys(&self) -> bool {
         !self.keys.is_empty()
     }
 
-    /// Fails for a rule without a condition, with parts that exclude each other, or with an invalid expression.
-    ///
-    /// # Errors
-    /// A text that says what is wrong.
+    /// Checks that the rule has a condition, that its parts fit together, and that its expressions
+    /// compile. The error says what is wrong.
     pub(super) fn validate(&self) -> Result<(), String> {
-        let expressions = [&self.above, &self.below, &self.condition];
-        let mut expressions = expressions.into_iter().flatten().peekable();
-        if expressions.peek().is_some() && !self.checks_keys() {
+        let expressions: Vec<&String> = [&self.above, &self.below, &self.condition]
+            .into_iter()
+            .flatten()
+            .collect();
+
+        if !expressions.is_empty() && !self.checks_keys() {
             return Err("`above`, `below` and `if` need `keys`".to_owned());
         }
         if !self.checks_keys() && self.keys_of != KeyScope::Service {
@@ -81,9 +87,12 @@ impl SettingConflict {
         if !self.checks_keys() && self.on_different_hosts.is_empty() && self.when.is_always() {
             return Err("write `when`, `on_different_hosts` or `keys`".to_owned());
         }
-        expressions.try_for_each(|text| {
-            let checked = TemplateRenderer::new().check_expression(text);
-            checked.map_err(|error| format!("`{text}`: {}", error.cause))
-        })
+
+        for text in expressions {
+            TemplateRenderer::new()
+                .check_expression(text)
+                .map_err(|error| format!("`{text}`: {}", error.cause))?;
+        }
+        Ok(())
     }
 }

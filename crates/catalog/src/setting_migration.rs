@@ -1,5 +1,7 @@
-//! Migrations: a fixed setting gets another value while the cluster runs, through intermediate values.
-//! All members have one value before any gets the next, and each value but the last can be undone.
+//! Migrations: a fixed setting gets another value while the cluster runs.
+//!
+//! It passes through intermediate values. All members have one value before any gets the next, and
+//! each value but the last can be undone.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,19 +21,21 @@ pub struct SettingMigration {
     pub from: String,
     /// The value after it.
     pub to: String,
-    /// The intermediate values, in order. Users never write them; conditions (`when`) and templates read them.
+    /// The intermediate values, in order. Users never write them; conditions (`when`) and
+    /// templates read them.
     pub through: Vec<IntermediateValue>,
     /// The versions or lines of the service that support the migration.
     pub versions: Vec<String>,
     /// Other settings that the migration needs.
     #[serde(default)]
     pub when: SettingCondition,
-    /// A hook that runs on one host when the migration is undone, after the roles of the intermediate values stopped.
+    /// A hook that runs on one host when the migration is undone, after the roles of the
+    /// intermediate values stopped.
     #[serde(default)]
     pub undo: Option<MigrationUndoHook>,
 }
 
-/// An intermediate value of a migration, with the probes that must hold before the next one, and the value to undo to.
+/// An intermediate value of a migration.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IntermediateValue {
@@ -60,24 +64,23 @@ pub struct MigrationUndoHook {
 impl SettingMigration {
     /// Returns all values of the migration in order, including the first and the last one.
     pub fn values(&self) -> impl Iterator<Item = &str> {
-        let between = self.through.iter().map(|between| between.value.as_str());
+        let intermediate = self.through.iter().map(|step| step.value.as_str());
         std::iter::once(self.from.as_str())
-            .chain(between)
+            .chain(intermediate)
             .chain([self.to.as_str()])
     }
 
-    /// Returns the position of a value in the migration; `None` if the migration does not pass through it.
+    /// Returns the position of a value among [`Self::values`].
     #[must_use]
     pub fn position_of(&self, value: &str) -> Option<usize> {
         self.values().position(|other| other == value)
     }
 
-    /// Returns the last intermediate value, at which the migration waits to be finalized; `to` if there is none.
+    /// Returns the value at which the migration waits to be finalized: the last intermediate one,
+    /// or `to` if there is none.
     #[must_use]
     pub fn last_reversible_value(&self) -> &str {
-        self.through
-            .last()
-            .map_or(&self.to, |between| &between.value)
+        self.through.last().map_or(&self.to, |step| &step.value)
     }
 
     /// Returns the value after `value` in the migration; `None` for the last one or an unknown one.
@@ -86,42 +89,46 @@ impl SettingMigration {
         self.values().skip_while(|other| *other != value).nth(1)
     }
 
-    /// Returns the value that undoes an intermediate one: its `undo_to`, else the one before; `None` for other values.
+    /// Returns the value that undoes an intermediate one; `None` for any other value.
     #[must_use]
     pub fn previous_value(&self, value: &str) -> Option<&str> {
-        let at = self.through.iter().position(|b| b.value == value)?;
-        let before = at.checked_sub(1).map(|before| &self.through[before].value);
-        let back = self.through[at].undo_to.as_ref().or(before);
-        Some(back.unwrap_or(&self.from))
+        let index = self.through.iter().position(|step| step.value == value)?;
+        let before = match index {
+            0 => &self.from,
+            _ => &self.through[index - 1].value,
+        };
+        Some(self.through[index].undo_to.as_ref().unwrap_or(before))
     }
 
     /// Whether a value is an intermediate one: neither the first nor the last.
     #[must_use]
     pub fn is_intermediate(&self, value: &str) -> bool {
-        self.through.iter().any(|between| between.value == value)
+        self.through.iter().any(|step| step.value == value)
     }
 
-    /// Returns the hooks of the migration's `exec` probes, except nested ones, and the hook that undoes it.
+    /// Returns the hooks of its `exec` probes, except nested ones, and the hook that undoes it.
     pub fn hooks(&self) -> impl Iterator<Item = &str> {
-        let values = self.through.iter();
-        let probes = values.flat_map(|between| &between.before_next);
-        let hooks = probes.filter_map(|probe| match probe {
-            Probe::Exec { hook, .. } => Some(hook.as_str()),
-            _ => None,
-        });
-        hooks.chain(self.undo.iter().map(|undo| undo.hook.as_str()))
+        let probe_hooks = self
+            .through
+            .iter()
+            .flat_map(|step| &step.before_next)
+            .filter_map(|probe| match probe {
+                Probe::Exec { hook, .. } => Some(hook.as_str()),
+                _ => None,
+            });
+        probe_hooks.chain(self.undo.iter().map(|undo| undo.hook.as_str()))
     }
 
-    /// Returns the probes that must hold before a change to `value`: `before_next` of the value before it, if any.
+    /// Returns the probes that must hold before a change to `value`.
+    /// They are `before_next` of the value before it.
     #[must_use]
     pub fn gate_for(&self, value: &str) -> &[Probe] {
-        let at = |between: &&IntermediateValue| self.next_value(&between.value) == Some(value);
-        let left = self.through.iter().find(at);
-        left.map_or(&[], |between| &between.before_next)
+        self.through
+            .iter()
+            .find(|step| self.next_value(&step.value) == Some(value))
+            .map_or(&[], |step| &step.before_next)
     }
-}
 
-impl SettingMigration {
     /// Whether this version of the service supports the migration.
     #[must_use]
     pub fn supports_version(&self, version: &str) -> bool {

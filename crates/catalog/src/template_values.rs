@@ -1,5 +1,7 @@
 //! The values that the templates of an instance can read.
-//! The planner fills in these types, and the reference is generated from them, so both always have the same names.
+//!
+//! The planner fills in these types, and the reference is generated from them, so both always have
+//! the same names.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -13,7 +15,8 @@ use serde::{Serialize, Serializer};
 use super::load_balancing::{BackendSelection, LoadBalancerMode};
 use super::probe::Probe;
 
-/// The values for the templates of an instance's files, and for all texts marked *template* in its role.
+/// The values for the templates of an instance's files, and for the texts of its role that are
+/// marked *template*.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct TemplateValues {
     /// The cluster.
@@ -24,7 +27,8 @@ pub struct TemplateValues {
     pub service: ServiceValues,
     /// The `values` of the service's version in `service.yaml`, such as `release.tag`.
     pub release: BTreeMap<String, String>,
-    /// The upstream keys that keep the value of the earlier version until an upgrade is finalized. Usually empty.
+    /// The upstream keys that keep the value of the earlier version until an upgrade is finalized.
+    /// Usually empty.
     pub pinned: BTreeMap<String, String>,
     /// The instance itself.
     pub instance: InstanceValues,
@@ -32,9 +36,11 @@ pub struct TemplateValues {
     pub paths: PathValues,
     /// The security phase, and the files of the instance's certificate.
     pub security: SecurityValues,
-    /// All members of the instance's role, including the instance itself, by number or else by host.
+    /// All members of the instance's role, including the instance itself,
+    /// by number or else by host.
     pub members: MemberList,
-    /// The members that are being removed, by role. It only has the roles with `announced_to` in `scale`.
+    /// The members that are being removed, by role. It only has the roles with
+    /// `announced_to` in `scale`.
     pub leaving: BTreeMap<String, MemberList>,
     /// The load-balanced endpoints of all services, for the templates of a load balancer.
     pub endpoints: SharedValue<Vec<EndpointValues>>,
@@ -42,7 +48,7 @@ pub struct TemplateValues {
     pub services: BTreeMap<String, OtherServiceValues>,
 }
 
-/// The template values for TLS: what the security phase requires, the certificate files, and dependents without TLS.
+/// What the security phase requires of an instance, and the files of its certificate.
 /// An instance must work with others that are one phase ahead or behind.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct SecurityValues {
@@ -52,13 +58,15 @@ pub struct SecurityValues {
     pub uses_tls: bool,
     /// Whether it must refuse plaintext: in the phase `closed`.
     pub is_closed: bool,
-    /// The PEM file with its key and its certificate, whose subject is `CN=SERVICE`. Only roles with `tls` get it.
+    /// The PEM file with its key and its certificate, whose subject is `CN=SERVICE`.
+    /// Only roles with `tls` get it.
     pub key_file: String,
     /// The PEM file with the certificates of the trusted authorities. Only roles with `tls` get it.
     pub trust_file: String,
     /// The text of that file.
     pub trust_pem: String,
-    /// By service, those that need it and have a role without `tls`. Empty without security; no list is empty.
+    /// By service, those that need it and have a role without `tls`. Empty without security;
+    /// no list is empty.
     pub plaintext_dependents: BTreeMap<String, Vec<String>>,
 }
 
@@ -67,24 +75,28 @@ pub struct SecurityValues {
 pub struct ClusterValues {
     /// Its name in the inventory.
     pub name: String,
-    /// Its hosts, instances and probes as JSON, in the format of `sdtd serve-dashboard`. Empty unless the role has `monitor`.
+    /// Its hosts, instances and probes as JSON, in the format of `sdtd serve-dashboard`.
+    /// Empty unless the role has `monitor`.
     pub description: String,
 }
 
-/// The template values of an instance's host: its name, addresses, rack, architecture, memory and processor cores.
+/// The template values of an instance's host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct HostValues {
     /// Its name in the inventory, such as `pi1`.
     pub name: String,
     /// The address at which other hosts reach it, such as `pi1.local`.
     pub address: String,
-    /// The address on which services listen: `0.0.0.0`, or the host's own address if it has `connection: local`.
+    /// The address on which services listen: `0.0.0.0`, or the host's own address if it has
+    /// `connection: local`.
     pub bind: String,
-    /// The address at which the host reaches itself: `127.0.0.1`, or its own address if it has `connection: local`.
+    /// The address at which the host reaches itself: `127.0.0.1`, or its own address if it has
+    /// `connection: local`.
     pub local_address: String,
     /// Its rack; empty if the inventory names none.
     pub rack: String,
-    /// The architecture of its programs: `x86_64`, `aarch64` or `armhf`. Empty if the host is unreachable.
+    /// The architecture of its programs: `x86_64`, `aarch64` or `armhf`.
+    /// Empty if the host is unreachable.
     pub arch: String,
     /// The memory that may be used, in MiB.
     pub memory_mb: u64,
@@ -92,11 +104,12 @@ pub struct HostValues {
     pub cpus: u32,
 }
 
-/// The template values of an instance's service: its name, version, upstream keys, user and settings.
+/// The template values of an instance's service.
 /// Each of its `settings` from `service.yaml` is a value here, such as `service.greeting`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ServiceValues {
-    /// The settings that the descriptor defines. A setting with the name of another value here is hidden by it.
+    /// The settings that the descriptor defines. A setting with the name of another value
+    /// here is hidden by it.
     #[serde(flatten)]
     pub settings: BTreeMap<String, serde_json::Value>,
     /// Its name in the catalog.
@@ -121,7 +134,8 @@ pub struct InstanceValues {
     pub unit: String,
     /// Its role.
     pub role: String,
-    /// The end of names that belong to it: empty for the first instance of the role on the host, then `-2`, `-3`.
+    /// The end of names that belong to it: empty for the first instance of the role on the host,
+    /// then `-2`, `-3`.
     pub suffix: String,
     /// Its ports by name, such as `instance.ports.client`.
     pub ports: IndexMap<String, u16>,
@@ -137,25 +151,28 @@ pub struct InstanceValues {
     pub cache_mb: Option<u64>,
 }
 
-/// The folders on an instance's host for its package, configuration, data, logs, temporary files, hooks and state.
-/// Those of its service belong to all its instances there.
+/// The folders on an instance's host. Those of its service belong to all its instances there.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct PathValues {
-    /// The root folder of a host with `connection: local`, which is part of all other paths; else empty.
+    /// The root folder of a host with `connection: local`, which is part of all other paths;
+    /// else empty.
     pub root: String,
     /// The folder of the installed package; empty if the service has none.
     pub home: String,
-    /// The link that points at the installed package, such as `/opt/thing`; empty if the service has none.
+    /// The link that points at the installed package, such as `/opt/thing`;
+    /// empty if the service has none.
     pub link: String,
     /// The service's configuration folder, such as `/etc/thing`.
     pub config: String,
-    /// The service's folder for data, such as `/var/lib/thing`. `instance.data` has the folders of the instance.
+    /// The service's folder for data, such as `/var/lib/thing`. `instance.data` has the
+    /// folders of the instance.
     pub data: String,
     /// The service's log folder, such as `/var/log/thing`.
     pub logs: String,
     /// The service's folder for temporary files.
     pub tmp: String,
-    /// The folder that has a folder for each setting of the type `folder`; empty if the inventory gives none.
+    /// The folder that has a folder for each setting of the type `folder`;
+    /// empty if the inventory gives none.
     pub files: String,
     /// The folder with the service's hooks.
     pub hooks: String,
@@ -205,7 +222,8 @@ pub struct EndpointValues {
     pub mode: LoadBalancerMode,
     /// How the load balancer chooses the instance for a client.
     pub balance: BackendSelection,
-    /// The probe that holds for the instances that get clients, as `service.yaml` writes it; null if there is none.
+    /// The probe that holds for the instances that get clients, as `service.yaml` writes it;
+    /// null if there is none.
     #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub check: Option<Probe>,
     /// Seconds that a long-lived connection may be idle; null for the load balancer's own limit.
@@ -214,7 +232,7 @@ pub struct EndpointValues {
     pub members: Vec<BackendValues>,
 }
 
-/// An instance behind a load-balanced endpoint: its name, host, address, port, and the port for checks.
+/// An instance behind a load-balanced endpoint.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct BackendValues {
     /// A name that is unique among the instances of the endpoint, such as `pi1` or `pi1-2`.
@@ -229,9 +247,9 @@ pub struct BackendValues {
     pub check_port: Option<u16>,
 }
 
-/// The template values under `services.<name>`: any service's version, upstream keys, settings, home, user and members.
-/// The members of each of its roles are a list with the role's name: `services.db.node` lists the members of the role
-/// `node`.
+/// The template values of any service, under `services.<name>`.
+/// The members of each of its roles are a list with the role's name: `services.db.node` lists the
+/// members of the role `node`.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct OtherServiceValues {
     /// Its version.
@@ -252,7 +270,7 @@ pub struct OtherServiceValues {
 /// The template values of all members of a role, converted once and shared between instances.
 pub type MemberList = SharedValue<Vec<MemberValues>>;
 
-/// A value that many instances share. It is converted for the template engine only once, and cheap to clone.
+/// A value that many instances share: converted for the template engine once, and cheap to clone.
 #[derive(Debug, Clone)]
 pub struct SharedValue<T> {
     value: Value,
@@ -271,36 +289,32 @@ impl<T: Serialize> SharedValue<T> {
 }
 
 impl<T: Serialize + Default> Default for SharedValue<T> {
-    /// Converts the default value, such as an empty list.
     fn default() -> Self {
         Self::new(&T::default())
     }
 }
 
 impl<T> Serialize for SharedValue<T> {
-    /// Passes on the converted value. The template engine takes it as it is, without another conversion.
+    /// The template engine recognizes its own value here, and does not convert it again.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         self.value.serialize(serializer)
     }
 }
 
+// The reference shows the original type.
 impl<T: JsonSchema> JsonSchema for SharedValue<T> {
-    /// Whether the wrapped type's JSON schema is inlined instead of referenced.
     fn inline_schema() -> bool {
         T::inline_schema()
     }
 
-    /// Returns the JSON schema name of the wrapped type.
     fn schema_name() -> Cow<'static, str> {
         T::schema_name()
     }
 
-    /// Returns the JSON schema ID of the wrapped type.
     fn schema_id() -> Cow<'static, str> {
         T::schema_id()
     }
 
-    /// Returns the schema of the original type.
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         T::json_schema(generator)
     }
