@@ -32,7 +32,7 @@ settings:
 references:
   # The load balancer on the app's own host, which fails only with the app; else the floating address; else the first one.
   address: >-
-    {{ host.own if host.name in services.haproxy.proxy | map(attribute='host_name') | list
+    {{ host.local_address if host.name in services.haproxy.proxy | map(attribute='host_name') | list
     else services.keepalived.settings.address | split('/') | first if 'keepalived' in services
     else services.haproxy.proxy[0].address }}
 roles:
@@ -47,8 +47,8 @@ roles:
       stays_open: { stats: "{{ 'anyone can read the statistics' if service.open_stats else '' }}" }
     memory: { overhead: 40 }
     files:
-      - { template: fronts.cfg.j2, path: "{{ paths.config }}/fronts.cfg", on_change: reload }
-      - { template: haproxy.sh.j2, path: "{{ paths.config }}/haproxy.sh", mode: "0755" }
+      - { template: files/fronts.cfg.j2, path: "{{ paths.config }}/fronts.cfg", on_change: reload }
+      - { template: files/haproxy.sh.j2, path: "{{ paths.config }}/haproxy.sh", mode: "0755" }
     run:
       command: [/bin/sh, "{{ paths.config }}/haproxy.sh", start]
       reload: [/bin/sh, "{{ paths.config }}/haproxy.sh", reload]

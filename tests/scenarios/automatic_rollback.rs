@@ -1,7 +1,7 @@
 //! A service with `roll_back_on_failure` returns to its earlier files when its change fails.
 
 use sdtd_catalog::Catalog;
-use sdtd_host::fake::StepFaultKind;
+use sdtd_testkit::fake_host::StepFaultKind;
 use sdtd_run::apply::RollbackResult;
 
 use crate::support::golden::project_path;

@@ -1,6 +1,6 @@
 //! Changes on simulated hosts between planning and applying are detected.
 
-use sdtd_host::fake::FakeCluster;
+use sdtd_testkit::fake_host::FakeCluster;
 use sdtd_model::error::FailureKind;
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan::PlanInput;

@@ -60,7 +60,7 @@ pub struct DrillReport {
     /// How long such a pause may be, in milliseconds, if the drill limits it.
     pub allowed_ms: Option<u64>,
     /// How long the cluster took to become healthy after the fault, in milliseconds.
-    pub whole_ms: Option<u64>,
+    pub recovery_ms: Option<u64>,
     /// How long the drill took, in milliseconds.
     pub took_ms: u64,
     /// The load's topic. It is deleted after a success or an interruption.
@@ -96,7 +96,7 @@ pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport
             window: None,
             pause_ms: None,
             allowed_ms: None,
-            whole_ms: None,
+            recovery_ms: None,
             took_ms: 0,
             topic,
             record,
@@ -138,7 +138,7 @@ fn describe_long_pause(pause: Option<u64>, allowed: Option<u64>) -> Option<Strin
 
 /// Deletes the load's record, and the output of the load and of the killed run.
 fn remove_local_files(record: &Path) {
-    for extension in ["record", "said", "run"] {
+    for extension in ["record", "output", "run"] {
         // What can't be deleted harms nobody.
         let file = record.with_extension(extension);
         if let Err(error) = std::fs::remove_file(&file)
@@ -341,7 +341,7 @@ impl DrillRun<'_> {
         // Check for lost messages even if the cluster is not healthy.
         let within = match recovery {
             Ok(()) => {
-                self.report.whole_ms = Some(elapsed_ms(began));
+                self.report.recovery_ms = Some(elapsed_ms(began));
                 WHOLE
             }
             Err(problem) => {
@@ -493,7 +493,7 @@ mod tests {
     fn a_drill_leaves_no_local_file_behind() {
         let folder = tempfile::tempdir().unwrap();
         let record = folder.path().join("drill-kill-sdtd-1.record");
-        for extension in ["record", "said", "run"] {
+        for extension in ["record", "output", "run"] {
             std::fs::write(record.with_extension(extension), "").unwrap();
         }
         remove_local_files(&record);

@@ -23,10 +23,9 @@ pub struct RoleMoves {
     /// The moves in order.
     pub changes: Vec<ResourceChange>,
     /// Members that start empty although they had data.
-    #[serde(rename = "anew", default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reinitialized: BTreeSet<InstanceId>,
     /// What happens once the leaving members have stopped.
-    #[serde(rename = "forget")]
     pub after_removal: Vec<ResourceChange>,
     /// The changes that give members the votes which they lack.
     pub votes: Vec<ResourceChange>,
@@ -53,7 +52,8 @@ pub struct MoveRecordLine {
     )]
     pub refill: Vec<ResourceChange>,
     /// The members that start empty.
-    #[serde(rename = "anew", default, skip_serializing_if = "BTreeSet::is_empty")]
+    // Hosts may still have a list with this key's earlier name.
+    #[serde(alias = "anew", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub reinitialized: BTreeSet<InstanceId>,
 }
 
@@ -99,4 +99,22 @@ fn read_change(mut json: Json) -> Option<ResourceChange> {
         *payload = serde_json::to_value(change).ok()?;
     }
     serde_json::from_value(json).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_that_start_empty_are_read_under_both_names() {
+        for key in ["reinitialized", "anew"] {
+            let role = r#""role":{"service":"db","role":"node"}"#;
+            let line = format!(r#"{{{role},"changes":[],"{key}":["db.node@pi1"]}}"#);
+
+            let records = parse_move_records(&line);
+
+            let member: InstanceId = "db.node@pi1".parse().unwrap();
+            assert_eq!(records[0].reinitialized, BTreeSet::from([member]), "{key}");
+        }
+    }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use minijinja::context;
 use minijinja::value::{Serde, Value};
 
 use sdtd_catalog::template_values::{
@@ -48,13 +47,7 @@ impl RenderContext<'_> {
             endpoints: self.balanced_endpoints(),
             services: self.other_services(service, host),
         };
-        let present = Value::from(Serde(&values));
-        if !service_context.folder.has_earlier_keys {
-            return present;
-        }
-        // Templates of earlier versions know two of the values by other names.
-        let held = Value::from(Serde(&values.pinned));
-        context! { held, fronts => self.earlier_endpoints_value(), ..present }
+        Value::from(Serde(&values))
     }
 
     /// Returns the description of the cluster as JSON if an instance is a monitor; else an empty text.
@@ -111,7 +104,7 @@ impl RenderContext<'_> {
             name: host.name.to_string(),
             address: host.address.clone(),
             bind: bind_address(host),
-            own: own_address(host),
+            local_address: own_address(host),
             rack: host.rack.clone().unwrap_or_default(),
             arch: facts.map(|f| f.arch.to_string()).unwrap_or_default(),
             memory_mb: self.host_memory_mb(&host.name),

@@ -1,6 +1,6 @@
 //! InfluxDB's control script: when it reports to the load balancer that a server has caught up.
 
-use sdtd_shell_testing::ShellTest;
+use sdtd_testkit::ShellTest;
 
 use crate::support::golden::project_path;
 
@@ -21,7 +21,7 @@ print(control.next_state(settings, control.CURRENT))
 #[test]
 fn a_server_is_behind_only_while_another_one_answers_with_a_newer_point() {
     let test = ShellTest::new(&["sh"]);
-    let script = std::fs::read_to_string(project_path("templates/influxdb/control.py"));
+    let script = std::fs::read_to_string(project_path("templates/influxdb/programs/control.py"));
     test.write("control.py", &script.unwrap());
     let cases = [
         ("{'own': 0, 'a': 0, 'b': 0}", "is current"),

@@ -11,7 +11,6 @@ use sdtd_driver::{
     PlannedStops, ProbeAnswer, RefillChanges, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal,
     RestartImpact, ServiceDriver, TopicInfo, Topics, ValueDiscovery, VoterStatus, Voters,
 };
-use sdtd_host::fake::FakeCluster;
 use sdtd_model::DesiredTopic;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -22,6 +21,7 @@ use sdtd_plan_model::service_change::{
     TopicSpec, VoterChange,
 };
 use sdtd_plan_model::{InstanceView, ResourceChange, ServiceChange};
+use sdtd_testkit::fake_host::FakeCluster;
 
 use super::dynamic_config;
 use super::services::{Health, SimulatedServices};
@@ -287,7 +287,7 @@ impl HealthProbe for FakeDriver {
                 }
             }
             ("replaceable", Some(member)) => self.probe_peers_up(request, member),
-            ("min-isr" | "together", Some(member)) => self.probe_min_isr(request, member),
+            ("min-isr" | "batch-safe", Some(member)) => self.probe_min_isr(request, member),
             ("in-sync" | "healthy", Some(member)) => self.probe_voter(member),
             ("registered" | "serves" | "follows", Some(member)) => self.probe_up(member),
             ("controller-elected", _) => yes(self.controller(request).is_some(), "controller"),

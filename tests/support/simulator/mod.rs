@@ -28,13 +28,11 @@ use std::sync::{Arc, Mutex};
 
 use sdtd_catalog::Catalog;
 use sdtd_driver::DriverRegistry;
-use sdtd_host::fake::{FakeCluster, FakeHostState};
-use sdtd_host::{FakeHost, RemoteHost};
+use sdtd_host::RemoteHost;
 use sdtd_inventory::{Cluster, Host, HostReplacement};
 use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
-use sdtd_model::event_sink::CollectedEvents;
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_packages::PackageCache;
 use sdtd_plan::plan_options::SecurityAction;
@@ -52,6 +50,8 @@ use sdtd_run::prepare::{
 use sdtd_run::verify::verify_cluster;
 use sdtd_run::{RunConfig, Session};
 use sdtd_security::ClusterSecrets;
+use sdtd_testkit::CollectedEvents;
+use sdtd_testkit::fake_host::{FakeCluster, FakeHost, FakeHostState};
 
 use crate::support::plans;
 
@@ -208,7 +208,7 @@ impl Simulator {
         let fake = |host: &HostName| {
             (
                 host.clone(),
-                RemoteHost::Fake(FakeHost::new(&self.world, host)),
+                RemoteHost::from(FakeHost::new(&self.world, host)),
             )
         };
         let connected_hosts = cluster.hosts.keys().map(fake).collect();
@@ -308,7 +308,7 @@ impl Simulator {
         HostConnector::new(move |hosts| {
             let fake = |host: Host| {
                 let fake = FakeHost::new(&world, &host.name);
-                (host.name, RemoteHost::Fake(fake))
+                (host.name, RemoteHost::from(fake))
             };
             std::future::ready((hosts.into_iter().map(fake).collect(), Vec::new()))
         })

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 
-use sdtd_host::fake::FakeCluster;
+use sdtd_testkit::fake_host::FakeCluster;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::id::InstanceId;
 use sdtd_plan_model::Plan;

@@ -298,7 +298,7 @@ fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Ve
         if evidence.stalls && phase.name == DURING {
             continue;
         }
-        let LoadPhase { name, least, .. } = phase;
+        let LoadPhase { name, min_acked: least, .. } = phase;
         let wanted = evidence.least;
         if *least < wanted {
             wrong.push(format!(
@@ -366,7 +366,7 @@ fn summarize_phase(record: &LoadRecord, name: &str, start_ms: u64, end_ms: u64) 
         name: name.to_owned(),
         took_ms: end_ms.saturating_sub(start_ms),
         acked: to_u64(written.len()),
-        least: least.unwrap_or_default(),
+        min_acked: least.unwrap_or_default(),
         producer_pause_ms: longest_pause_ms(written, start_ms, end_ms),
         read: to_u64(read.len()),
         reader_pause_ms: longest_pause_ms(read, start_ms, end_ms),

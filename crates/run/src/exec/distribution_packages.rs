@@ -80,12 +80,12 @@ impl Executor {
         remote: &RemoteHost,
     ) -> Result<(), BatchFailure> {
         let Step::Distribution {
-            package, brought, ..
+            package, uploaded, ..
         } = step
         else {
             return Ok(());
         };
-        *brought = Some(archive.sha256.clone());
+        *uploaded = Some(archive.sha256.clone());
 
         let upload = PackageUpload {
             file: &archive.path,

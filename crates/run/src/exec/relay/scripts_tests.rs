@@ -6,7 +6,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
-use sdtd_shell_testing::{ScriptOutput, ShellTest};
+use sdtd_testkit::{ScriptOutput, ShellTest};
 
 use super::host_answer::{RelayHostAnswer, RelayPublicKey, authorized_key_line};
 
@@ -168,9 +168,15 @@ fn a_host_takes_what_it_lacks_and_tells_how_far_it_came() {
             0,
             6000,
             255,
-            "@said lost",
+            "@error lost",
         ),
-        ("echo refused >&2; exit 255", 600, 600, 255, "@said refused"),
+        (
+            "echo refused >&2; exit 255",
+            600,
+            600,
+            255,
+            "@error refused",
+        ),
         ("echo @sdtd", 600, 600, 1, "@at 600"),
         ("printf 'no end of line'", 0, 0, 1, "@at 0"),
     ];

@@ -1,0 +1,588 @@
+//! Hosts in memory, for fast scenarios and for faults that are hard to make on real ones.
+//!
+//! A fake does what `steps.sh` does, as far as a plan can see it; the conformance scenarios run the
+//! same on fake, local and real hosts.
+
+mod steps;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use sdtd_facts::{
+    DirFact, FactsRequest, FileFact, HostFacts, UnitFact, parse_record, split_off_ledgers,
+};
+use sdtd_host::lock::{LEASE, LockOwner, LockRequest, LockResponse};
+use sdtd_host::step_script::HostStatePaths;
+use sdtd_host::{HookResult, HostError, InMemoryHost, PackageUpload, RemoteHost, StepResult};
+use sdtd_model::dialer::BoxedStream;
+use sdtd_model::id::{CpuArchitecture, HostName};
+use sdtd_plan_model::{InstanceView, Step, UnitChange};
+
+/// A test's callback that answers a request to a fake host's port; it returns `None` if nothing listens there.
+/// It gets the cluster's state, the host, the port and the text sent.
+pub type PortResponder =
+    Arc<dyn Fn(&FakeCluster, &HostName, u16, &str) -> Option<String> + Send + Sync>;
+
+/// A test's callback that gives a hook's result on a fake host, from the cluster's state, the host and the hook's path.
+pub type HookResponder = Arc<dyn Fn(&FakeCluster, &HostName, &str) -> HookResult + Send + Sync>;
+
+/// A test's callback that injects a fault into a step on a fake host; it returns `None` to let the step run.
+/// It gets the cluster's state before the step, the host and the step.
+pub type StepFault =
+    Arc<dyn Fn(&FakeCluster, &HostName, &Step) -> Option<StepFaultKind> + Send + Sync>;
+
+/// A test's callback for each start or restart of a unit, which changes the fake host's state as the service would.
+pub type UnitStarter = Arc<dyn Fn(&mut FakeHostState, &HostName, &str) + Send + Sync>;
+
+/// A fault injected into a step on a fake host: the step fails, or the connection breaks before or after it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StepFaultKind {
+    /// The step reports a failure; nothing was changed.
+    Fails,
+    /// The connection breaks before the step is done.
+    LostBefore,
+    /// The connection breaks after the step is done, before its result arrives.
+    LostAfter,
+}
+
+/// The state of all fake hosts of a test, the log of their steps, and callbacks for ports, hooks and faults.
+#[derive(Default)]
+pub struct FakeCluster {
+    /// The hosts.
+    pub hosts: BTreeMap<HostName, FakeHostState>,
+    /// The hosts by address; any other address belongs to the host that dials it.
+    pub addresses: BTreeMap<String, HostName>,
+    /// Every step that was done, as `<host>: <step>`, in order.
+    pub done: Vec<String>,
+    /// Answers for the ports of all hosts.
+    pub responder: Option<PortResponder>,
+    /// Answers for the hooks of all instances.
+    pub hooks: Option<HookResponder>,
+    /// Decides which steps fail.
+    pub fault: Option<StepFault>,
+    /// Called when a unit starts.
+    pub starter: Option<UnitStarter>,
+}
+
+/// The state of a fake host: its files, users, units, packages and faults.
+#[derive(Debug, Clone, Default)]
+pub struct FakeHostState {
+    /// Whether it is off.
+    pub dead: bool,
+    /// Whether it never answers a request for the lock.
+    pub hangs: bool,
+    /// Its memory in megabytes.
+    pub memory_mb: u64,
+    /// Its clock, in seconds since 1970.
+    pub time: i64,
+    /// Its setting of `vm.swappiness`, where it has one.
+    pub swappiness: Option<u32>,
+    /// Whether it can't resolve its own name unless `/etc/hosts` has it.
+    pub nameless: bool,
+    /// Whether it has no `getent`, and so can't look up names.
+    pub lacks_getent: bool,
+    /// The addresses that it resolves names to, if not the usual one; `None`: it can't resolve the name.
+    pub names: BTreeMap<String, Option<String>>,
+    /// Its architecture; this machine's if not set.
+    pub arch: Option<CpuArchitecture>,
+    /// Files.
+    pub files: BTreeMap<String, FileFact>,
+    /// Folders.
+    pub dirs: BTreeMap<String, DirFact>,
+    /// Links.
+    pub links: BTreeMap<String, String>,
+    /// Users.
+    pub users: std::collections::BTreeSet<String>,
+    /// Names of packages in the store.
+    pub store: std::collections::BTreeSet<String>,
+    /// Packages in the store that have a damaged file.
+    pub damaged: std::collections::BTreeSet<String>,
+    /// Whether the connection breaks at every script that is not a step.
+    pub cut_off: bool,
+    /// Packages of the distribution.
+    pub distribution: std::collections::BTreeSet<String>,
+    /// Packages that arrived, by hash, with their sizes.
+    pub incoming: BTreeMap<String, u64>,
+    /// Units.
+    pub units: BTreeMap<String, UnitFact>,
+    /// How often it was rebooted.
+    pub boots: u32,
+    /// The run that holds the cluster's lock on it, and the seconds since the last renewal.
+    pub lock: Option<(LockOwner, u64)>,
+    /// Ports on which programs other than sdtd's services listen.
+    pub listening: Vec<sdtd_facts::ListeningPort>,
+    /// How many bytes of packages were sent to it.
+    pub bytes_received: u64,
+}
+
+impl FakeHostState {
+    /// Restarts the fake host: enabled units start with the configuration that is there now, others stop.
+    pub fn reboot(&mut self) {
+        self.boots += 1;
+        self.dead = false;
+        let files = &self.files;
+        for (unit, fact) in &mut self.units {
+            let end = format!("/units/{unit}/wanted");
+            let wanted = files.iter().find(|(path, _)| path.ends_with(&end));
+            fact.running = wanted.map(|(_, file)| file.text.trim().to_owned());
+            fact.active = fact.enabled;
+            fact.pid = fact.pid.map(|pid| pid + 1);
+        }
+    }
+}
+
+impl FakeHostState {
+    /// Returns the packages in the store that units of other clusters run from.
+    fn packages_of_other_clusters(&self, request: &FactsRequest) -> BTreeSet<String> {
+        let is_own_path = |path: &str| {
+            let unit = path
+                .rsplit('/')
+                .next()
+                .and_then(|name| name.strip_suffix(".service"));
+            unit.is_some_and(|unit| request.units.contains(unit))
+        };
+        let units = self
+            .files
+            .iter()
+            .filter(|(path, _)| path.ends_with(".service") && !is_own_path(path));
+        let texts: Vec<&String> = units.map(|(_, file)| &file.text).collect();
+        let is_in_use = |tree: &&String| texts.iter().any(|text| text.contains(tree.as_str()));
+        self.store.iter().filter(is_in_use).cloned().collect()
+    }
+}
+
+impl FakeCluster {
+    /// Whether a unit of a host runs; false if the host is off.
+    #[must_use]
+    pub fn is_unit_running(&self, host: &str, unit: &str) -> bool {
+        self.hosts
+            .get(host)
+            .is_some_and(|h| !h.dead && h.units.get(unit).is_some_and(|u| u.active))
+    }
+}
+
+/// A host in memory, for tests.
+#[derive(Clone)]
+pub struct FakeHost {
+    cluster: Arc<Mutex<FakeCluster>>,
+    host: HostName,
+}
+
+impl FakeHost {
+    /// Returns a host of the fake cluster, and creates it there if needed.
+    #[must_use]
+    pub fn new(cluster: &Arc<Mutex<FakeCluster>>, host: &HostName) -> Self {
+        let fake = Self {
+            cluster: Arc::clone(cluster),
+            host: host.clone(),
+        };
+        let new_host_state = || FakeHostState {
+            memory_mb: 4096,
+            time: 1_700_000_000,
+            ..FakeHostState::default()
+        };
+        fake.lock_cluster()
+            .hosts
+            .entry(host.clone())
+            .or_insert_with(new_host_state);
+        fake
+    }
+
+    /// Locks the fake cluster's state for this thread.
+    fn lock_cluster(&self) -> MutexGuard<'_, FakeCluster> {
+        self.cluster.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl From<FakeHost> for RemoteHost {
+    fn from(fake: FakeHost) -> Self {
+        Self::Fake(Box::new(fake))
+    }
+}
+
+impl InMemoryHost for FakeHost {
+    /// Returns the facts about the fake host that a request asks for.
+    fn collect_facts(&self, request: &FactsRequest) -> Result<HostFacts, HostError> {
+        let cluster = self.lock_cluster();
+        let state = running_host(&cluster, &self.host)?;
+        let is_requested =
+            |path: &String| request.paths.contains(path) || request.shared_files.contains(path);
+        let record_path = format!("{}/record.json", request.state);
+        let mut files: BTreeMap<String, FileFact> = state
+            .files
+            .iter()
+            .filter(|(p, _)| is_requested(p))
+            .map(clone_pair)
+            .collect();
+        let record = state.files.get(&record_path);
+        files.extend(record.map(|file| (record_path, file.clone())));
+        let record = record.map(|file| parse_record(&file.text)).transpose()?;
+        let clusters = request.state.rsplit_once('/').map_or("", |(all, _)| all);
+        let is_cluster_file = |path: &String| path.starts_with(clusters);
+        let mut cluster_files = state
+            .files
+            .iter()
+            .filter(|(path, _)| is_cluster_file(path))
+            .map(clone_pair)
+            .collect();
+        let (ledger, neighbours) = split_off_ledgers(&mut cluster_files, &request.state);
+        Ok(HostFacts {
+            hostname: self.host.to_string(),
+            machine_id: format!("{:0>32}", self.host),
+            arch: state
+                .arch
+                .or(CpuArchitecture::current())
+                .unwrap_or(CpuArchitecture::X86_64),
+            os: "Fake Linux".to_owned(),
+            release: String::new(),
+            memory_mb: state.memory_mb,
+            cpus: 4,
+            time: state.time,
+            user: "root".to_owned(),
+            systemd: !request.pidfiles,
+            disks: BTreeMap::new(),
+            users: state.users.intersection(&request.users).cloned().collect(),
+            files,
+            dirs: state
+                .dirs
+                .iter()
+                .filter(|(p, _)| is_requested(p))
+                .map(clone_pair)
+                .collect(),
+            empty: state
+                .dirs
+                .keys()
+                .filter(|path| is_requested(path) && state.is_empty(path))
+                .cloned()
+                .collect(),
+            sizes: (request.sizes.iter())
+                .filter(|path| state.dirs.contains_key(*path))
+                .map(|path| (path.clone(), state.bytes_below(path)))
+                .collect(),
+            links: state
+                .links
+                .iter()
+                .filter(|(p, _)| is_requested(p))
+                .map(clone_pair)
+                .collect(),
+            store: state.store.clone(),
+            used: state.packages_of_other_clusters(request),
+            damaged: BTreeMap::new(),
+            markers: request
+                .markers
+                .iter()
+                .filter(|m| state.files.contains_key(*m))
+                .cloned()
+                .collect(),
+            units: state
+                .units
+                .iter()
+                .filter(|(u, _)| request.units.contains(*u))
+                .map(clone_pair)
+                .collect(),
+            listening: state.listening.clone(),
+            resolves: resolvable_names(state, &self.host, &request.names),
+            looks_up: !state.lacks_getent,
+            swappiness: state.swappiness,
+            record,
+            ledger,
+            is_ledger_derived: false,
+            neighbours,
+        })
+    }
+
+    /// Applies steps with the test's faults until one fails, which is no error; passes each result to `report`.
+    fn run_steps(
+        &self,
+        state_paths: &HostStatePaths,
+        first: usize,
+        steps: &[Step],
+        report: &mut (dyn FnMut(usize, StepResult) + Send),
+    ) -> Result<(), HostError> {
+        for (offset, step) in steps.iter().enumerate() {
+            let mut cluster = self.lock_cluster();
+            running_host(&cluster, &self.host)?;
+            let fault = cluster
+                .fault
+                .clone()
+                .and_then(|f| f(&cluster, &self.host, step));
+            match fault {
+                Some(StepFaultKind::LostBefore) => return Err(cut_link_error()),
+                Some(StepFaultKind::Fails) => {
+                    if let Some(state) = cluster.hosts.get_mut(&self.host) {
+                        state.mark_begun(step);
+                    }
+                    report(
+                        first + offset,
+                        StepResult::Failed(vec!["a fault was asked for".to_owned()]),
+                    );
+                    return Ok(());
+                }
+                _ => {}
+            }
+            let refused = run_one_time_hook(&cluster, &self.host, step);
+            cluster.done.push(format!("{}: {step}", self.host));
+            let starter = cluster.starter.clone();
+            let Some(state) = cluster.hosts.get_mut(&self.host) else {
+                return Err(cut_link_error());
+            };
+            let answer = match refused {
+                Some(answer) => {
+                    state.mark_begun(step);
+                    answer
+                }
+                None => state.apply_step(state_paths, step),
+            };
+            if let (Step::Unit { unit, to, .. }, Some(starter)) = (step, starter)
+                && matches!(to, UnitChange::Start | UnitChange::Restart)
+            {
+                starter(state, &self.host, unit);
+            }
+            drop(cluster);
+            if fault == Some(StepFaultKind::LostAfter) {
+                return Err(cut_link_error());
+            }
+            let bad = !matches!(answer, StepResult::Changed | StepResult::Ok);
+            report(first + offset, answer);
+            if bad {
+                return Ok(());
+            }
+        }
+        Ok(())
+    }
+
+    /// Records an upload to the fake host, and returns how many bytes were missing there.
+    fn upload_package(
+        &self,
+        _state_paths: &HostStatePaths,
+        upload: PackageUpload<'_>,
+        report: &(dyn Fn(u64) + Send + Sync),
+    ) -> Result<u64, HostError> {
+        let mut cluster = self.lock_cluster();
+        running_host(&cluster, &self.host)?;
+        let Some(state) = cluster.hosts.get_mut(&self.host) else {
+            return Err(cut_link_error());
+        };
+        // Continue a partial upload even if it is damaged: only unpacking verifies the checksum.
+        let have = state.incoming.entry(upload.sha256.to_owned()).or_insert(0);
+        let sent = upload.size.saturating_sub(*have);
+        *have += sent;
+        state.bytes_received += sent;
+        report(upload.size);
+        Ok(sent)
+    }
+
+    /// Opens an in-memory stream on which the test's responder answers one request; fails if nothing listens there.
+    fn dial(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
+        let refused_error = || io::Error::from(io::ErrorKind::ConnectionRefused);
+        let (responder, host) = {
+            let cluster = self.lock_cluster();
+            running_host(&cluster, &self.host).map_err(io::Error::other)?;
+            let host = cluster.addresses.get(address).unwrap_or(&self.host).clone();
+            running_host(&cluster, &host).map_err(io::Error::other)?;
+            let responder = cluster.responder.clone().ok_or_else(refused_error)?;
+            responder(&cluster, &host, port, "").ok_or_else(refused_error)?;
+            (responder, host)
+        };
+        let (near, mut far) = tokio::io::duplex(64 << 10);
+        let cluster = Arc::clone(&self.cluster);
+        tokio::spawn(async move {
+            let mut request = vec![0; 1024];
+            let n = far.read(&mut request).await.unwrap_or(0);
+            let request = String::from_utf8_lossy(&request[..n]).into_owned();
+            let answer = {
+                let cluster = cluster.lock().unwrap_or_else(PoisonError::into_inner);
+                responder(&cluster, &host, port, request.trim())
+            };
+            let _ = far.write_all(answer.unwrap_or_default().as_bytes()).await;
+        });
+        Ok(Box::pin(near))
+    }
+
+    /// Returns the result that the test's hook callback gives for an instance's hook; exit code 0 without a callback.
+    fn run_hook(&self, member: &InstanceView, hook: &str) -> HookResult {
+        let cluster = self.lock_cluster();
+        let path = format!("{}/{hook}", member.hooks);
+        let yes = HookResult {
+            code: Some(0),
+            lines: Vec::new(),
+        };
+        cluster
+            .hooks
+            .clone()
+            .map_or(yes, |hooks| hooks(&cluster, &self.host, &path))
+    }
+
+    /// Whether the host never answers a request for the lock.
+    fn hangs(&self) -> bool {
+        self.lock_cluster()
+            .hosts
+            .get(&self.host)
+            .is_some_and(|state| state.hangs)
+    }
+
+    /// Takes, renews, releases or breaks the lock on the fake host, as real hosts do.
+    fn request_lock(&self, request: &LockRequest) -> Result<LockResponse, HostError> {
+        let mut cluster = self.lock_cluster();
+        running_host(&cluster, &self.host)?;
+        let Some(state) = cluster.hosts.get_mut(&self.host) else {
+            return Err(cut_link_error());
+        };
+        let (owner, gone) = match request {
+            LockRequest::Break => {
+                state.lock = None;
+                return Ok(LockResponse::Yes);
+            }
+            LockRequest::Release(owner) => {
+                state.lock.take_if(|(held, _)| held == owner);
+                return Ok(LockResponse::Yes);
+            }
+            LockRequest::Take(owner) => (owner, None),
+            LockRequest::TakeOver { owner, dead } => (owner, Some(dead)),
+            LockRequest::Renew(owner) => {
+                return Ok(match &mut state.lock {
+                    Some((held, age)) if held == owner => {
+                        *age = 0;
+                        LockResponse::Yes
+                    }
+                    Some((held, age)) => LockResponse::Held(Some(held.clone()), *age),
+                    None => LockResponse::Held(None, 0),
+                });
+            }
+        };
+        match &state.lock {
+            Some((held, age)) if held != owner && Some(held) != gone && *age <= LEASE => {
+                Ok(LockResponse::Held(Some(held.clone()), *age))
+            }
+            _ => {
+                state.lock = Some((owner.clone(), 0));
+                Ok(LockResponse::Yes)
+            }
+        }
+    }
+
+    /// Succeeds if the fake host is on.
+    fn reconnect(&self) -> Result<(), HostError> {
+        running_host(&self.lock_cluster(), &self.host).map(|_| ())
+    }
+
+    /// Fakes a script by its text: reboots, times out, prints the boot count or a damaged file, or fails; else exits 0.
+    fn run_script(
+        &self,
+        script: &str,
+        line: &mut (dyn FnMut(&str) + Send),
+    ) -> Result<Option<i32>, HostError> {
+        let mut cluster = self.lock_cluster();
+        if running_host(&cluster, &self.host)?.cut_off {
+            return Err(cut_link_error());
+        }
+        if let Some(state) = cluster.hosts.get_mut(&self.host) {
+            if script.contains("\nreboot\n") {
+                state.reboot();
+                return Err(cut_link_error());
+            }
+            if script.contains("\nsleep infinity\n") {
+                return Ok(Some(124));
+            }
+            if script.contains("boot_id") {
+                line(&format!("@boot {}", state.boots));
+            }
+            if script.contains("\nexit 124\n") {
+                return Ok(Some(124));
+            }
+            if script.contains("\nfalse\n") {
+                line("it did not work");
+                return Ok(Some(1));
+            }
+        }
+        let damaged = cluster
+            .hosts
+            .get(&self.host)
+            .into_iter()
+            .flat_map(|s| &s.damaged);
+        if damaged
+            .into_iter()
+            .any(|tree| script.contains(&format!("/{tree}'")))
+        {
+            line("lib/damaged");
+        }
+        Ok(Some(0))
+    }
+
+    /// Returns all lines of an instance's log file on the fake host; a placeholder if there is no such file.
+    fn read_log_tail(&self, member: &InstanceView) -> Vec<String> {
+        let cluster = self.lock_cluster();
+        let state = cluster.hosts.get(&self.host);
+        let log = state.and_then(|state| state.files.get(&member.log));
+        match log {
+            Some(log) => log.text.lines().map(str::to_owned).collect(),
+            None => vec![format!("(the log of {})", member.id)],
+        }
+    }
+}
+
+/// Returns a map from the fake host's own name to `127.0.1.1`; empty if the host can't resolve its name.
+fn hostname_entry(state: &FakeHostState, host: &HostName) -> BTreeMap<String, String> {
+    let hosts = state.files.get("/etc/hosts");
+    let line = format!("127.0.1.1 {host}");
+    let is_in_file = hosts.is_some_and(|file| file.text.lines().any(|l| l == line));
+    let known = !state.nameless || is_in_file;
+    let pair = (host.to_string(), "127.0.1.1".to_owned());
+    known.then_some(pair).into_iter().collect()
+}
+
+/// Returns the addresses of the names that the fake host can resolve, and of its own name; none without `getent`.
+fn resolvable_names(
+    state: &FakeHostState,
+    host: &HostName,
+    names: &std::collections::BTreeSet<String>,
+) -> BTreeMap<String, String> {
+    if state.lacks_getent {
+        return BTreeMap::new();
+    }
+    let mut all = hostname_entry(state, host);
+    for name in names.iter().filter(|name| *name != host.as_str()) {
+        let default_address = || Some("192.0.2.1".to_owned());
+        let at = state
+            .names
+            .get(name)
+            .cloned()
+            .unwrap_or_else(default_address);
+        all.extend(at.map(|at| (name.clone(), at)));
+    }
+    all
+}
+
+/// Clones a pair of references.
+fn clone_pair<K: Clone, V: Clone>((key, value): (&K, &V)) -> (K, V) {
+    (key.clone(), value.clone())
+}
+
+/// Runs the hook of a one-time step that is not done yet; returns the step's result if the hook fails, else `None`.
+fn run_one_time_hook(cluster: &FakeCluster, host: &HostName, step: &Step) -> Option<StepResult> {
+    let Step::Once { hook, marker, .. } = step else {
+        return None;
+    };
+    if cluster.hosts.get(host)?.files.contains_key(marker) {
+        return None;
+    }
+    let answer = (cluster.hooks.as_ref()?)(cluster, host, hook);
+    (answer.code != Some(0)).then_some(StepResult::Failed(answer.lines))
+}
+
+/// Returns the error of a connection that was cut.
+fn cut_link_error() -> HostError {
+    HostError::Lost("the link was cut".to_owned())
+}
+
+/// Returns the state of a host that is on, or an error.
+fn running_host<'a>(
+    cluster: &'a FakeCluster,
+    host: &HostName,
+) -> Result<&'a FakeHostState, HostError> {
+    let state = cluster.hosts.get(host).filter(|state| !state.dead);
+    state.ok_or_else(|| HostError::Unreachable("no route to host".to_owned()))
+}
