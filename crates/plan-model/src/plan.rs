@@ -52,6 +52,23 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Creates a plan of the present format, without warnings, notes or memory budgets.
+    #[must_use]
+    pub fn new(basis: String, view: ClusterView, waves: Vec<Wave>) -> Self {
+        Self {
+            format: FORMAT,
+            basis,
+            view,
+            waves,
+            unchanged: 0,
+            warnings: Vec::new(),
+            left: Vec::new(),
+            memory: Vec::new(),
+            new_instances: BTreeSet::new(),
+            deleted_bytes: BTreeMap::new(),
+        }
+    }
+
     /// Whether the plan has no waves, so that it changes nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -470,6 +487,14 @@ pub enum UnitChange {
     Enable,
     /// It stops, and no longer starts at boot.
     Disable,
+}
+
+impl Step {
+    /// Creates the step that removes a file, link or folder which holds none of the user's data.
+    #[must_use]
+    pub fn remove(path: String) -> Self {
+        Self::Remove { path, data: false }
+    }
 }
 
 impl fmt::Display for Step {

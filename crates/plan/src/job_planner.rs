@@ -11,7 +11,7 @@ use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan_model::job_model::{
     JobAction, JobChange, JobStart, JobState, ObservedJob, RolloutPhase,
 };
-use sdtd_plan_model::{FORMAT, Plan, Wave};
+use sdtd_plan_model::{Plan, Wave};
 
 use crate::cluster_view::cluster_view;
 use crate::finalization::recorded_versions;
@@ -103,18 +103,8 @@ pub fn plan_job_action(
     job: &JobName,
     action: JobAction,
 ) -> Plan {
-    Plan {
-        format: FORMAT,
-        basis: plan_basis(input),
-        view: cluster_view(input),
-        waves: waves_of_changes("jobs", vec![job_change(input, engine, job, action)]),
-        unchanged: 0,
-        warnings: Vec::new(),
-        left: Vec::new(),
-        memory: Vec::new(),
-        new_instances: std::collections::BTreeSet::new(),
-        deleted_bytes: std::collections::BTreeMap::new(),
-    }
+    let waves = waves_of_changes("jobs", vec![job_change(input, engine, job, action)]);
+    Plan::new(plan_basis(input), cluster_view(input), waves)
 }
 
 /// Describes how a deployed job gets to its wanted definition; `None` if it has that one and is active or finished.

@@ -18,7 +18,6 @@ mod empty_data_guard;
 pub mod extra_files;
 pub mod facts_requests;
 pub mod finalization;
-pub mod fix_planner;
 mod footprints;
 pub mod free_space;
 mod generated_values;
@@ -31,7 +30,6 @@ mod initialized_data;
 mod instance_renderer;
 pub mod job_planner;
 pub mod kept_versions;
-pub mod maintenance;
 pub mod memory_budget;
 pub mod migrations;
 #[cfg(test)]
@@ -76,7 +74,6 @@ mod setup_tests;
 mod shared_values;
 mod shell_profile;
 mod stage_planner;
-pub mod start_stop;
 pub mod sudoers;
 mod template_values;
 pub mod unfinished_restores;
@@ -84,6 +81,13 @@ pub mod unlisted_topics;
 pub mod version_advice;
 pub mod versions;
 
+/// The plans of `start`, `stop`, `restart` and `destroy`.
+pub mod start_stop {
+    pub use crate::operations::destroy::{DataRemoval, plan_destroy};
+    pub use crate::operations::start_stop::*;
+}
+
+pub use operations::{host_fixes as fix_planner, maintenance};
 pub use plan_input::{PlanError, PlanInput};
 pub use plan_options::PlanOptions;
 pub use planner::{plan, plan_of_facts};

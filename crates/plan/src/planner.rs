@@ -28,6 +28,7 @@ use crate::memory_budget::memory_budgets;
 use crate::migrations;
 use crate::migrations::MigrationPhase;
 use crate::missing_data;
+use crate::operations::schedule::append_waves;
 use crate::placement::Placement;
 use crate::placement_conflicts::placement_conflicts;
 use crate::plan_basis::plan_basis;
@@ -47,7 +48,7 @@ use crate::security_notes::{open_port_warning, pending_security_notes};
 use crate::security_steps::{security_change_refusal, with_security_steps};
 use crate::service_removal;
 use crate::stage_planner::{
-    StageSources, append_waves, plan_stage, scaling_pause_warning, unreachable_host_refusals,
+    StageSources, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
 use crate::unlisted_topics::unlisted_topic_warnings;
 use crate::version_advice::support_warnings;

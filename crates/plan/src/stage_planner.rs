@@ -19,10 +19,10 @@ use crate::host_replacement;
 use crate::initialized_data::InitializedData;
 use crate::missing_data;
 use crate::operations::clean_up::{
-    FinalRecordUpdate, push_final_operation, push_final_records, push_move_record_removal,
-    push_unused_package_removal,
+    FinalRecordUpdate, push_final_records, push_move_record_removal, push_unused_package_removal,
 };
 use crate::operations::data_lists::{DataFolderLists, push_data_folder_records};
+use crate::operations::destroy::{DataRemoval, push_leaving_host_cleanup, removal_batch};
 use crate::operations::host_preparation::{push_host_preparation, record_texts};
 use crate::operations::obsolete_roles::push_obsolete_role_removal;
 use crate::operations::package_installation::push_package_installation;
@@ -43,7 +43,6 @@ use crate::removed_services::find_removed_services;
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 use crate::scaling_stages::ScalingStage;
-use crate::start_stop::{DataRemoval, removal_batch};
 use crate::unlisted_topics::topic_keys_to_record;
 
 /// Warns of an outage if a stage restarts members to scale a role from or to at most two members; else `None`.
@@ -103,27 +102,6 @@ pub(super) fn unreachable_host_refusals(
         .with_help("bring the host back first, or undo the change in the inventory")
     };
     away.map(problem).collect()
-}
-
-/// Appends the waves of a stage, which follow all waves before them. Titles that exist already get a number.
-pub(super) fn append_waves(all: &mut Vec<Wave>, waves: Vec<Wave>) {
-    let before = all.len();
-    for mut wave in waves {
-        let shift = |index: &mut usize| *index += before;
-        wave.after.iter_mut().for_each(shift);
-        wave.after_on_host.iter_mut().for_each(shift);
-        // Titles tell waves apart.
-        let same = |title: &String, other: &Wave| &other.title == title;
-        let title = wave.title.clone();
-        for n in 2.. {
-            if !all.iter().any(|other| same(&wave.title, other)) {
-                break;
-            }
-            wave.title = format!("{title} ({n})");
-        }
-        wave.after.splice(0..0, 0..before);
-        all.push(wave);
-    }
 }
 
 /// The waves of a stage, its warnings, the number of unchanged things, and the instances that should exist at its end.
@@ -276,9 +254,7 @@ fn stage_waves(
         push_security_phase_completion(stage, &mut found);
         found.push(resource_change_operation(input));
         push_move_record_removal(stage, &mut found);
-        let title = "remove from hosts that are not in the inventory";
-        let batches = leaving_host_cleanup(input);
-        push_final_operation(OperationKind::CleanLeavingHosts, title, batches, &mut found);
+        push_leaving_host_cleanup(leaving_host_cleanup(input), &mut found);
         push_unused_package_removal(stage, &previous, &mut found);
     }
     if let Some(title) = final_records_title(stage) {

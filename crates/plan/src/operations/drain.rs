@@ -75,6 +75,15 @@ impl<'a> InstanceDrain<'a> {
         Some(self.hook_step(DRAIN, self.hooks.before_stop.as_ref()?))
     }
 
+    /// Returns the step that restarts the instance, with its draining before and its refill after.
+    #[must_use]
+    pub fn around_restart(&self, restart: Step) -> Vec<Step> {
+        let mut steps = Vec::from_iter(self.drain_for_restart());
+        steps.push(restart);
+        steps.extend(self.refill_steps());
+        steps
+    }
+
     /// Returns the step that moves the instance's work to others for good; `None` if its role has no such hook.
     #[must_use]
     pub fn drain_for_removal(&self) -> Option<Step> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use sdtd_catalog::descriptor::Probe;
 use sdtd_model::id::InstanceId;
-use sdtd_plan_model::{Batch, ResourceChange, Wave};
+use sdtd_plan_model::{Batch, Wave};
 
 use super::OperationKind;
 use super::stage_context::RoleContext;
@@ -84,7 +84,7 @@ impl RoleContext<'_> {
                 ..wave
             },
             InstanceChange::Reinitialize => self.with_reinitialization_rules(wave),
-            InstanceChange::Restart => self.with_restart_rules(wave),
+            InstanceChange::Restart => self.restart_gates().rolling_restart(wave),
         };
         self.with_vote_changes(change, wave)
     }
@@ -116,30 +116,6 @@ impl RoleContext<'_> {
             before: before.cloned().unwrap_or_default(),
             ready: ready.unwrap_or_else(|| self.spec.ready.clone()),
             within: self.spec.restart.within,
-            ..wave
-        }
-    }
-
-    /// Returns the wave with the width, order, gates, probes, time limit and final action of a rolling restart.
-    fn with_restart_rules(&self, wave: Wave) -> Wave {
-        let (restart, lifecycle) = (&self.spec.restart, &self.spec.lifecycle);
-        let after_restart = lifecycle
-            .after_restart()
-            .filter(|_| !wave.batches.is_empty())
-            .map(|action| ResourceChange::after_restart(self.role, action));
-        let transition_gate = self.transition_gate();
-        // While members come and go one at a time, some of them serve nobody for a moment by design.
-        let allows_unhealthy_first = self.stage.stage.is_final() && transition_gate.is_empty();
-        let unhealthy_first = restart.unhealthy_first.clone();
-        Wave {
-            width: Some(self.rolling_width()),
-            before_next: lifecycle.before_next().cloned(),
-            resources: after_restart.into_iter().collect(),
-            before: [transition_gate, &self.probes_before_restart()].concat(),
-            unhealthy_first: unhealthy_first.filter(|_| allows_unhealthy_first),
-            ready: self.ready_probes(),
-            restarted_last: lifecycle.restarted_last(),
-            within: restart.within,
             ..wave
         }
     }

@@ -28,7 +28,7 @@ impl RoleContext<'_> {
     /// Adds the operation that restarts a leaving member of a static quorum if it leads and at least three remain.
     /// Another member then leads, and the others can remove the leaving one from their files.
     pub(super) fn push_leadership_move(&self, found: &mut FoundOperations) {
-        if self.spec.scalable_static_quorum().is_none() || !self.uses_rolling_checks() {
+        if self.spec.scalable_static_quorum().is_none() || !self.has_enough_members_for_gates() {
             return;
         }
         let because = "it is being removed and must not be the leader";

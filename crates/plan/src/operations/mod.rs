@@ -6,14 +6,18 @@
 //! page.
 
 pub(super) mod clean_up;
+mod command_plan;
 pub(super) mod data_lists;
 pub(super) mod data_moves;
+pub mod destroy;
 mod drain;
 mod dynamic_changes;
+pub mod host_fixes;
 pub(super) mod host_preparation;
 mod instance_changes;
 mod instance_comparison;
 mod joint_initialization;
+pub mod maintenance;
 mod member_removal;
 pub(super) mod obsolete_roles;
 pub(super) mod package_installation;
@@ -24,9 +28,10 @@ pub(super) mod rollback_state;
 pub(super) mod schedule;
 pub(super) mod security_changes;
 pub(super) mod stage_context;
+pub mod start_stop;
 pub(super) mod voters;
 
-pub use drain::{InstanceDrain, drain_markers};
+pub use drain::drain_markers;
 
 use std::collections::BTreeSet;
 
@@ -36,12 +41,14 @@ use sdtd_plan_model::{Batch, Step, Wave};
 use crate::compare::StepCollector;
 
 /// The kind of an operation, such as a rolling restart. Plans show operations in the order of these kinds.
-/// Those between [`Self::TidyInstances`] and [`Self::RecordDataFolders`] are repeated for each role.
+/// Those between [`Self::StopInstances`] and [`Self::RecordDataFolders`] are repeated for each role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OperationKind {
     /// Save the state to which a rollback returns, if the change adds services. Once the records
     /// name these, an interrupted run could no longer tell that they are new.
     SaveAddedServices,
+    /// Fix small problems of hosts, for `sdtd check --apply`.
+    FixHosts,
     /// Create users, folders, records and hooks.
     PrepareHosts,
     /// Keep replaced hosts from running what their replacement runs.
@@ -50,10 +57,16 @@ pub enum OperationKind {
     UpdateRollbackState,
     /// Install the package of a service.
     InstallPackage,
+    /// Stop services that have left the inventory, before the cluster is destroyed.
+    StopRemovedServices,
     /// Stop the members of a role that no longer exists.
     RemoveObsoleteRole,
     /// Undo what a migration did outside of files.
     UndoMigration,
+    /// Check that the members on a host may go down, before any of them stops.
+    CheckGates,
+    /// Stop instances because a command says so.
+    StopInstances,
     /// Change files that require neither a restart nor a reload.
     TidyInstances,
     /// Write the files of instances that start later.
@@ -92,6 +105,10 @@ pub enum OperationKind {
     RemoveMembers,
     /// Record on all hosts which data folders are in use.
     RecordDataFolders,
+    /// Restart instances because a command says so, one after another.
+    RestartOnRequest,
+    /// Wait until a role is healthy with the members of a host that is back.
+    WaitUntilHealthy,
     /// Remove leaving voters, one after another.
     RemoveVoters,
     /// Tell services that all instances have another security phase.
@@ -106,6 +123,8 @@ pub enum OperationKind {
     UpdateLastRecords,
     /// Delete packages that nothing uses.
     RemoveUnusedPackages,
+    /// Remove the cluster from the hosts of the inventory.
+    RemoveCluster,
 }
 
 /// The sections of a plan, in order: hosts, packages, obsolete roles, roles, voters, and cluster-wide changes.
@@ -115,10 +134,14 @@ pub enum PlanSection {
     Hosts,
     /// Installation of packages.
     Packages,
-    /// Removal of roles that no longer exist.
+    /// Removal of roles and services that no longer exist.
     ObsoleteRoles,
+    /// Checks of all roles, before the first one changes.
+    BeforeRoles,
     /// Changes of instances, role by role.
     Roles,
+    /// What needs all roles to be started.
+    AfterRoles,
     /// Removal of voters, once all roles are changed.
     Voters,
     /// What drivers change once all services run, such as topics.
@@ -134,17 +157,23 @@ impl OperationKind {
     pub fn section(self) -> PlanSection {
         match self {
             Self::SaveAddedServices
+            | Self::FixHosts
             | Self::PrepareHosts
             | Self::SwitchOffReplacedHosts
             | Self::UpdateRollbackState => PlanSection::Hosts,
             Self::InstallPackage => PlanSection::Packages,
-            Self::RemoveObsoleteRole | Self::UndoMigration => PlanSection::ObsoleteRoles,
+            Self::StopRemovedServices | Self::RemoveObsoleteRole | Self::UndoMigration => {
+                PlanSection::ObsoleteRoles
+            }
+            Self::CheckGates => PlanSection::BeforeRoles,
+            Self::RestartOnRequest | Self::WaitUntilHealthy => PlanSection::AfterRoles,
             Self::RemoveVoters => PlanSection::Voters,
             Self::CompleteSecurityPhase | Self::ChangeResources => PlanSection::Resources,
             Self::ClearMoveRecords
             | Self::CleanLeavingHosts
             | Self::UpdateLastRecords
-            | Self::RemoveUnusedPackages => PlanSection::Cluster,
+            | Self::RemoveUnusedPackages
+            | Self::RemoveCluster => PlanSection::Cluster,
             _ => PlanSection::Roles,
         }
     }
@@ -181,6 +210,8 @@ pub enum Dependency {
     DataRecords(ServiceName),
     /// The operations that record data folders, of all services.
     AllDataRecords,
+    /// The operation that is sorted directly before, whatever it is.
+    Previous,
     /// All operations.
     Everything,
 }
@@ -201,6 +232,8 @@ impl Dependency {
                 kind == OperationKind::RecordDataFolders && is_of(service)
             }
             Self::AllDataRecords => kind == OperationKind::RecordDataFolders,
+            // Only the scheduler knows which one that is.
+            Self::Previous => false,
             Self::Everything => true,
         }
     }

@@ -1,25 +1,140 @@
-//! The probes that a role's members must pass before and after they restart or join.
+//! The gates of restarts: what must hold before a member of a role goes down, and after it is back.
+//!
+//! Every wave that takes running members down gets its gates from [`RestartGates`]: in a deploy, in
+//! `sdtd restart` and in `sdtd maintain`. The executor only waits for the probes that the wave names.
+//!
+//! 1. The probes come from the role's descriptor: `restart.before` and `ready`.
+//! 2. The user's options say how many members may be down at once, and may choose weaker probes.
+//! 3. A deploy adjusts these while members join or leave, in a quorum of one or two members, and in
+//!    a phase of a migration ([`RoleContext::restart_gates`]).
 
+use sdtd_catalog::RoleSpec;
 use sdtd_catalog::descriptor::Probe;
+use sdtd_plan_model::{ResourceChange, RoleRef, Wave};
+
+use crate::roll_options::RollOptions;
 
 use super::stage_context::RoleContext;
 
 /// The fewest members for which gates help: with fewer, a restart always interrupts the service.
 const MEMBERS_FOR_GATES: usize = 3;
 
+/// The conditions under which members of one role may go down.
+pub(super) struct RestartGates<'a> {
+    role: &'a RoleRef,
+    spec: &'a RoleSpec,
+    /// How many members may be down at once.
+    width: u16,
+    /// The probes to pass before a member goes down.
+    before: Vec<Probe>,
+    /// The probes that it must pass once it is back.
+    ready: Vec<Probe>,
+    /// Whether unhealthy members may go first, behind the descriptor's gates for that case.
+    allows_unhealthy_first: bool,
+}
+
+impl<'a> RestartGates<'a> {
+    /// Returns the usual gates of a role, with the user's options.
+    pub(super) fn new(role: &'a RoleRef, spec: &'a RoleSpec, options: &RollOptions) -> Self {
+        Self {
+            role,
+            spec,
+            width: options.width_for(role),
+            before: options.probes_before_restart(spec).to_vec(),
+            ready: spec.ready.clone(),
+            allows_unhealthy_first: true,
+        }
+    }
+
+    /// Returns the gates for the maintenance of a host, which no option weakens.
+    pub(super) fn for_maintenance(role: &'a RoleRef, spec: &'a RoleSpec) -> Self {
+        Self::new(role, spec, &RollOptions::default())
+    }
+
+    /// Makes a rolling restart of a wave whose batches restart members.
+    pub(super) fn rolling_restart(&self, wave: Wave) -> Wave {
+        let lifecycle = &self.spec.lifecycle;
+        let unhealthy_first = self.spec.restart.unhealthy_first.clone();
+        let wave = Wave {
+            before_next: lifecycle.before_next().cloned(),
+            unhealthy_first: unhealthy_first.filter(|_| self.allows_unhealthy_first),
+            restarted_last: lifecycle.restarted_last(),
+            ..self.until_ready(self.behind_gate(wave))
+        };
+        self.with_action_after_restart(wave)
+    }
+
+    /// Makes each batch of a wave wait until its member may go down.
+    pub(super) fn behind_gate(&self, wave: Wave) -> Wave {
+        Wave {
+            width: Some(self.width),
+            before: self.before.clone(),
+            within: self.spec.restart.within,
+            ..wave
+        }
+    }
+
+    /// Makes a wave wait until the members that it brings back are ready.
+    pub(super) fn until_ready(&self, wave: Wave) -> Wave {
+        Wave {
+            ready: self.ready.clone(),
+            within: self.spec.restart.within,
+            ..wave
+        }
+    }
+
+    /// Adds what the role's driver does once members are back, such as an election of leaders.
+    pub(super) fn with_action_after_restart(&self, mut wave: Wave) -> Wave {
+        // Without batches the wave must stay empty, so that it is dropped.
+        if let Some(action) = self.spec.lifecycle.after_restart()
+            && !wave.batches.is_empty()
+        {
+            wave.resources
+                .push(ResourceChange::after_restart(self.role, action));
+        }
+        wave
+    }
+}
+
 impl<'a> RoleContext<'a> {
-    /// Whether the role has at least three members, so that the others can go on while one restarts.
+    /// Returns the role's gates in this stage of a deploy.
+    pub(super) fn restart_gates(&self) -> RestartGates<'a> {
+        let options = &self.stage.input.options.roll_options;
+        let mut gates = RestartGates::new(self.role, self.spec, options);
+
+        // While members come and go one at a time, some of them serve nobody for a moment by design.
+        if !self.stage.stage.is_final() {
+            gates.width = 1;
+            gates.allows_unhealthy_first = false;
+        }
+
+        if let Some(probes) = self.small_quorum_gate() {
+            gates.before = probes;
+        }
+        if let Some(join_rules) = self.spec.scalable_static_quorum()
+            && self.shrinks_from_three_to_two()
+        {
+            // A restarted member knows only one peer, which may still be in the old quorum of three
+            // without it.
+            gates.ready.clone_from(&join_rules.second_joined);
+        } else if self.grows_from_two_to_three() {
+            gates.ready.retain(|probe| *probe != Probe::Quorum);
+        }
+
+        let migration_gate = self.migration_gate();
+        if !migration_gate.is_empty() {
+            gates.before = [migration_gate, &gates.before].concat();
+            gates.allows_unhealthy_first = false;
+        }
+        gates
+    }
+
+    /// Whether the other members can go on while one restarts.
     pub(super) fn has_enough_members_for_gates(&self) -> bool {
         self.member_count() >= MEMBERS_FOR_GATES
     }
 
-    /// Whether the role's gates apply to restarts: false for one or two members that are listed in each other's files.
-    /// No gate could prevent that their restart interrupts the service.
-    pub(super) fn uses_rolling_checks(&self) -> bool {
-        self.spec.scalable_static_quorum().is_none() || self.has_enough_members_for_gates()
-    }
-
-    /// Returns the probes that a joining member must pass; `None` unless members are listed in each other's files.
+    /// Returns the probes that a joining member must pass; `None` unless it joins a static quorum.
     pub(super) fn join_probes(&self) -> Option<Vec<Probe>> {
         let join_rules = self.spec.scalable_static_quorum()?;
         Some(match self.has_enough_members_for_gates() {
@@ -28,7 +143,17 @@ impl<'a> RoleContext<'a> {
         })
     }
 
-    /// Whether this stage grows the role from two members to three.
+    /// Returns the probes that a member must pass before its lost data are restored; `None` if
+    /// nothing is restored.
+    pub(super) fn probes_before_refill(&self) -> Option<Vec<Probe>> {
+        let moves = self.stage.input.moves.get(self.role)?;
+        if moves.refill.is_empty() {
+            return None;
+        }
+        let refill = self.spec.data.as_ref()?.refill.as_ref()?;
+        Some(refill.started.clone())
+    }
+
     /// When one of the two restarts, it could elect the third, which the other does not know yet.
     fn grows_from_two_to_three(&self) -> bool {
         let stage = self.stage.stage;
@@ -37,63 +162,40 @@ impl<'a> RoleContext<'a> {
         is_own_stage && joins && self.member_count() == MEMBERS_FOR_GATES
     }
 
-    /// Returns the probes to pass before a member restarts: the role's own, or special ones in a small static quorum.
-    /// They are special for one or two members, and while the third one joins.
-    pub(super) fn probes_before_restart(&self) -> Vec<Probe> {
+    fn shrinks_from_three_to_two(&self) -> bool {
+        !self.leaving_members().is_empty() && self.member_count() + 1 == MEMBERS_FOR_GATES
+    }
+
+    /// Returns the probes that replace the usual gate while a quorum has, or just had, fewer than
+    /// three members; else `None`.
+    fn small_quorum_gate(&self) -> Option<Vec<Probe>> {
         if self.grows_from_two_to_three() {
-            // Either all members form a quorum, or the others do, with a leader that this member does not know.
-            return vec![Probe::AnyOf(vec![Probe::Quorum, Probe::QuorumOfOthers])];
+            // Either all members form a quorum, or the others do, with a leader that this member
+            // does not know.
+            let either = Probe::AnyOf(vec![Probe::Quorum, Probe::QuorumOfOthers]);
+            return Some(vec![either]);
         }
-        let join_rules = self.spec.scalable_static_quorum();
-        let Some(join_rules) = join_rules.filter(|_| !self.has_enough_members_for_gates()) else {
-            let roll_options = &self.stage.input.options.roll_options;
-            return roll_options.probes_before_restart(self.spec).to_vec();
-        };
-        // A restart interrupts the service for a moment; the other member must be there to go on with.
-        let peers = join_rules.second_joined.iter();
-        let peers = peers.map(|probe| Probe::Others(Box::new(probe.clone())));
+        let join_rules = self.spec.scalable_static_quorum()?;
+        if self.has_enough_members_for_gates() {
+            return None;
+        }
+
+        // A restart interrupts the service for a moment; the other member must be there to go on.
+        let mut probes = Vec::new();
+        for probe in &join_rules.second_joined {
+            probes.push(Probe::Others(Box::new(probe.clone())));
+        }
         let stays_alone = self.member_count() == 1 && !self.leaving_members().is_empty();
-        let alone = join_rules.alone_ready.iter();
-        let alone = alone.filter(|_| stays_alone).cloned();
-        peers.chain(alone).collect()
-    }
-
-    /// Returns the probes that a restarted member must pass, relaxed while its role goes between two and three members.
-    pub(super) fn ready_probes(&self) -> Vec<Probe> {
-        if let Some(join_rules) = self.spec.scalable_static_quorum()
-            && !self.leaving_members().is_empty()
-            && self.member_count() + 1 == MEMBERS_FOR_GATES
-        {
-            // A restarted member knows only one peer, which may still be in the old quorum of three without it.
-            return join_rules.second_joined.clone();
+        if stays_alone {
+            probes.extend(join_rules.alone_ready.iter().cloned());
         }
-        let mut ready = self.spec.ready.clone();
-        if self.grows_from_two_to_three() {
-            ready.retain(|probe| *probe != Probe::Quorum);
+        Some(probes)
+    }
+
+    fn migration_gate(&self) -> &'a [Probe] {
+        match self.stage.input.transition {
+            Some(transition) if transition.service == self.role.service => &transition.gate,
+            _ => &[],
         }
-        ready
-    }
-
-    /// Returns how many members may be down at once: what the user's options say in the last stage, else one.
-    pub(super) fn rolling_width(&self) -> u16 {
-        match self.stage.stage.is_final() {
-            true => self.stage.input.options.roll_options.width_for(self.role),
-            false => 1,
-        }
-    }
-
-    /// Returns the probes that the present migration phase requires before an instance restarts; else none.
-    pub(super) fn transition_gate(&self) -> &'a [Probe] {
-        let transition = self.stage.input.transition;
-        let transition = transition.filter(|change| change.service == self.role.service);
-        transition.map_or(&[], |change| &change.gate)
-    }
-
-    /// Returns the probes that an empty member must pass before its data are restored; `None` if nothing is restored.
-    pub(super) fn probes_before_refill(&self) -> Option<Vec<Probe>> {
-        let moves = self.stage.input.moves.get(self.role);
-        moves.filter(|moves| !moves.refill.is_empty())?;
-        let refill = self.spec.data.as_ref()?.refill.as_ref()?;
-        Some(refill.started.clone())
     }
 }

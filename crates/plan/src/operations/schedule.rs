@@ -31,7 +31,27 @@ pub fn schedule(
     waves.map(|operation| operation.wave).collect()
 }
 
-/// Returns the key by which operations are sorted: section, position and kind.
+/// Appends waves that were scheduled by themselves, such as those of a stage. They wait for all
+/// waves before them.
+pub fn append_waves(all: &mut Vec<Wave>, waves: Vec<Wave>) {
+    let before = all.len();
+    for mut wave in waves {
+        for index in wave.after.iter_mut().chain(&mut wave.after_on_host) {
+            *index += before;
+        }
+        wave.after.splice(0..0, 0..before);
+
+        // Titles tell waves apart, so one that exists already gets a number.
+        let title = wave.title.clone();
+        let mut number = 1;
+        while all.iter().any(|other| other.title == wave.title) {
+            number += 1;
+            wave.title = format!("{title} ({number})");
+        }
+        all.push(wave);
+    }
+}
+
 fn sort_key(operation: &Operation) -> (PlanSection, [usize; 2], OperationKind) {
     (operation.section, operation.position, operation.kind)
 }
@@ -66,12 +86,16 @@ impl Scheduler<'_> {
 
     /// Returns the indices of the scheduled waves that these dependencies name.
     fn waves_of(&self, dependencies: &[Dependency]) -> BTreeSet<usize> {
-        let scheduled = self.scheduled.iter().enumerate();
-        let named = scheduled.filter(|(_, other)| {
-            let mut dependencies = dependencies.iter();
-            dependencies.any(|dependency| dependency.includes(other))
-        });
-        named.map(|(index, _)| index).collect()
+        let mut waves = BTreeSet::new();
+        for (index, other) in self.scheduled.iter().enumerate() {
+            if dependencies.iter().any(|one| one.includes(other)) {
+                waves.insert(index);
+            }
+        }
+        if dependencies.contains(&Dependency::Previous) {
+            waves.extend(self.scheduled.len().checked_sub(1));
+        }
+        waves
     }
 
     /// Moves the file and folder steps out of `start`; returns them as an earlier operation that also enables units.

@@ -117,6 +117,18 @@ fn operations_wait_for_those_that_they_name() {
 }
 
 #[test]
+fn an_operation_can_wait_for_whatever_is_sorted_before_it() {
+    let in_turn = [("c", 2), ("a", 0), ("b", 1)]
+        .map(|(name, position)| install(name, position).after([Dependency::Previous]));
+    let expected = [
+        "install a: [] [], 1",
+        "install b: [0] [], 1",
+        "install c: [1] [], 1",
+    ];
+    assert_eq!(describe(&schedule(in_turn.into(), &facts())), expected);
+}
+
+#[test]
 fn the_order_in_which_operations_are_found_does_not_matter() {
     let expected = schedule(operations(), &facts());
     for first in 0..operations().len() {

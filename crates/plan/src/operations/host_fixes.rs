@@ -1,15 +1,17 @@
-//! Plans the fixes of small host problems for `sdtd check --apply`.
+//! The operations of `sdtd check --apply`, which fixes small problems of hosts. Nothing restarts.
 
-use sdtd_plan_model::{Batch, Plan, Wave};
+use sdtd_plan_model::{Batch, Plan};
 
 use crate::check::HostCheck;
 use crate::cluster_view::cluster_view;
 use crate::plan_input::PlanInput;
 use crate::preflight_fixes::PreflightFix;
-use crate::start_stop::plan_in_sequence;
 use crate::sudoers::{SudoUsers, sudoers_batch};
 
-/// Plans to fix all problems that the checks found and that sdtd can fix, on all hosts at once. Nothing restarts.
+use super::command_plan::plan_of_operations;
+use super::{FoundOperations, Operation, OperationKind};
+
+/// Plans to fix all problems that the checks found and that sdtd can fix, on all hosts at once.
 #[must_use]
 pub fn plan_fixes(input: PlanInput<'_>, checks: &[HostCheck]) -> Plan {
     let mut batches = Vec::new();
@@ -25,7 +27,7 @@ pub fn plan_fixes(input: PlanInput<'_>, checks: &[HostCheck]) -> Plan {
             });
         }
     }
-    plan_one_wave(input, "fix hosts", batches)
+    plan_one_operation(input, "fix hosts", batches)
 }
 
 /// Plans to let these users run sudo without a password, on the hosts that answer.
@@ -35,15 +37,11 @@ pub fn plan_sudoers_rules(input: PlanInput<'_>, users: &SudoUsers) -> Plan {
         .iter()
         .filter(|(host, _)| input.facts.contains_key(*host))
         .filter_map(|(host, user)| sudoers_batch(host, user));
-    plan_one_wave(input, "allow sudo without a password", batches.collect())
+    plan_one_operation(input, "allow sudo without a password", batches.collect())
 }
 
-fn plan_one_wave(input: PlanInput<'_>, title: &str, batches: Vec<Batch>) -> Plan {
-    let wave = Wave {
-        title: title.to_owned(),
-        batches,
-        ..Wave::default()
-    };
-    let waves = Some(wave).filter(|wave| !wave.batches.is_empty());
-    plan_in_sequence(input, cluster_view(input), waves.into_iter().collect())
+fn plan_one_operation(input: PlanInput<'_>, title: &str, batches: Vec<Batch>) -> Plan {
+    let mut found = FoundOperations::default();
+    found.push(Operation::on_hosts(OperationKind::FixHosts, title, batches));
+    plan_of_operations(input, cluster_view(input), found)
 }

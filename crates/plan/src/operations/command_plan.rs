@@ -1,0 +1,59 @@
+//! What the plans of `start`, `stop`, `restart`, `maintain`, `destroy` and `check --apply` share.
+//!
+//! These commands do what they are told instead of following the inventory. So they compare no
+//! files, and have no stages. Their operations go through the same scheduler as those of a deploy,
+//! but never overlap: each waits for the one before it.
+
+use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleRef, Step, UnitChange, Wave};
+
+use crate::plan_basis::plan_basis;
+use crate::plan_input::PlanInput;
+
+use super::schedule::schedule;
+use super::{Dependency, FoundOperations, Operation, OperationKind};
+
+/// Schedules the operations of a command, and returns them as a plan.
+pub(super) fn plan_of_operations(
+    input: PlanInput<'_>,
+    view: ClusterView,
+    found: FoundOperations,
+) -> Plan {
+    let waves = schedule(found.operations, input.facts);
+    Plan::new(plan_basis(input), view, waves)
+}
+
+/// Creates an operation that waits for the one before it. `position` orders those of one section.
+pub(super) fn operation_in_turn(kind: OperationKind, position: usize, wave: Wave) -> Operation {
+    Operation {
+        position: [position, 0],
+        ..Operation::new(kind, wave).after([Dependency::Previous])
+    }
+}
+
+/// Creates a wave for instances of one role, without gates.
+pub(super) fn role_wave(title: String, role: &RoleRef, batches: Vec<Batch>) -> Wave {
+    Wave {
+        title,
+        role: Some(role.clone()),
+        batches,
+        ..Wave::default()
+    }
+}
+
+pub(super) fn instance_batch(member: &InstanceView, because: &str, steps: Vec<Step>) -> Batch {
+    Batch {
+        host: member.id.host.clone(),
+        instance: Some(member.id.clone()),
+        because: vec![because.to_owned()],
+        steps,
+    }
+}
+
+/// Returns the step that changes an instance's unit. Stopping may take `within` seconds.
+pub(super) fn unit_step(member: &InstanceView, to: UnitChange, within: u64) -> Step {
+    Step::Unit {
+        unit: member.unit.clone(),
+        to,
+        within,
+    }
+}
