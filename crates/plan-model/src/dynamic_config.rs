@@ -1,4 +1,5 @@
-//! How the settings of a running instance differ from the desired ones, and whether it must restart for them. Pure.
+//! How the settings of a running instance differ from the desired ones, and whether it must
+//! restart.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +16,20 @@ pub use crate::service_change::DynamicConfig;
 /// The dynamic configuration drift that drivers found, by running instance.
 pub type DriftByInstance = BTreeMap<InstanceId, DynamicConfigDrift>;
 
-/// The setting changes that a running instance accepts, those that need a restart, and whether overrides would remain.
+/// What a driver found when it compared a running instance with its desired settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DynamicConfigDrift {
     /// The changes that it accepts while it runs, for people.
     pub change: Vec<String>,
-    /// The changes that require a restart, for people.
+    /// The keys whose change requires a restart.
     pub not: Vec<String>,
-    /// Whether the running instance has dynamic values that would override its file even after a restart.
+    /// Whether it has dynamic values that would override its file even after a restart.
     pub left: bool,
 }
 
 impl DynamicConfig {
-    /// Whether the running values may differ: the inventory sets a dynamic key, or the new files change one.
+    /// Whether the running values may differ: the inventory sets a dynamic key, or the new files
+    /// change one.
     #[must_use]
     pub fn may_differ(&self) -> bool {
         !self.set_by_inventory.is_empty() || self.wanted != self.before

@@ -12,18 +12,20 @@ use sdtd_model::{DesiredJob, JobDefinition};
 /// The engine keeps it alive until it ends; after that it never runs again.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRun {
-    /// Its ID of 32 hexadecimal digits. It is recorded before the submission, which can therefore be repeated.
+    /// Its ID of 32 hexadecimal digits. It is recorded before the submission, which can therefore
+    /// be repeated.
     pub id: String,
     /// The program and its settings.
     pub definition: JobDefinition,
     /// The savepoint or checkpoint from which it starts; `None` if it starts without state.
     pub from: Option<String>,
-    /// Whether it ignores the parts of that state for which it has no use, which a later version has added.
+    /// Whether it ignores the parts of that state for which it has no use, which a later version
+    /// has added.
     #[serde(default)]
     pub ignores_extra_state: bool,
 }
 
-/// The stored record of a job: its latest run, and whether the version of that run has proved to work.
+/// The stored record of a job: its latest run, and whether that version has proved to work.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobRecord {
     /// The latest run. All earlier ones have ended.
@@ -47,7 +49,7 @@ pub enum RolloutPhase {
     Rejected,
 }
 
-/// The state that an engine reports for a run: absent, starting, running, restarting, failed, stopped or finished.
+/// The state that an engine reports for a run.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
@@ -98,9 +100,11 @@ pub struct JobStatus {
     pub state: JobState,
     /// A few words for people, such as `12 checkpoints`.
     pub detail: String,
-    /// The engine's lines about the failure, if it is restarting or has failed. The last one is the root cause.
+    /// The engine's lines about the failure, if it is restarting or has failed. The last one is the
+    /// root cause.
     pub error: Vec<String>,
-    /// The latest saved state that this run wrote. Engines need not report it while the run is active.
+    /// The latest saved state that this run wrote. Engines need not report it while the run is
+    /// active.
     pub restore_point: Option<String>,
 }
 
@@ -114,8 +118,8 @@ pub struct ObservedJob {
 }
 
 impl ObservedJob {
-    /// Returns the saved state from which the next run continues: this run's latest, else the one it started from.
-    /// A run that has finished has used up the latter.
+    /// Returns the saved state from which the next run continues: this run's latest, else the one
+    /// it started from. A run that has finished has used up the latter.
     #[must_use]
     pub fn restore_point(&self) -> Option<String> {
         let start = self
@@ -168,7 +172,7 @@ pub enum JobAction {
     Savepoint,
 }
 
-/// The state with which a job starts: its latest (with or without rerunning a finished job), none, or a savepoint.
+/// The state with which a job starts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum JobStart {

@@ -4,22 +4,26 @@ use sdtd_facts::{Ledger, PathClaim};
 
 use crate::plan::Step;
 
-/// Returns the steps that remove the ledger paths that `takes` selects; shared folders only if empty, borrowed never.
-/// Borrowed folders are emptied and given back.
-/// Files and trees come first, then folders from the inside out.
+/// Returns the steps that remove those paths of a ledger that `takes` selects.
+///
+/// Files and trees come first, then folders from the inside out. A folder that others may use goes
+/// only if it is empty, and a borrowed one is emptied and given back.
 pub fn ledger_removals(ledger: &Ledger, takes: impl Fn(&str) -> bool) -> Vec<Step> {
-    let (mut steps, mut folders) = (Vec::new(), Vec::new());
+    let mut steps = Vec::new();
+    let mut folders = Vec::new();
     for (path, claim) in ledger.paths.iter().filter(|(path, _)| takes(path)) {
+        // It goes with the tree that it lies in.
         if ledger.owned_tree_above(path).is_some_and(&takes) {
             continue;
         }
+
         let path = path.clone();
         match claim {
             // Others may have written into a file in which sdtd has a block only.
             PathClaim::File if ledger.blocks.contains(&path) => {
                 folders.push(Step::RemoveEmpty { path })
             }
-            PathClaim::File | PathClaim::Tree => steps.push(Step::Remove { path, data: false }),
+            PathClaim::File | PathClaim::Tree => steps.push(Step::remove(path)),
             PathClaim::Folder => folders.push(Step::RemoveEmpty { path }),
             PathClaim::Borrowed { mode, owner } => steps.push(Step::GiveBack {
                 path,
@@ -28,6 +32,7 @@ pub fn ledger_removals(ledger: &Ledger, takes: impl Fn(&str) -> bool) -> Vec<Ste
             }),
         }
     }
+
     steps.extend(folders.into_iter().rev());
     steps
 }

@@ -1,4 +1,5 @@
-//! Marked blocks: the lines that sdtd keeps in a file that belongs to others, between a begin mark and an end mark.
+//! Marked blocks: the lines that sdtd keeps in a file that belongs to others, between a begin mark
+//! and an end mark.
 
 use std::ops::Range;
 
@@ -14,7 +15,8 @@ pub fn marked_block_end_line(name: &str) -> String {
     format!("# <<< {name} <<<")
 }
 
-/// A mark of a marked block that lacks its counterpart, so that sdtd's lines can't be told from others.
+/// A mark of a marked block that lacks its counterpart, so that sdtd's lines can't be told from
+/// others.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line} is `{mark}`, but the line `{missing}` is missing")]
 pub struct UnpairedBlockMark {
@@ -28,11 +30,11 @@ pub struct UnpairedBlockMark {
     pub is_begin: bool,
 }
 
-/// Returns a text without its marked blocks of this name, and with a new block of `after`, if given, at its end.
-/// All other lines stay as they are.
+/// Returns a text without its blocks of this name, and with `after`, if given, as a new block at
+/// its end. All other lines stay as they are.
 ///
 /// # Errors
-/// When a mark stands alone.
+/// [`UnpairedBlockMark`] if a mark stands alone.
 pub fn replace_marked_block(
     text: &str,
     name: &str,
@@ -42,20 +44,23 @@ pub fn replace_marked_block(
     let lines = text.split_inclusive('\n').enumerate();
     let foreign = lines.filter(|(at, _)| !blocks.iter().any(|block| block.contains(at)));
     let mut text: String = foreign.map(|(_, line)| line).collect();
+
     if let Some(after) = after {
         if !text.is_empty() && !text.ends_with('\n') {
             text.push('\n');
         }
-        let (begin, end) = (marked_block_begin_line(name), marked_block_end_line(name));
+        let begin = marked_block_begin_line(name);
+        let end = marked_block_end_line(name);
         text.push_str(&format!("{begin}\n{after}\n{end}\n"));
     }
     Ok(text)
 }
 
-/// Returns the text between the marks of a block; `None` if the text has no such block. Several blocks are joined.
+/// Returns the text between the marks of a block; `None` if there is no such block. Several blocks
+/// are joined.
 ///
 /// # Errors
-/// When a mark stands alone.
+/// [`UnpairedBlockMark`] if a mark stands alone.
 pub fn read_marked_block(text: &str, name: &str) -> Result<Option<String>, UnpairedBlockMark> {
     let blocks = find_marked_blocks(text, name)?;
     let lines: Vec<&str> = text.split('\n').collect();
@@ -66,9 +71,10 @@ pub fn read_marked_block(text: &str, name: &str) -> Result<Option<String>, Unpai
     Ok((!blocks.is_empty()).then(|| inside.join("\n")))
 }
 
-/// Returns the line ranges of all blocks of this name, with their marks; fails if a mark has no counterpart.
+/// Returns the lines of all blocks of this name, with their marks.
 fn find_marked_blocks(text: &str, name: &str) -> Result<Vec<Range<usize>>, UnpairedBlockMark> {
-    let (begin, end) = (marked_block_begin_line(name), marked_block_end_line(name));
+    let begin = marked_block_begin_line(name);
+    let end = marked_block_end_line(name);
     let unpaired_mark_error = |line: usize, is_begin: bool| {
         let (mark, missing) = match is_begin {
             true => (begin.clone(), end.clone()),
@@ -81,7 +87,9 @@ fn find_marked_blocks(text: &str, name: &str) -> Result<Vec<Range<usize>>, Unpai
             is_begin,
         }
     };
-    let (mut blocks, mut open) = (Vec::new(), None);
+
+    let mut blocks = Vec::new();
+    let mut open = None;
     for (at, line) in text.split('\n').enumerate() {
         let line = line.strip_suffix('\r').unwrap_or(line);
         match open {

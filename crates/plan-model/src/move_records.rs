@@ -1,17 +1,18 @@
-//! Moves of data between members, as plans contain them and as hosts keep them until they are complete.
+//! Moves of data between members, as plans contain them and as hosts keep them until they are
+//! complete.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
+use tracing::debug;
 
 use sdtd_model::id::InstanceId;
 
 use crate::plan::{ResourceChange, RoleRef};
 use crate::service_change::earlier_format::decode_earlier_change;
 
-/// The driver changes that move data and votes while members of a role join, leave or start empty, by when they apply.
-/// It also names the members that start empty, and says whether the voters are fixed.
+/// What drivers do while members of a role join, leave or start empty, by when they do it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct RoleMoves {
     /// What happens before any member starts empty.
@@ -37,7 +38,7 @@ pub struct RoleMoves {
 /// The planned driver changes that move data and votes between members, by role.
 pub type MovesByRole = BTreeMap<RoleRef, RoleMoves>;
 
-/// A line of the hosts' list of unfinished moves: a role, its moves, and members that start empty with their refill.
+/// A line of the hosts' list of unfinished moves.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct MoveRecordLine {
     /// The role.
@@ -57,7 +58,8 @@ pub struct MoveRecordLine {
     pub reinitialized: BTreeSet<InstanceId>,
 }
 
-/// Formats the hosts' list of unfinished moves: a JSON line for each role with moves or with members that start empty.
+/// Formats the hosts' list of unfinished moves: a line of JSON for each role that has moves, or
+/// members that start empty.
 #[must_use]
 pub fn format_move_records(moves: &MovesByRole) -> String {
     let format_record_line = |(role, moves): (&RoleRef, &RoleMoves)| {
@@ -77,26 +79,32 @@ pub fn format_move_records(moves: &MovesByRole) -> String {
         .collect()
 }
 
-/// Parses the list of unfinished moves that a host keeps, and silently skips invalid lines.
-/// It also reads what an earlier version wrote.
+/// Parses a host's list of unfinished moves, also one of an earlier version. It skips invalid
+/// lines.
 #[must_use]
 pub fn parse_move_records(text: &str) -> Vec<MoveRecordLine> {
-    let lines = text.lines().map(serde_json::from_str);
-    lines.filter_map(Result::ok).collect()
+    let mut records = Vec::new();
+    for line in text.lines() {
+        match serde_json::from_str(line) {
+            Ok(record) => records.push(record),
+            Err(error) => debug!(%error, "skipping a line in the list of unfinished moves"),
+        }
+    }
+    records
 }
 
-/// Deserializes changes in the present format or in that of earlier versions, and silently skips unknown ones.
-/// The rest of the line counts all the same.
+/// Skips unknown changes: the rest of the line counts all the same.
 fn read_changes<'de, D: Deserializer<'de>>(json: D) -> Result<Vec<ResourceChange>, D::Error> {
     let changes = Vec::<Json>::deserialize(json)?;
     Ok(changes.into_iter().filter_map(read_change).collect())
 }
 
-/// Parses a change in the present format or in that of earlier versions; `None` if it is unknown.
 fn read_change(mut json: Json) -> Option<ResourceChange> {
     let payload = json.get_mut("change")?;
     if let Some(change) = decode_earlier_change(payload) {
         *payload = serde_json::to_value(change).ok()?;
     }
-    serde_json::from_value(json).ok()
+    serde_json::from_value(json)
+        .inspect_err(|error| debug!(%error, "skipping an unfinished move of an unknown kind"))
+        .ok()
 }

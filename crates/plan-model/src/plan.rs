@@ -21,12 +21,12 @@ use crate::service_change::{LeaderElection, MonitorAccess, ServiceChange, VoterC
 /// The version of the plan format. A saved plan of another version is refused.
 pub const FORMAT: u32 = 4;
 
-/// A command's changes as ordered waves, with the resulting cluster, warnings, memory budgets and a hash of its inputs.
+/// All that a command will change, in order.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
     /// Format version ([`FORMAT`]).
     pub format: u32,
-    /// The hash of everything that the plan was made from: a saved plan is refused if that has changed.
+    /// The hash of what the plan was made from. A saved plan is refused if that has changed.
     pub basis: String,
     /// The cluster as it will be, as probes and drivers see it.
     pub view: ClusterView,
@@ -86,7 +86,7 @@ impl Plan {
     }
 }
 
-/// A part of a plan: steps on hosts, then driver or job changes, with gates, readiness probes and the waves it follows.
+/// A part of a plan: steps on hosts, then changes by drivers, then changes of jobs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Wave {
     /// What it does, for people; unique in a plan.
@@ -101,7 +101,8 @@ pub struct Wave {
     pub width: Option<u16>,
     /// The probes that the instance of a batch must pass before the batch starts.
     pub before: Vec<Probe>,
-    /// The probes that instances must pass afterwards: after each batch if the wave has a width, else at its end.
+    /// The probes that instances must pass afterwards: after each batch if the wave has a width,
+    /// else at its end.
     pub ready: Vec<Probe>,
     /// The probe that finds the instances that must go last; it is repeated before each batch.
     pub restarted_last: Option<Probe>,
@@ -111,8 +112,8 @@ pub struct Wave {
     /// How unhealthy instances go first, with gates of their own instead of `before`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy_first: Option<UnhealthyRestartSpec>,
-    /// The members of its role during the wave, if they differ from those of the view.
-    /// They do while members join and leave one at a time.
+    /// The members of its role during the wave, if they differ from those of the view. They do
+    /// while members join and leave one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<BTreeSet<InstanceId>>,
     /// The cluster as probes and drivers see it during a security step, instead of the plan's view.
@@ -165,8 +166,7 @@ impl fmt::Display for RoleRef {
     }
 }
 
-/// The steps of a wave on one host, with the reasons for them and the instance that they change, if any.
-/// They are sent as one script, which ends at the first failure.
+/// The steps of a wave on one host. They are sent as one script, which ends at the first failure.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Batch {
     /// The host.
@@ -180,7 +180,8 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Whether the batch installs a package file, which must be sent to the host; apt packages don't count.
+    /// Whether the batch installs a package file, which must be sent to the host; apt packages
+    /// don't count.
     #[must_use]
     pub fn needs_package(&self) -> bool {
         self.steps.iter().any(|s| matches!(s, Step::Package { .. }))
@@ -195,7 +196,7 @@ impl Batch {
     }
 }
 
-/// A planned [`ServiceChange`], with the driver action that makes it and its description for people.
+/// A [`ServiceChange`] in a plan, with the driver that makes it and its description for people.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ResourceChange {
     /// The service whose driver makes it.
@@ -209,7 +210,7 @@ pub struct ResourceChange {
 }
 
 impl ResourceChange {
-    /// Creates the change that a driver makes after a rolling restart: the election of preferred leaders.
+    /// Creates the change that follows a rolling restart: the election of preferred leaders.
     #[must_use]
     pub fn after_restart(role: &RoleRef, after_restart: &AfterRestartAction) -> Self {
         Self {
@@ -251,8 +252,7 @@ impl ResourceChange {
     }
 }
 
-/// One change on a host: to a user, folder, file, link, package, certificate, kernel setting or unit, or a hook run.
-/// It can be repeated, and fails if the host is no longer as planned.
+/// One change on a host. It can be repeated, and fails if the host is no longer as planned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "do", rename_all = "kebab-case")]
 pub enum Step {
@@ -321,8 +321,8 @@ pub enum Step {
         /// Its value after.
         after: String,
     },
-    /// A rule for sudo in a file of its own, which is put in place only if `visudo` accepts it.
-    /// The ledger does not list it: other clusters, and the run that destroys this one, need it too.
+    /// A rule for sudo in a file of its own, which is put in place only if `visudo` accepts it. The
+    /// ledger does not list it: other clusters, and the run that destroys this one, need it too.
     SudoersRule {
         /// Where.
         path: String,
@@ -335,7 +335,8 @@ pub enum Step {
         name: String,
         /// Its version.
         version: String,
-        /// The SHA-256 of the archive; empty: not fetched yet, so this plan can be read but not applied.
+        /// The SHA-256 of the archive; empty: not fetched yet, so this plan can be read but not
+        /// applied.
         sha256: String,
         /// The folder in the store.
         store: String,
@@ -434,8 +435,8 @@ pub enum Step {
     },
 }
 
-/// How a folder is cleaned up later: removed once empty, removed with its content, given back, or not tracked at all.
-/// The ledger records this for a folder that a step creates or takes over.
+/// How a folder is cleaned up later. The ledger records this when a step creates the folder, or
+/// takes it over.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FolderClaim {
@@ -452,8 +453,8 @@ pub enum FolderClaim {
 }
 
 impl FolderClaim {
-    /// Returns the ledger entry for a folder that a step creates or takes over; `None` if it needs none.
-    /// `before` is the folder that exists already.
+    /// Returns the ledger entry for a folder that a step creates or takes over; `None` if it needs
+    /// none. `before` is the folder that exists already.
     #[must_use]
     pub fn ledger_entry(self, before: Option<&DirFact>) -> Option<PathClaim> {
         match (self, before) {
@@ -469,7 +470,7 @@ impl FolderClaim {
     }
 }
 
-/// A change of a unit: start, stop, restart, reload, enable, disable, or only record its new configuration.
+/// What happens to a unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum UnitChange {
@@ -557,7 +558,7 @@ impl fmt::Display for UnitChange {
     }
 }
 
-/// The cluster as probes and drivers see it: instances with their addresses and ports, and the probes of each role.
+/// The cluster as probes and drivers see it: its instances, and the probes of each role.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ClusterView {
     /// The cluster's name.
@@ -600,7 +601,8 @@ impl ClusterView {
             .filter(move |m| m.id.service == role.service && m.id.role == role.role)
     }
 
-    /// Returns the instances that serve a service's clients: those of its last role in starting order.
+    /// Returns the instances that serve a service's clients: those of its last role in starting
+    /// order.
     pub fn client_facing_instances<'a>(
         &'a self,
         service: &'a ServiceName,
@@ -642,7 +644,8 @@ impl ClusterView {
             .find(|m| &m.id == id)
     }
 
-    /// Returns the cluster as it is while a role has exactly these members; its other instances count as leaving.
+    /// Returns the cluster as it is while a role has exactly these members; its other instances
+    /// count as leaving.
     #[must_use]
     pub fn with_role_members(&self, role: &RoleRef, members: &BTreeSet<InstanceId>) -> Self {
         let mut view = self.clone();
@@ -666,7 +669,7 @@ impl ClusterView {
     }
 }
 
-/// A role in a [`ClusterView`]: its probes for status, verification and readiness, and its start and stop time limits.
+/// The probes and time limits of a role.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RoleView {
     /// The role.
@@ -677,7 +680,8 @@ pub struct RoleView {
     pub status: StatusProbes,
     /// The probes of `sdtd verify` for each instance.
     pub verify: Vec<Probe>,
-    /// The probes of `sdtd verify` for each instance that clients outside the cluster's network can reach.
+    /// The probes of `sdtd verify` for each instance that clients outside the cluster's network can
+    /// reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub verify_outside: Vec<Probe>,
     /// The probes that an instance must pass to be ready.
@@ -716,7 +720,8 @@ pub struct InstanceView {
     pub outside: Option<String>,
     /// Its ports by name; clients use the first one.
     pub ports: indexmap::IndexMap<String, u16>,
-    /// The ports to which sdtd connects with TLS, by their own names and by those of the ports that they replace.
+    /// The ports to which sdtd connects with TLS, by their own names and by those of the ports that
+    /// they replace.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tls_ports: BTreeMap<String, u16>,
     /// The version that it should run.
@@ -734,7 +739,8 @@ pub struct InstanceView {
 }
 
 impl InstanceView {
-    /// Returns the port to which probes and drivers connect for a name: the TLS port that replaces it, else itself.
+    /// Returns the port to which probes and drivers connect for a name: the TLS port that replaces
+    /// it, else itself.
     #[must_use]
     pub fn port_for_probes(&self, name: &str) -> Option<u16> {
         self.tls_ports

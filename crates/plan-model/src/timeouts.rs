@@ -5,7 +5,8 @@ use std::sync::Arc;
 use crate::plan::{ClusterView, Plan, Step};
 
 impl Plan {
-    /// Multiplies the time limits of the waves, steps and roles of a plan. Hooks of probes get more time when they run.
+    /// Multiplies the time limits of all waves, steps and roles. The hooks of probes get more time
+    /// when they run.
     pub fn multiply_timeouts(&mut self, times: u32) {
         if times <= 1 {
             return;

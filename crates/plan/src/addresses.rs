@@ -1,7 +1,9 @@
-//! Members whose address changed although other members store the old one in their data (`stored_addresses`).
+//! Members whose address changed although other members store the old one in their data
+//! (`stored_addresses`).
 //!
-//! If the role is a `dynamic_quorum`, the driver changes the address in the service's list of voters first, and then
-//! the member restarts with it. In all other cases the member needs its old address back.
+//! If the role is a `dynamic_quorum`, the driver changes the address in the service's list of
+//! voters first, and then the member restarts with it. In all other cases the member needs its old
+//! address back.
 
 use std::net::Ipv4Addr;
 
@@ -25,8 +27,9 @@ pub struct ChangedAddress {
 }
 
 impl ChangedAddress {
-    /// Creates the change from a fixed value's old and new text; `None` unless its key names a stored address.
-    /// Such a key is `INSTANCE PORT-NAME`, with a port from the role's `stored_addresses`.
+    /// Creates the change from a fixed value's old and new text; `None` unless its key names a
+    /// stored address. Such a key is `INSTANCE PORT-NAME`, with a port from the role's
+    /// `stored_addresses`.
     pub(super) fn from_fixed_value(
         input: PlanInput<'_>,
         key: &str,
@@ -44,7 +47,8 @@ impl ChangedAddress {
         })
     }
 
-    /// Returns why the address must not change; `None` if a dynamic quorum's member on an SSH host keeps its port.
+    /// Returns why the address must not change; `None` for a voter on an SSH host that keeps its
+    /// port.
     pub(super) fn address_change_refusal(&self, input: PlanInput<'_>) -> Option<Problem> {
         let host = input.cluster.hosts.get(&self.member.host);
         let role = input
@@ -57,7 +61,8 @@ impl ChangedAddress {
         if has_list && is_ssh && port_part(&self.old) == port_part(&self.new) {
             return None;
         }
-        let (old, new) = (&self.old, &self.new);
+
+        let Self { old, new, .. } = self;
         let cause = format!(
             "{} can't change its address from {old} to {new}: the other members store it in their data",
             self.member
@@ -75,7 +80,8 @@ impl ChangedAddress {
     }
 }
 
-/// Returns the error that a role has no leader because its voters use each other's old addresses, with repair commands.
+/// Returns the error that a role has no leader, since its voters use each other's old addresses.
+/// Its help has the commands that repair this.
 #[must_use]
 pub fn lost_voters_problem(role: &RoleRef, changed: &[ChangedAddress]) -> Problem {
     let moved: Vec<String> = changed
@@ -92,6 +98,7 @@ pub fn lost_voters_problem(role: &RoleRef, changed: &[ChangedAddress]) -> Proble
         "{role} has no leader: its members look for each other at old addresses, {}",
         moved.join(", ")
     );
+
     let numbers: Vec<(&HostName, &str)> = changed
         .iter()
         .map(|one| (&one.member.host, address_part(&one.old)))

@@ -1,11 +1,12 @@
 //! The certificates of instances: what they must say, and when they are renewed.
 //!
-//! Keys are never read back from hosts. A description of each certificate is written after it, and stands for it in
-//! comparisons and in the instance's fingerprint.
+//! Keys are never read back from hosts. A description of each certificate is written after it, and
+//! stands for it in comparisons and in the instance's fingerprint.
 
 use std::collections::BTreeSet;
 
 use minijinja::Value;
+use tracing::debug;
 
 use sdtd_catalog::descriptor::{FileChangeAction, RoleTlsSpec};
 use sdtd_catalog::{DynamicKeys, RenderError, RoleSpec, hook_environment};
@@ -18,7 +19,7 @@ use crate::desired::{CertificatePaths, DesiredCertificate, DesiredFile};
 use crate::host_paths::HostPaths;
 use crate::render_context::RenderContext;
 
-/// Returns the paths of an instance's TLS files: its key, the trusted authorities, and the certificate's description.
+/// Returns the paths of an instance's TLS files.
 #[must_use]
 pub fn certificate_paths(cluster: &Cluster, member: &InstanceView) -> CertificatePaths {
     let state =
@@ -31,7 +32,8 @@ pub fn certificate_paths(cluster: &Cluster, member: &InstanceView) -> Certificat
     }
 }
 
-/// Returns what the certificate of an instance on its host says; `None` if it or its description is missing.
+/// Returns what the certificate of an instance on its host says; `None` if it or its description is
+/// missing.
 #[must_use]
 pub fn installed_certificate(
     cluster: &Cluster,
@@ -43,13 +45,16 @@ pub fn installed_certificate(
         .files
         .get(&paths.description)
         .filter(|_| facts.markers.contains(&paths.key))?;
-    serde_json::from_str(&description.text).ok()
+    serde_json::from_str(&description.text)
+.inspect_err(|error| debug!(instance = %member.id, %error, "the description of a certificate is damaged")).ok()
 }
 
 impl RenderContext<'_> {
-    /// Returns the certificate that an instance should have: the installed one if reusable, else a new specification.
-    /// In the plaintext phase it has only the paths, so that old files can be removed.
-    /// `None` if its role has no TLS or security was never set.
+    /// Returns the certificate that an instance should have: the installed one as long as that will
+    /// do.
+    ///
+    /// In the phase `plain` it has only the paths, so that old files can be removed. `None` if the
+    /// role has no TLS, or security was never set.
     pub(super) fn desired_certificate(
         &self,
         role: &RoleSpec,
@@ -64,6 +69,7 @@ impl RenderContext<'_> {
         if security.state.is_plain() {
             return Ok(Some(DesiredCertificate { paths, spec: None }));
         }
+
         let mut names = self.certificate_names(role, member);
         let place = format!("{}/service.yaml (tls)", member.id.service);
         names.extend(
@@ -72,16 +78,20 @@ impl RenderContext<'_> {
                 .split_whitespace()
                 .map(str::to_owned),
         );
+
         let installed = self
             .facts
             .get(&member.id.host)
             .and_then(|facts| installed_certificate(self.cluster, member, facts));
-        // Names only grow: a rollback restores files that may use an earlier one, but not the certificate.
+
+        // Names only grow: a rollback restores files that may use an earlier one, but not the
+        // certificate.
         names.extend(
             installed
                 .iter()
                 .flat_map(|installed| installed.names.clone()),
         );
+
         let new = CertificateSpec {
             subject: member.id.service.to_string(),
             names,
@@ -98,8 +108,8 @@ impl RenderContext<'_> {
         }))
     }
 
-    /// Returns a certificate's names: `localhost`, the instance's own and outside address, and those of load balancers.
-    /// Load balancers count only if the role has endpoints.
+    /// Returns the names under which an instance is reached: through a tunnel, by its own and its
+    /// outside address, and through load balancers if its role has endpoints.
     fn certificate_names(&self, role: &RoleSpec, member: &InstanceView) -> BTreeSet<String> {
         let mut names = BTreeSet::from([TUNNEL_NAME.to_owned(), member.address.clone()]);
         let outside = member
@@ -107,15 +117,13 @@ impl RenderContext<'_> {
             .as_ref()
             .and_then(|endpoint| endpoint.rsplit_once(':'));
         names.extend(outside.map(|(address, _)| address.to_owned()));
-        for other in self
-            .planned_instances()
-            .filter(|_| !role.endpoints.is_empty())
-        {
-            if self
-                .catalog
-                .role_spec(&other.id.service, &other.id.role)
-                .is_some_and(|role| role.load_balancer)
-            {
+        if role.endpoints.is_empty() {
+            return names;
+        }
+
+        for other in self.planned_instances() {
+            let other_role = self.catalog.role_spec(&other.id.service, &other.id.role);
+            if other_role.is_some_and(|role| role.load_balancer) {
                 names.insert(other.address.clone());
             }
         }
@@ -123,8 +131,9 @@ impl RenderContext<'_> {
     }
 
     /// Whether an installed certificate says all that a new one would, and is not due for renewal.
-    /// It is due after a third of its life, but not while a host is unreachable: no gate would allow a restart.
     fn can_keep_certificate(&self, installed: &CertificateSpec, new: &CertificateSpec) -> bool {
+        // It is due after a third of its life, but not while a host is unreachable: no gate would
+        // allow a restart.
         let has_all_hosts = self
             .cluster
             .hosts
@@ -135,13 +144,14 @@ impl RenderContext<'_> {
         } else {
             installed.life
         };
+
         installed.issuer == new.issuer
             && installed.life == new.life
             && installed.names.is_superset(&new.names)
             && new.issued_at.abs_diff(installed.issued_at) < longest_age
     }
 
-    /// Returns the files with the trusted authorities and with the description of a certificate; none without one.
+    /// Returns the files with the trusted authorities and with the certificate's description.
     pub(super) fn certificate_files(
         &self,
         tls: &RoleTlsSpec,

@@ -1,7 +1,8 @@
 //! Describes a cluster for a monitor that runs on its hosts, and has neither the inventory nor SSH.
 //!
-//! The description has no secrets, and no probe that needs privileges. It leaves out leaving instances and all facts
-//! of other hosts, so that it stays the same after a run, and while a host is unreachable.
+//! The description has no secrets, and no probe that needs privileges. It leaves out leaving
+//! instances and all facts of other hosts, so that it stays the same after a run, and while a host
+//! is unreachable.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +18,7 @@ use crate::host_paths::HostPaths;
 use crate::memory_budget::memory_budget;
 use crate::render_context::RenderContext;
 
-/// A cluster as a monitor knows it: instances, hosts, metrics, the topic service, planned memory and the diagram.
+/// A cluster as a monitor knows it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ClusterDescription {
     /// The instances, and those of their probes that only connect to ports.
@@ -34,7 +35,7 @@ pub struct ClusterDescription {
     pub diagram: Diagram,
 }
 
-/// A host in a [`ClusterDescription`]: its name, its address and sdtd's state folder on it.
+/// A host in a [`ClusterDescription`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct HostDescription {
     /// Its name.
@@ -72,17 +73,20 @@ impl RoleMetrics {
     }
 }
 
-/// Describes the cluster for a monitor on `own_host`, without secrets, leaving instances or probes that run hooks.
+/// Describes the cluster for a monitor on `own_host`.
 pub(super) fn describe_cluster(
     context: &RenderContext<'_>,
     own_host: &HostName,
 ) -> ClusterDescription {
-    let (cluster, catalog) = (context.cluster, context.catalog);
+    let cluster = context.cluster;
+    let catalog = context.catalog;
+
     let mut view = view_of_context(context);
     view.leaving.clear();
     view.absent.clear();
     view.verify.clear();
     view.roots.retain(|host, _| cluster.is_listed(host));
+
     for member in &mut view.members {
         let is_own = member.id.host == *own_host;
         member
@@ -96,8 +100,10 @@ pub(super) fn describe_cluster(
             .find(|member| RoleRef::of_instance(&member.id) == role.role);
         remove_hook_probes(&mut role.status, member);
     }
+
     let mut metrics = RoleMetrics::collect_from_catalog(catalog, &view);
     metrics.0.retain(|(_, spec)| !spec.probe.runs_hook());
+
     let hosts = cluster.listed_hosts().map(|(name, host)| HostDescription {
         name: name.clone(),
         address: host.address.clone(),
@@ -118,7 +124,8 @@ pub(super) fn describe_cluster(
     }
 }
 
-/// Returns the first service that stores messages in topics, with its driver action; `None` if there is none.
+/// Returns the first service that stores messages in topics, with its driver action; `None` if
+/// there is none.
 #[must_use]
 pub fn find_topic_service(
     cluster: &Cluster,
@@ -130,7 +137,7 @@ pub fn find_topic_service(
     })
 }
 
-/// Removes the status probes that run hooks. If that leaves no health probe, adds one for the first port.
+/// Removes the status probes that run hooks. If no health probe is left, the first port is probed.
 fn remove_hook_probes(status: &mut StatusProbes, member: Option<&InstanceView>) {
     status.role.take_if(|probe| probe.runs_hook());
     status.version.take_if(|probe| probe.runs_hook());

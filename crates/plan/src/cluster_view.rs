@@ -1,7 +1,10 @@
-//! Creates the view of the cluster that probes and drivers get: members, addresses, ports and the probes of roles.
+//! Creates the view of the cluster that probes and drivers get: members, addresses, ports, and the
+//! probes of roles.
+
+use std::collections::BTreeMap;
 
 use sdtd_catalog::RoleSpec;
-use sdtd_inventory::{Host, Service};
+use sdtd_inventory::Service;
 use sdtd_model::id::RoleName;
 use sdtd_plan_model::service_change::MonitorAccess;
 use sdtd_plan_model::{ClusterView, RoleRef, RoleView};
@@ -25,7 +28,7 @@ pub(super) fn view_of_placement(input: PlanInput<'_>, placement: &Placement) -> 
     view_of_context(&render_context(input, placement, &trees))
 }
 
-/// Returns the cluster as probes and drivers see it, with the instances for which a context renders files.
+/// Returns the view with the instances for which a context renders files.
 pub(super) fn view_of_context(context: &RenderContext<'_>) -> ClusterView {
     let mut roles = Vec::new();
     let mut verify = Vec::new();
@@ -38,13 +41,15 @@ pub(super) fn view_of_context(context: &RenderContext<'_>) -> ClusterView {
         }
         verify.push((service.clone(), folder.descriptor.verify.clone()));
     }
-    let root = |host: &Host| HostPaths::new(context.cluster, host).root;
-    let roots = context
-        .cluster
-        .hosts
-        .values()
-        .map(|host| (host.name.clone(), root(host)));
-    let roots = roots.filter(|(_, root)| !root.is_empty()).collect();
+
+    let mut roots = BTreeMap::new();
+    for (name, host) in &context.cluster.hosts {
+        let root = HostPaths::new(context.cluster, host).root;
+        if !root.is_empty() {
+            roots.insert(name.clone(), root);
+        }
+    }
+
     ClusterView {
         cluster: context.cluster.name.clone(),
         members: context.planned_instances().cloned().collect(),
@@ -63,7 +68,6 @@ pub(super) fn view_of_context(context: &RenderContext<'_>) -> ClusterView {
     }
 }
 
-/// Returns the probes and time limits of a role, from its descriptor.
 fn role_view(
     context: &RenderContext<'_>,
     service: &Service,
@@ -77,6 +81,7 @@ fn role_view(
             Some(condition) if condition.holds_with(&service.settings) => MonitorAccess::Messages,
             _ => MonitorAccess::Metadata,
         });
+
     // A load balancer's own ports come first, but its clients come for those of other services.
     let client_port = if role_spec.load_balancer {
         let endpoints = context.cluster.balanced_endpoints(context.catalog);
@@ -84,6 +89,7 @@ fn role_view(
     } else {
         None
     };
+
     RoleView {
         monitor,
         client_port,

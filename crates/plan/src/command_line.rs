@@ -1,4 +1,5 @@
-//! The command line and the environment of an instance: those of its descriptor, plus the inventory's options.
+//! The command line and the environment of an instance: its descriptor's, with the inventory's
+//! options.
 
 use indexmap::IndexMap;
 
@@ -36,8 +37,8 @@ impl RenderContext<'_> {
     }
 }
 
-/// Inserts JVM options before the argument `before`; a garbage collector among them replaces sdtd's own.
-/// They follow sdtd's options, since Java uses the last value of an option.
+/// Inserts JVM options before the argument `before`. They follow sdtd's options, since Java uses
+/// the last value of an option.
 fn add_jvm_options(command: &mut Vec<String>, before: &str, options: &[String]) {
     // Java does not start with two garbage collectors.
     if options
@@ -46,6 +47,7 @@ fn add_jvm_options(command: &mut Vec<String>, before: &str, options: &[String]) 
     {
         command.retain(|argument| !chooses_garbage_collector(argument));
     }
+
     let at = command.iter().position(|argument| argument == before);
     let at = at.unwrap_or(command.len());
     command.splice(at..at, options.iter().cloned());

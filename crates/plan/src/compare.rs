@@ -1,4 +1,4 @@
-//! Compares single things on a host with what they should be: each is unchanged or becomes a step.
+//! Compares single things on a host with what they should be. Each is unchanged, or becomes a step.
 
 use sdtd_facts::HostFacts;
 use sdtd_plan_model::marked_block::read_marked_block;
@@ -26,7 +26,7 @@ impl StepCollector {
         changed
     }
 
-    /// Adds the step that creates a system user, if it does not exist. Does nothing without a name.
+    /// Adds the step that creates a system user, unless it exists. Does nothing without a name.
     pub fn add_user(&mut self, facts: &HostFacts, name: Option<&String>) {
         if let Some(name) = name {
             self.push_if(!facts.users.contains(name), || Step::User {
@@ -35,8 +35,10 @@ impl StepCollector {
         }
     }
 
-    /// Adds a step if a folder is missing, has the wrong mode or owner, or exists but was not created by sdtd.
-    /// The step borrows such a folder: it gets its mode and owner back when the cluster is removed.
+    /// Adds a step if a folder is missing, or has the wrong mode or owner.
+    ///
+    /// A folder that exists but that sdtd did not create is borrowed: it gets its mode and owner
+    /// back when the cluster is removed.
     pub fn add_folder(
         &mut self,
         facts: &HostFacts,
@@ -45,11 +47,14 @@ impl StepCollector {
     ) {
         let DesiredFolder { path, mode, claim } = folder;
         let now = facts.dirs.get(path);
-        // A folder inherits the set-group-ID bit of its parent, and `chmod` keeps it: only the permissions count.
+
+        // A folder inherits the set-group-ID bit of its parent, and `chmod` keeps it: only the
+        // permissions count.
         let same = now.is_some_and(|dir| {
             dir.mode.ends_with(&mode[1..]) && owner.is_none_or(|owner| &dir.owner == owner)
         });
         let is_foreign = *claim != FolderClaim::Internal && now.is_some() && !facts.owns_path(path);
+
         self.push_if(!same || is_foreign, || Step::Dir {
             path: path.clone(),
             owner: owner.cloned(),
@@ -61,7 +66,7 @@ impl StepCollector {
         });
     }
 
-    /// Adds the step that writes a file if it is missing or its text, mode or owner differs; returns whether it did.
+    /// Adds a step if a file is missing or its text, mode or owner differs; returns whether it did.
     pub fn add_file(
         &mut self,
         facts: &HostFacts,
@@ -84,7 +89,7 @@ impl StepCollector {
         })
     }
 
-    /// Adds the step that writes a marked block into a file that sdtd does not own, or removes it (`None`), if needed.
+    /// Adds a step if a marked block in a file of others differs. `None` removes the block.
     pub fn add_block(&mut self, facts: &HostFacts, path: &str, name: &str, after: Option<String>) {
         let text = facts
             .files
@@ -111,7 +116,7 @@ impl StepCollector {
         });
     }
 
-    /// Always adds a step that changes a unit's state, such as a restart; stopping may take `within` seconds.
+    /// Adds a step that changes a unit, whatever its state. Stopping may take `within` seconds.
     pub fn add_unit_change(&mut self, unit: &str, to: UnitChange, within: u64) {
         self.steps.push(Step::Unit {
             unit: unit.to_owned(),

@@ -1,4 +1,8 @@
-//! Fingerprints show whether an instance runs with its present files, and whether a change needs a restart.
+//! Fingerprints show whether an instance runs with its present files, and whether a change needs a
+//! restart.
+//!
+//! A deploy writes the fingerprint that an instance should have into a file, and its unit keeps a
+//! copy at each start. The facts report that copy.
 
 use sha2::{Digest, Sha256};
 
@@ -9,8 +13,9 @@ use sdtd_model::digest::to_hex;
 
 use crate::desired::{DesiredFile, DesiredInstance};
 
-/// Returns hashes of an instance's files and its member lists, by which a needed restart or reload is recognized.
-/// They are one line: the hash of everything that requires a restart, that of everything that requires a reload, the
+/// Returns the fingerprint of an instance's files.
+///
+/// It is one line: the hash of all that requires a restart, that of all that requires a reload, the
 /// member lists, and the first hash without dynamic keys.
 pub(super) fn config_fingerprint(files: &[DesiredFile], unit: &DesiredFile) -> String {
     let files_and_unit = || files.iter().chain([unit]);
@@ -25,13 +30,15 @@ pub(super) fn config_fingerprint(files: &[DesiredFile], unit: &DesiredFile) -> S
             is_dynamic_line,
         ));
     }
+
     let excludes_no_key = |_: &DynamicKeys, _: &str| false;
     let restart = hash_files(files_and_unit(), FileChangeAction::Restart, excludes_no_key);
     let reload = hash_files(files_and_unit(), FileChangeAction::Reload, excludes_no_key);
     format!("{restart} {reload}{behind}\n")
 }
 
-/// Hashes the files whose change requires this action, without member lists and the lines that `left_out` selects.
+/// Hashes the files whose change requires `action`, without member lists and the lines that
+/// `left_out` selects.
 fn hash_files<'a>(
     files: impl Iterator<Item = &'a DesiredFile>,
     action: FileChangeAction,
@@ -46,6 +53,8 @@ fn hash_files<'a>(
                 text.push_str(line);
             }
         }
+
+        // The lengths keep apart what would be the same bytes when joined.
         for part in [&file.path, &text] {
             sum.update((part.len() as u64).to_le_bytes());
             sum.update(part);
@@ -63,8 +72,7 @@ pub(super) fn is_dynamic_line(keys: &DynamicKeys, line: &str) -> bool {
     key.is_some_and(|key| keys.contains(key))
 }
 
-/// The hashes and member lists of an instance's configuration, which show whether it needs a restart or a reload.
-/// [`config_fingerprint`] writes them as text.
+/// The parts of a fingerprint, which [`config_fingerprint`] writes as text.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct ConfigFingerprint {
     /// The hash of everything that requires a restart.
@@ -73,7 +81,7 @@ pub(super) struct ConfigFingerprint {
     pub reload: String,
     /// The member lists, as `key=a,b,c`.
     pub lists: Vec<String>,
-    /// The hash of everything that requires a restart, without dynamic keys. Earlier versions did not write it.
+    /// The hash `restart` without dynamic keys. Earlier versions did not write it.
     static_hash: Option<String>,
 }
 
@@ -101,8 +109,7 @@ impl ConfigFingerprint {
     }
 }
 
-/// How a running instance's configuration differs from the desired one: not at all, only in dynamic keys, or in more.
-/// Only differences that would require a restart count.
+/// How the configuration with which an instance started differs from the desired one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FingerprintDifference {
     /// In nothing that requires a restart.
@@ -113,9 +120,8 @@ pub(super) enum FingerprintDifference {
     OtherSettings,
 }
 
-/// Returns whether a running instance's configuration differs from the desired one: not, in dynamic keys, or in more.
-/// Only what requires a restart counts.
-/// Returns `Nothing` even if member lists, or files that need only a reload, differ.
+/// Compares what requires a restart. Member lists, and files that need only a reload, may differ
+/// even if the result is `Nothing`.
 pub(super) fn compare_fingerprint(
     desired: &DesiredInstance,
     facts: &HostFacts,
@@ -126,6 +132,7 @@ pub(super) fn compare_fingerprint(
     if wanted.restart == running.restart {
         return FingerprintDifference::Nothing;
     }
+
     let rest = running
         .static_hash
         .clone()
@@ -140,14 +147,15 @@ pub(super) fn compare_fingerprint(
     }
 }
 
-/// Hashes an instance's files on its host without dynamic keys; `None` if they are missing or changed since its start.
-/// It serves instances that an earlier version of sdtd started, whose fingerprint lacks this hash.
+/// Computes the hash without dynamic keys for an instance that an earlier version of sdtd started,
+/// from the files on its host; `None` if these are missing, or have changed since its start.
 fn static_hash_of_files(
     desired: &DesiredInstance,
     facts: &HostFacts,
     running: &ConfigFingerprint,
 ) -> Option<String> {
-    let (mut files, mut unit) = (desired.files.clone(), desired.unit.clone());
+    let mut files = desired.files.clone();
+    let mut unit = desired.unit.clone();
     for file in files.iter_mut().chain([&mut unit]) {
         let now = facts.files.get(&file.path)?;
         file.text.clone_from(&now.text);
@@ -156,8 +164,8 @@ fn static_hash_of_files(
     now.static_hash.filter(|_| now.restart == running.restart)
 }
 
-/// Returns the fingerprint to write: `text`, or the host's file `now` if that only lacks the hash without dynamic keys.
-/// Earlier versions of sdtd did not write that hash.
+/// Returns the fingerprint to write: `text`, or the host's file `now` if that only lacks the hash
+/// without dynamic keys. A cluster of an earlier version of sdtd then gets an empty plan.
 pub(super) fn keep_earlier_fingerprint(text: String, now: Option<&FileFact>) -> String {
     let is_not_static_hash = |word: &&str| !word.starts_with(STATIC_HASH_MARK);
     let less: Vec<&str> = text.split_whitespace().filter(is_not_static_hash).collect();

@@ -23,7 +23,7 @@ pub fn current_instance(cluster: &Cluster, id: &InstanceId) -> InstanceId {
     }
 }
 
-/// Returns a line `INSTANCE REST` with the instance's present host, if that was renamed or replaced; else unchanged.
+/// Returns a line `INSTANCE REST` with the instance's present host.
 pub(super) fn line_with_current_instance(cluster: &Cluster, line: &str) -> String {
     let parsed = line.split_once(' ');
     let parsed = parsed.and_then(|(id, rest)| Some((id.parse::<InstanceId>().ok()?, rest)));
@@ -33,7 +33,7 @@ pub(super) fn line_with_current_instance(cluster: &Cluster, line: &str) -> Strin
     }
 }
 
-/// Returns the hosts' records, except those of replaced hosts.
+/// Returns the hosts' records, except those of replaced hosts, which are out of date.
 pub fn valid_records<'a>(
     cluster: &'a Cluster,
     facts: &'a Facts,

@@ -1,4 +1,4 @@
-//! What each instance should have on its host: its files, its unit and its fingerprint, rendered from the catalog.
+//! What an instance should have on its host: its folders, files, unit and fingerprint.
 
 use std::collections::BTreeSet;
 
@@ -9,10 +9,11 @@ use sdtd_plan_model::{FolderClaim, InstanceView};
 
 use crate::empty_data_guard::EmptyDataGuard;
 
-/// A file that an instance should have: its path, text, mode and owner, and whether a change needs a restart or reload.
+/// A file that a host should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredFile {
-    /// The template in the service's folder from which it was rendered; `None` for units and other files.
+    /// The template in the service's folder from which it was rendered; `None` for units and other
+    /// files.
     pub template: Option<String>,
     /// Its path on the host.
     pub path: String,
@@ -46,7 +47,7 @@ impl DesiredFile {
     }
 }
 
-/// A folder that an instance should have: its path, its mode, and how the host's ledger records it.
+/// A folder that a host should have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredFolder {
     /// Its path on the host.
@@ -57,7 +58,7 @@ pub struct DesiredFolder {
     pub claim: FolderClaim,
 }
 
-/// A hook that initializes an instance once, with its marker file, its time limit, and when it runs or is repeated.
+/// A hook that initializes an instance once.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredInitStep {
     /// Its name.
@@ -76,7 +77,7 @@ pub struct DesiredInitStep {
     pub again: bool,
 }
 
-/// The paths of an instance's TLS files: its key with the certificate, the trusted authorities, and a description.
+/// The paths of an instance's TLS files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificatePaths {
     /// The key, followed by the certificate.
@@ -87,7 +88,7 @@ pub struct CertificatePaths {
     pub description: String,
 }
 
-/// The paths and the content of an instance's TLS certificate; without content, its files are to be removed.
+/// The TLS certificate that an instance should have. Without `spec`, its files are removed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredCertificate {
     /// Its files.
@@ -96,7 +97,7 @@ pub struct DesiredCertificate {
     pub spec: Option<CertificateSpec>,
 }
 
-/// Everything that an instance should have on its host: folders, files, unit and initialization steps.
+/// Everything that an instance should have on its host.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DesiredInstance {
     /// The instance as probes and drivers see it.
@@ -123,26 +124,24 @@ pub struct DesiredInstance {
     pub stop_within: u64,
 }
 
-/// Whether a running instance knows half or fewer of the members that it should know.
-/// Both arguments are lines `key=a,b,c`, as in [`config_fingerprint`].
+/// Whether a running instance knows half or fewer of the members that it should know. Both
+/// arguments are lines `key=a,b,c`, as a fingerprint has them.
 pub(super) fn knows_too_few_members(wanted: &[String], running: &[String]) -> bool {
-    let parse_names = |line: &String| -> BTreeSet<String> {
-        let (_, list) = line.split_once('=').unwrap_or_default();
-        list.split(',').map(str::to_owned).collect()
-    };
-    let too_few = |line: &String| {
+    wanted.iter().any(|line| {
         let key = line.split('=').next();
         let known = running.iter().find(|other| other.split('=').next() == key);
-        let (wanted, known) = (
-            parse_names(line),
-            known.map(parse_names).unwrap_or_default(),
-        );
+        let known = known.map(|line| listed_names(line)).unwrap_or_default();
+        let wanted = listed_names(line);
         wanted.intersection(&known).count() * 2 <= wanted.len()
-    };
-    wanted.iter().any(too_few)
+    })
 }
 
-/// Returns the path of the file that marks an initialization step as done. `state` is the folder of the unit's state.
+fn listed_names(line: &str) -> BTreeSet<&str> {
+    let (_, list) = line.split_once('=').unwrap_or_default();
+    list.split(',').collect()
+}
+
+/// Returns the file that marks an initialization step as done. `state` is the unit's state folder.
 #[must_use]
 pub fn init_marker_path(state: &str, name: &str) -> String {
     format!("{state}/once-{name}")

@@ -1,4 +1,5 @@
-//! The contents of a cluster's diagram: hosts, their instances and ports, and which service connects to which.
+//! The contents of a cluster's diagram: hosts, their instances and ports, and which service
+//! connects to which.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan_model::{ClusterView, InstanceView};
 
-/// The contents of a cluster diagram: services with their connections, and hosts with their instances.
+/// The services of a cluster with their connections, and its hosts with their instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagram {
     /// The cluster's name.
@@ -38,7 +39,8 @@ pub struct DiagramService {
 pub struct DiagramLink {
     /// The other service, as its index in [`Diagram::services`].
     pub to: usize,
-    /// The client port, if all instances share one; for a load balancer, each of its ports with the backend's port.
+    /// The client port, if all instances share one; for a load balancer, each of its ports with the
+    /// backend's port.
     pub ports: Vec<String>,
 }
 
@@ -63,7 +65,8 @@ pub struct DiagramInstance {
 }
 
 impl DiagramInstance {
-    /// Returns its role, with a suffix such as `-2` unless it is the host's first instance of that role.
+    /// Returns its role, with a suffix such as `-2` unless it is the host's first instance of that
+    /// role.
     #[must_use]
     pub fn role_label(&self) -> String {
         format!("{}{}", self.id.role, self.id.name_suffix())
@@ -74,29 +77,27 @@ impl Diagram {
     /// Creates the diagram of a cluster from its inventory and the view of its instances.
     #[must_use]
     pub fn new(cluster: &Cluster, catalog: &Catalog, view: &ClusterView) -> Self {
-        let services = list_diagram_services(cluster, catalog, view);
-        let hosts = cluster.listed_hosts().map(|(name, host)| {
-            let here = view.members.iter().filter(|m| &m.id.host == name);
-            let instances = here.map(|member| DiagramInstance {
-                id: member.id.clone(),
+        let mut hosts = Vec::new();
+        for (name, host) in cluster.listed_hosts() {
+            let mut instances = Vec::new();
+            for member in view.members.iter().filter(|member| &member.id.host == name) {
                 // Endpoints with different paths share a port.
-                ports: IndexSet::<&u16>::from_iter(member.ports.values())
-                    .into_iter()
-                    .map(u16::to_string)
-                    .collect(),
-            });
-            let address = host.address.clone();
-            let (name, instances) = (name.to_string(), instances.collect());
-            DiagramHost {
-                name,
-                address,
-                instances,
+                let ports: IndexSet<&u16> = member.ports.values().collect();
+                instances.push(DiagramInstance {
+                    id: member.id.clone(),
+                    ports: ports.into_iter().map(u16::to_string).collect(),
+                });
             }
-        });
-        let hosts = hosts.collect();
+            hosts.push(DiagramHost {
+                name: name.to_string(),
+                address: host.address.clone(),
+                instances,
+            });
+        }
+
         Self {
             title: cluster.name.to_string(),
-            services,
+            services: list_diagram_services(cluster, catalog, view),
             hosts,
         }
     }
@@ -111,6 +112,7 @@ fn list_diagram_services(
     let mut seen = BTreeSet::new();
     let names = view.members.iter().map(|m| &m.id.service);
     let names: Vec<&ServiceName> = names.filter(|name| seen.insert(*name)).collect();
+
     let to_diagram_service = |name: &&ServiceName| {
         let service = cluster.services.get(*name);
         let mut talks_to = list_dependency_links(cluster, view, &names, name);
@@ -127,7 +129,7 @@ fn list_diagram_services(
     names.iter().map(to_diagram_service).collect()
 }
 
-/// Returns the connections from service `name` to the services in `names` that it needs, with their client ports.
+/// Returns the connections from service `name` to those in `names` that it needs.
 fn list_dependency_links(
     cluster: &Cluster,
     view: &ClusterView,
@@ -152,7 +154,8 @@ fn list_dependency_links(
     needs.filter_map(link_to_service).collect()
 }
 
-/// Returns the connections from the load balancer to the services behind it, with the ports on both sides.
+/// Returns the connections from the load balancer to the services behind it, with the ports on both
+/// sides.
 fn list_load_balancer_links(
     cluster: &Cluster,
     catalog: &Catalog,

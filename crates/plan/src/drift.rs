@@ -4,23 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_facts::HostFacts;
 
-/// Names the files, folders, links, users, packages and units that differ between two readings of a host's facts.
-/// What changes by itself, such as free memory, is left out.
+/// Names the files, folders, links, users, packages and units that differ between two readings of a
+/// host's facts. What changes by itself, such as free memory, is left out.
 #[must_use]
 pub fn describe_drift(before: &HostFacts, now: &HostFacts) -> Vec<String> {
     if (&before.machine_id, before.arch) != (&now.machine_id, now.arch) {
         return vec!["another machine answers".to_owned()];
     }
+
     let mut changes = BTreeSet::new();
     changes.extend(changed_keys(&before.files, &now.files));
     changes.extend(changed_keys(&before.dirs, &now.dirs));
     changes.extend(changed_keys(&before.links, &now.links));
     changes.extend(before.markers.symmetric_difference(&now.markers).cloned());
+
     let users = before.users.symmetric_difference(&now.users);
     changes.extend(users.map(|user| format!("user {user}")));
     let packages = before.store.symmetric_difference(&now.store);
     changes.extend(packages.map(|package| format!("package {package}")));
-    let (before, now) = (settled_units(before), settled_units(now));
+
+    let before = settled_units(before);
+    let now = settled_units(now);
     changes.extend(changed_keys(&before, &now).map(|unit| format!("unit {unit}")));
     changes.into_iter().collect()
 }
@@ -37,7 +41,7 @@ fn changed_keys<'a, V: PartialEq>(
     all.filter(has_changed).cloned()
 }
 
-/// Returns by unit name the tuple (runs or is starting, starts at boot, fingerprint of its running configuration).
+/// Returns for each unit whether it is up, whether it starts at boot, and its running fingerprint.
 fn settled_units(facts: &HostFacts) -> BTreeMap<String, (bool, bool, Option<&str>)> {
     let mut settled = BTreeMap::new();
     for (name, unit) in &facts.units {

@@ -1,6 +1,6 @@
 //! Finds the running instances whose dynamic configuration may differ, for drivers to compare.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::descriptor::DriverAction;
 use sdtd_catalog::{DynamicKey, DynamicKeys};
@@ -15,7 +15,8 @@ use crate::planning_context::{desired_instances, with_final_phase};
 use crate::previous_state;
 use crate::render_context::RenderContext;
 
-/// Collects the dynamic keys of an instance's files, with their desired values and those in the present files.
+/// Collects the dynamic keys of an instance, with their desired values and those in its present
+/// files.
 #[must_use]
 pub(super) fn collect_dynamic_config(
     context: &RenderContext<'_>,
@@ -23,26 +24,28 @@ pub(super) fn collect_dynamic_config(
     facts: &HostFacts,
 ) -> DynamicConfig {
     let member = desired.member.id.clone();
-    let (mut wanted, mut before) = (BTreeMap::new(), BTreeMap::new());
+    let mut wanted = BTreeMap::new();
+    let mut before = BTreeMap::new();
     let mut keys: Vec<DynamicKey> = Vec::new();
     for file in &desired.files {
         keys.extend(file.dynamic_keys.iter().cloned());
         wanted.extend(values_of_keys(&file.dynamic_keys, &file.text));
-        let now = facts.files.get(&file.path);
-        before.extend(
-            now.map(|now| values_of_keys(&file.dynamic_keys, &now.text))
-                .unwrap_or_default(),
-        );
+        if let Some(now) = facts.files.get(&file.path) {
+            before.extend(values_of_keys(&file.dynamic_keys, &now.text));
+        }
     }
-    let service = context.cluster.services.get(&member.service);
-    let host_override = service.and_then(|service| service.hosts.get(&member.host));
-    let all = service
-        .into_iter()
-        .flat_map(|service| service.config.keys());
-    let said = all.chain(host_override.into_iter().flat_map(|own| own.config.keys()));
-    let is_one = |key: &&String| keys.iter().any(|live| live.key == **key);
+
+    let mut set_by_inventory = BTreeSet::new();
+    if let Some(service) = context.cluster.services.get(&member.service) {
+        set_by_inventory.extend(service.config.keys().cloned());
+        if let Some(of_host) = service.hosts.get(&member.host) {
+            set_by_inventory.extend(of_host.config.keys().cloned());
+        }
+    }
+    set_by_inventory.retain(|key| keys.iter().any(|dynamic| dynamic.key == *key));
+
     DynamicConfig {
-        set_by_inventory: said.filter(is_one).cloned().collect(),
+        set_by_inventory,
         member,
         keys,
         wanted,
@@ -61,10 +64,11 @@ fn values_of_keys(keys: &DynamicKeys, text: &str) -> BTreeMap<String, String> {
     values
 }
 
-/// Returns the running instances whose dynamic configuration may differ, with the desired one, for drivers to compare.
+/// Returns the desired dynamic configuration of the running instances in which it may differ, each
+/// with the action of the driver that can compare it.
 ///
 /// # Errors
-/// When a template can't be rendered.
+/// [`PlanError::Render`] if a template can't be rendered.
 pub fn dynamic_config_questions(
     input: PlanInput<'_>,
 ) -> Result<Vec<(DriverAction, DynamicConfig)>, PlanError> {
@@ -80,7 +84,7 @@ pub fn dynamic_config_questions(
     })
 }
 
-/// Returns the desired dynamic configuration and the driver's action; `None` if the instance is down or can't differ.
+/// Returns `None` if the instance is down, or if its configuration can't differ.
 fn dynamic_config_question(
     context: &RenderContext<'_>,
     desired: &DesiredInstance,
@@ -93,6 +97,7 @@ fn dynamic_config_question(
         .clone()?;
     let facts = context.facts.get(&id.host)?;
     let unit = facts.units.get(&desired.member.unit)?;
+
     let live = collect_dynamic_config(context, desired, facts);
     let may_differ = live.may_differ()
         || compare_fingerprint(desired, facts, unit) != FingerprintDifference::Nothing;

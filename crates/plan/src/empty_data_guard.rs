@@ -2,7 +2,7 @@
 
 use sdtd_model::id::InstanceId;
 
-/// A data folder with its marker file, for the check that stops an instance from starting after its data were lost.
+/// A data folder with its marker, by which a unit recognizes that the data are lost.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EmptyDataGuard {
     /// The folder.
@@ -14,7 +14,7 @@ pub struct EmptyDataGuard {
 }
 
 impl EmptyDataGuard {
-    /// Creates the guard of an instance's data folder; `holds` is a path in it that exists as long as it holds data.
+    /// Creates the guard of a data folder. `holds` is a path in it that exists while it holds data.
     #[must_use]
     pub fn new(id: &InstanceId, folder: &str, holds: &str) -> Self {
         Self {

@@ -1,9 +1,11 @@
-//! Files that the inventory adds to a service (`files:`): where they are on a host, and how they get there.
+//! The files that the inventory adds to a service (`files:`): where they are on a host, and how
+//! they get there.
 //!
-//! A text that plans show lies in the folder `files` of the service's configuration. The others, such as the jar of a
-//! Java agent or a key store, are sent together like a package, to a tree of the store that is named after what is in
-//! it: a change of one of them gives all of them another path, which restarts whoever reads it.
-//! The files of `folder` settings are sent the same way.
+//! 1. A text that plans show lies in the folder `files` of the service's configuration.
+//! 2. The others, such as the jar of a Java agent or a key store, are sent together like a package.
+//!    So are the files of `folder` settings.
+//! 3. That package is named after what is in it. A change of one of its files gives all of them
+//!    another path, which restarts whoever reads one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +56,7 @@ impl ExtraFiles {
         Some(format!("{folder}/{name}"))
     }
 
-    /// Returns the folder on the host of the added files that are binary, large or secret; empty if there are none.
+    /// Returns the folder of the files that are binary, large or secret; empty if there are none.
     pub(super) fn opaque_folder(&self) -> String {
         self.tree.clone().unwrap_or_default()
     }
@@ -84,7 +86,7 @@ impl ExtraFiles {
         })
     }
 
-    /// Returns the paths of all files in the host's folder of added text files; the inventory may no longer want some.
+    /// Returns all files in the host's folder of text files, also those that are no longer wanted.
     pub(super) fn existing_files<'a>(
         &self,
         facts: Option<&'a HostFacts>,
@@ -129,7 +131,8 @@ fn extra_files_folder(catalog: &Catalog, service: &ServiceName, paths: &HostPath
     )
 }
 
-/// Returns, by host, the recorded paths of added text files that the facts lack, as the inventory no longer has them.
+/// Returns by host the added text files that the inventory no longer has, and so the facts lack.
+///
 /// Hosts are asked for them, to remove them or to restore them in a rollback.
 #[must_use]
 pub fn removed_extra_files(
@@ -148,10 +151,13 @@ pub fn removed_extra_files(
             .keys()
             .map(|service| extra_files_folder(catalog, service, &paths));
         let folders: Vec<String> = folders.collect();
-        // The record lists the desired files; the ledger also lists those that an interrupted run left.
+
+        // The record lists the desired files; the ledger also lists those that an interrupted run
+        // left.
         let recorded = facts.record.iter().flat_map(|record| &record.owns);
         let recorded_paths = facts.ledger.iter().flat_map(|ledger| ledger.paths.keys());
         let recorded = recorded.chain(recorded_paths);
+
         let is_extra = |path: &&String| folders.iter().any(|folder| path.starts_with(folder));
         let unasked = |path: &&String| !facts.files.contains_key(*path);
         let paths: BTreeSet<String> = recorded.filter(is_extra).filter(unasked).cloned().collect();
@@ -162,7 +168,7 @@ pub fn removed_extra_files(
     removed
 }
 
-/// Returns the added text files that a rollback brings back: those in `before` (path to text) that `desired` lacks.
+/// Returns the added text files that a rollback brings back. `before` has the texts by path.
 pub(super) fn restored_extra_files(
     catalog: &Catalog,
     paths: &HostPaths,
@@ -179,7 +185,7 @@ pub(super) fn restored_extra_files(
         .collect()
 }
 
-/// Returns (path, text) of the added text files that are still on a host, but that the instance no longer wants.
+/// Returns the paths and texts of the added files that a host has, and that are no longer wanted.
 pub(super) fn obsolete_extra_files<'a>(
     catalog: &Catalog,
     paths: &HostPaths,
@@ -195,7 +201,7 @@ pub(super) fn obsolete_extra_files<'a>(
     old_files.filter_map(|path| Some((path, &facts.files.get(path)?.text)))
 }
 
-/// Returns the files that the inventory adds to a service on a host. The host's own entries take precedence.
+/// A host's own entries take precedence over those of the service.
 fn extra_files_on_host(service: &Service, host: &HostName) -> BTreeMap<String, ExtraFile> {
     let mut files = service.process.files.clone();
     let host_files = service.hosts.get(host).map(|host| &host.process.files);
@@ -203,8 +209,7 @@ fn extra_files_on_host(service: &Service, host: &HostName) -> BTreeMap<String, E
     files
 }
 
-/// A package of a service's binary, large or secret added files on a host, whose content plans don't show.
-/// They are sent together, like a package.
+/// A service's added files that are binary, large or secret, as one package.
 pub(super) struct OpaqueFiles {
     /// The name of their package: that of the service, and a hash of the files.
     name: ServiceName,
@@ -212,9 +217,10 @@ pub(super) struct OpaqueFiles {
 }
 
 impl OpaqueFiles {
-    /// Collects the added files of a service on a host that are binary, large or secret; `None` if there are none.
+    /// Returns `None` if the service has no such files on this host.
     pub(super) fn new(service: &Service, host: &HostName) -> Option<Self> {
-        let (mut sums, mut files) = (String::new(), BTreeMap::new());
+        let mut sums = String::new();
+        let mut files = BTreeMap::new();
         for (name, file) in extra_files_on_host(service, host) {
             if let ExtraFile::Opaque { from, sha256 } = file {
                 sums += &format!("{sha256} {name}\n");
@@ -266,7 +272,8 @@ impl OpaqueFiles {
 
     /// Returns the request with which this machine packs the files.
     fn package_request(&self, arch: CpuArchitecture) -> artifact::PackageRequest {
-        let (mut texts, mut binary_files) = (BTreeMap::new(), BTreeMap::new());
+        let mut texts = BTreeMap::new();
+        let mut binary_files = BTreeMap::new();
         texts.insert(artifact::NAME_FILE.to_owned(), self.name.to_string());
         for (name, from) in &self.files {
             match from {
@@ -274,6 +281,7 @@ impl OpaqueFiles {
                 FileSource::Path(path) => _ = binary_files.insert(name.clone(), path.clone()),
             }
         }
+
         artifact::PackageRequest {
             name: self.name.to_string(),
             version: "1".to_owned(),
@@ -289,7 +297,8 @@ impl OpaqueFiles {
     }
 }
 
-/// Returns the package of a service's binary, large or secret added files on a host, with its name; `None` without any.
+/// Returns the name and the package of a service's [`OpaqueFiles`] on a host; `None` if it has
+/// none, or no instance there.
 pub(super) fn opaque_files_package(
     service: &Service,
     placement: &Placement,
@@ -305,7 +314,7 @@ pub(super) fn opaque_files_package(
     Some((files.name, tree))
 }
 
-/// Returns the requests to pack the added files that are binary, large or secret, for hosts that lack them.
+/// Returns the requests to pack the binary, large or secret added files that hosts lack.
 #[must_use]
 pub fn opaque_files_requests(
     cluster: &Cluster,

@@ -1,71 +1,43 @@
 //! Determines which facts each host must report before a plan can be made.
+//!
+//! Only the records tell what runs where, and they come with the facts. So each host is asked about
+//! every role, as if it ran there.
 
 use std::collections::BTreeMap;
 
-use sdtd_catalog::{Catalog, TemplateRenderer};
+use tracing::debug;
+
+use sdtd_catalog::Catalog;
 use sdtd_facts::FactsRequest;
 use sdtd_inventory::{Cluster, HostConnection, Service};
 use sdtd_model::id::{CpuArchitecture, HostName, InstanceId};
 
 use crate::desired::{DesiredInstance, init_marker_path};
 use crate::generated_values::with_generated_values;
-use crate::heaps::HeapSizes;
 use crate::host_paths::{HostPaths, is_hook_path, is_within};
 use crate::host_platform::python_interpreter_paths;
 use crate::operations::drain_markers;
 use crate::packages;
 use crate::placement::Placement;
 use crate::preflight_fixes::PreflightFix;
-use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 
-/// Returns for each host the request that names the paths, units, users and disks that it must report for a plan.
-/// They cover every role on every host, since only the records tell what runs where.
+/// Returns for each host the paths, units, users and disks that it must report.
 #[must_use]
 pub fn facts_requests(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<HostName, FactsRequest> {
-    let facts = BTreeMap::new();
-    let cluster = &with_generated_values(cluster, catalog, &facts, "");
-    // Every role on every host: where the roles are is known only after the records are read.
-    let mut everywhere = Placement::default();
-    for (service, wanted) in &cluster.services {
-        let Some(folder) = catalog.service_folder(service) else {
-            continue;
-        };
-        for (role, role_spec) in folder.descriptor.roles_with(&wanted.settings) {
-            let number = role_spec.id.as_ref().map(|rule| rule.first);
-            for host in cluster.hosts.keys() {
-                let id = |copy| InstanceId {
-                    service: service.clone(),
-                    role: role.clone(),
-                    host: host.clone(),
-                    copy,
-                };
-                let copies = 1..=role_spec.max_per_host(wanted.per_host);
-                let all = copies.map(|copy| (id(copy), number));
-                everywhere.instances.extend(all);
-            }
+    let no_facts = BTreeMap::new();
+    let cluster = &with_generated_values(cluster, catalog, &no_facts, "");
+    let everywhere = every_role_on_every_host(cluster, catalog);
+
+    // Templates read the folders of packages, which are not known yet.
+    let mut context = RenderContext::without_packages(cluster, catalog, &no_facts, &everywhere);
+    for host in cluster.hosts.keys() {
+        for service in cluster.services.keys() {
+            let key = (host.clone(), service.clone());
+            context.homes.insert(key, "-".to_owned());
         }
     }
-    let context = RenderContext {
-        cluster,
-        catalog,
-        facts: &facts,
-        placement: &everywhere,
-        homes: cluster
-            .hosts
-            .keys()
-            .flat_map(|h| {
-                cluster
-                    .services
-                    .keys()
-                    .map(|s| ((h.clone(), s.clone()), "-".to_owned()))
-            })
-            .collect(),
-        unfinalized: BTreeMap::new(),
-        heaps: HeapSizes::default(),
-        renderer: TemplateRenderer::new(),
-        shared: RenderCache::default(),
-    };
+
     cluster
         .hosts
         .keys()
@@ -73,7 +45,30 @@ pub fn facts_requests(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<HostName
         .collect()
 }
 
-/// Builds the request that names the paths, markers, units, users, disks and DNS names that one host must report.
+fn every_role_on_every_host(cluster: &Cluster, catalog: &Catalog) -> Placement {
+    let mut placement = Placement::default();
+    for (service, wanted) in &cluster.services {
+        let Some(folder) = catalog.service_folder(service) else {
+            continue;
+        };
+        for (role, role_spec) in folder.descriptor.roles_with(&wanted.settings) {
+            let number = role_spec.id.as_ref().map(|rule| rule.first);
+            for host in cluster.hosts.keys() {
+                for copy in 1..=role_spec.max_per_host(wanted.per_host) {
+                    let id = InstanceId {
+                        service: service.clone(),
+                        role: role.clone(),
+                        host: host.clone(),
+                        copy,
+                    };
+                    placement.instances.push((id, number));
+                }
+            }
+        }
+    }
+    placement
+}
+
 fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
     let host = &context.cluster.hosts[name];
     let paths = HostPaths::new(context.cluster, host);
@@ -96,6 +91,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
         paths.relay_folder(),
     ]);
     request.disks.insert(paths.package_store());
+
     if matches!(host.connection, HostConnection::Ssh { .. }) {
         let blocks = PreflightFix::block_locations().map(|(path, _)| path);
         request.shared_files.extend(blocks);
@@ -105,6 +101,7 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
             .names
             .extend(named.map(|other| other.address.clone()));
     }
+
     for service in context.cluster.services.keys() {
         let folder = context.catalog.service_folder(service);
         request.users.extend(context.system_user(host, service));
@@ -123,47 +120,62 @@ fn facts_request(context: &RenderContext<'_>, name: &HostName) -> FactsRequest {
             .paths
             .extend(hooks.map(|(p, _)| format!("{}/{p}", paths.hooks_folder(service))));
     }
+
     for id in context.placement.instances_on(name) {
-        // A template that can't be rendered is reported when the plan is made.
-        if let Ok(Some(desired)) = context.desired_instance(id) {
-            request.units.insert(desired.member.unit.clone());
-            request
-                .paths
-                .insert(paths.unit_state_folder(&desired.member.unit));
-            request
-                .paths
-                .extend(desired.files.iter().map(|f| f.path.clone()));
-            request.paths.extend(desired.old_paths.iter().cloned());
-            request
-                .paths
-                .extend(desired.dirs.iter().map(|folder| folder.path.clone()));
-            request.paths.extend([
-                desired.unit.path.clone(),
-                desired.fingerprint_file.0.clone(),
-            ]);
-            request.disks.extend(desired.data.iter().cloned());
-            let guards = desired.guards.iter().map(|guard| guard.marker.clone());
-            request.markers.extend(guards);
-            request.markers.extend(
-                desired
-                    .certificate
-                    .iter()
-                    .map(|certificate| certificate.paths.key.clone()),
-            );
-            ask_for_inner_folders(&mut request, &desired);
-            // Include the steps that only the first instance runs: only the records tell which instance that is.
-            let role = context.catalog.role_spec(&id.service, &id.role);
-            let state = paths.unit_state_folder(&desired.member.unit);
-            let steps = role.into_iter().flat_map(|role| &role.init);
-            request
-                .markers
-                .extend(steps.map(|step| init_marker_path(&state, &step.name)));
-            if let Some(hooks) = role.and_then(|role| role.restart.drain.as_ref()) {
-                request.markers.extend(drain_markers(hooks, &state));
-            }
+        match context.desired_instance(id) {
+            Ok(Some(desired)) => ask_for_instance(&mut request, context.catalog, &paths, &desired),
+            Ok(None) => {}
+            // The plan reports it, if the instance is placed here after all.
+            Err(error) => debug!(
+                instance = %id,
+                template = %error.template,
+                line = error.line,
+                "asking for no facts of an instance that can't be rendered"
+            ),
         }
     }
     request
+}
+
+fn ask_for_instance(
+    request: &mut FactsRequest,
+    catalog: &Catalog,
+    paths: &HostPaths,
+    desired: &DesiredInstance,
+) {
+    let state = paths.unit_state_folder(&desired.member.unit);
+    request.units.insert(desired.member.unit.clone());
+    request.disks.extend(desired.data.iter().cloned());
+
+    request.paths.insert(state.clone());
+    request.paths.insert(desired.fingerprint_file.0.clone());
+    request.paths.extend(desired.old_paths.iter().cloned());
+    for file in desired.files.iter().chain([&desired.unit]) {
+        request.paths.insert(file.path.clone());
+    }
+    for folder in &desired.dirs {
+        request.paths.insert(folder.path.clone());
+    }
+
+    for guard in &desired.guards {
+        request.markers.insert(guard.marker.clone());
+    }
+    if let Some(certificate) = &desired.certificate {
+        request.markers.insert(certificate.paths.key.clone());
+    }
+    ask_for_inner_folders(request, desired);
+
+    // This includes the steps that only the first instance runs: the records tell which that is.
+    let id = &desired.member.id;
+    let Some(role) = catalog.role_spec(&id.service, &id.role) else {
+        return;
+    };
+    for step in &role.init {
+        request.markers.insert(init_marker_path(&state, &step.name));
+    }
+    if let Some(hooks) = &role.restart.drain {
+        request.markers.extend(drain_markers(hooks, &state));
+    }
 }
 
 /// Requests whether a service's apt packages are installed, in each version that a release may
@@ -192,7 +204,8 @@ fn ask_for_apt_packages(request: &mut FactsRequest, catalog: &Catalog, wanted: &
     }
 }
 
-/// Also requests facts of `<data folder>/<unit>`, which an instance uses if its data folder existed before sdtd.
+/// Asks for `<data folder>/<unit>` too, which an instance uses if its data folder existed before
+/// sdtd.
 fn ask_for_inner_folders(request: &mut FactsRequest, desired: &DesiredInstance) {
     for folder in &desired.data {
         let inner = format!("{folder}/{}", desired.member.unit);

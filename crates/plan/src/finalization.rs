@@ -27,18 +27,20 @@ impl<'a> RecordedVersions<'a> {
     }
 }
 
-/// Returns the distinct pairs of running and finalized version that the hosts' records have for a service.
-/// There are several while a change is under way, or if a host was unreachable during one.
+/// Returns the distinct pairs of running and finalized version that the hosts' records have for a
+/// service. There are several while a change is under way, or if a host was unreachable during one.
 pub(super) fn recorded_versions<'a>(
     input: PlanInput<'a>,
     service: &ServiceName,
 ) -> BTreeSet<RecordedVersions<'a>> {
-    let records = input.facts.values().filter_map(|f| f.record.as_ref());
-    let known = records.filter_map(|record| RecordedVersions::from_record(record, service));
-    known.collect()
+    input
+        .records()
+        .filter_map(|record| RecordedVersions::from_record(record, service))
+        .collect()
 }
 
-/// Returns the descriptor's rules for finalizing a service's upgrades; `None` if none apply with its settings.
+/// Returns the descriptor's rules for finalizing a service's upgrades; `None` if none apply with
+/// its settings.
 pub(super) fn finalization_spec<'a>(
     catalog: &'a Catalog,
     service: &Service,
@@ -47,18 +49,21 @@ pub(super) fn finalization_spec<'a>(
     folder.descriptor.finalization_with(&service.settings)
 }
 
-/// Returns the services whose version is still not finalized after the plan, each with the last finalized version.
-/// A version that any host has recorded as finalized counts as such: this is only written once all members run it.
-/// So do the other patches of its line, which have the same protocols and formats.
+/// Returns the services whose version is not finalized after the plan, each with the last one that
+/// is.
+///
+/// A version counts as finalized if any host has recorded that: it is only written once all members
+/// run it. So do the other patches of its line, which have the same protocols and formats.
 #[must_use]
 pub fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, String> {
-    let mut held_versions = BTreeMap::new();
+    let mut finalized_versions = BTreeMap::new();
     for (name, service) in &input.cluster.services {
         if finalization_spec(input.catalog, service).is_none()
             || input.options.upgrades_to_finalize.contains(name)
         {
             continue;
         }
+
         let known = recorded_versions(input, name);
         if known
             .iter()
@@ -66,14 +71,15 @@ pub fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, Str
         {
             continue;
         }
+
         let first = known.first().map(|one| one.finalized.to_owned());
-        held_versions.extend(first.map(|version| (name.clone(), version)));
+        finalized_versions.extend(first.map(|version| (name.clone(), version)));
     }
-    held_versions
+    finalized_versions
 }
 
-/// Returns the settings that stay at the values of the finalized version `at` until the new one is finalized.
-/// Empty without such a version.
+/// Returns the settings that stay at the values of the finalized version `at` until the new one is
+/// finalized. Empty without such a version.
 #[must_use]
 pub fn pinned_settings(
     catalog: &Catalog,

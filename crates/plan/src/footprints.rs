@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use minijinja::context;
 use minijinja::value::{Serde, Value};
 use serde_json::Value as Json;
+use tracing::debug;
 
 use sdtd_catalog::app_definition::{APP_VERSION, AppDefinition};
 use sdtd_catalog::{Catalog, RenderError, ServiceFolder, TemplateRenderer};
@@ -19,7 +20,8 @@ use crate::desired::DesiredInstance;
 use crate::host_paths::{HostPaths, is_within};
 use crate::initialized_data::InitializedData;
 
-/// The seconds for which an instance with an unknown limit is waited for. Its unit has the real one.
+/// The seconds for which an instance with an unknown limit is waited for. Its unit has the real
+/// one.
 const LONGEST_STOP: u64 = 3600;
 
 /// The host for which footprints are made, with its cluster and the catalog.
@@ -89,7 +91,9 @@ impl FootprintSource<'_> {
             return footprint.clone();
         }
         let paths = HostPaths::new(self.cluster, self.host);
-        let instances: Vec<&InstanceId> = (record.placement.keys())
+        let instances: Vec<&InstanceId> = record
+            .placement
+            .keys()
             .filter(|id| &id.service == name)
             .collect();
         let mut footprint = self
@@ -104,7 +108,9 @@ impl FootprintSource<'_> {
         let default_folder = paths.data_folder(self.catalog.host_folder_name(name));
         for folder in &record.data {
             let is_own = is_within(folder, &default_folder)
-                || (here.clone()).any(|id| initialized_data.has_folder_of(id, folder));
+                || here
+                    .clone()
+                    .any(|id| initialized_data.has_folder_of(id, folder));
             if is_own {
                 footprint.data.insert(folder.clone());
             }
@@ -112,7 +118,8 @@ impl FootprintSource<'_> {
         footprint
     }
 
-    /// Describes a recorded service by its descriptor and its fixed settings; `None` if it has none.
+    /// Describes a recorded service by its descriptor and its fixed settings; `None` if it has
+    /// none.
     fn describe_from_catalog(
         self,
         name: &ServiceName,
@@ -127,7 +134,12 @@ impl FootprintSource<'_> {
                 ..AppDefinition::default()
             };
             with_app = catalog.clone();
-            with_app.add_apps(&[(name.clone(), app)].into()).ok()?;
+            with_app
+                .add_apps(&[(name.clone(), app)].into())
+                .inspect_err(
+                    |error| debug!(app = %name, ?error, "a recorded app can't be described"),
+                )
+                .ok()?;
             catalog = &with_app;
         }
         let folder = catalog.service_folder(name)?;
@@ -138,7 +150,11 @@ impl FootprintSource<'_> {
                 *value = serde_json::from_str(text).unwrap_or_else(|_| Json::from(text.as_str()));
             }
         }
-        self.describe_service(name, folder, &settings).ok()
+        self.describe_service(name, folder, &settings)
+            .inspect_err(
+                |error| debug!(service = %name, %error, "a recorded service can't be described"),
+            )
+            .ok()
     }
 
     /// Describes a service whose folder is gone by the names that services have by default.

@@ -7,12 +7,11 @@ use sdtd_model::id::InstanceId;
 use sdtd_plan_model::RoleRef;
 
 use crate::placement::Placement;
+use crate::plan_input::{PackageTrees, PlanInput};
 use crate::planning_context;
 
-use super::plan_input::{PackageTrees, PlanInput};
-
-/// Returns the free bytes for the data of each member of a role; members on the same host get equal parts.
-/// Members whose hosts were not asked are left out.
+/// Returns the free bytes for the data of each member of a role on a reachable host. Members on the
+/// same host get equal parts.
 #[must_use]
 pub fn free_bytes(
     input: PlanInput<'_>,
@@ -21,30 +20,35 @@ pub fn free_bytes(
 ) -> BTreeMap<InstanceId, u64> {
     let trees = PackageTrees::new();
     let context = planning_context::render_context(input, placement, &trees);
-    let members = placement.members_of(role);
-    let free_bytes_of = |id: &InstanceId| {
-        let facts = input.facts.get(&id.host)?;
+
+    let mut free = BTreeMap::new();
+    for id in placement.members_of(role) {
+        let Some(facts) = input.facts.get(&id.host) else {
+            continue;
+        };
         // A template that can't be rendered is reported when the plan is made.
-        let data = context.desired_instance(id).ok()??.data;
-        let disks: Vec<&DiskSpace> = data
+        let Ok(Some(desired)) = context.desired_instance(id) else {
+            continue;
+        };
+
+        let disks: Vec<&DiskSpace> = desired
+            .data
             .iter()
             .filter_map(|path| facts.disks.get(path))
             .collect();
-        let companions = placement
+        let on_same_host = placement
             .members_of(role)
-            .filter(|other| other.host == id.host);
-        (!disks.is_empty()).then(|| {
-            (
-                id.clone(),
-                sum_free_bytes(&disks) / companions.count().max(1) as u64,
-            )
-        })
-    };
-    members.filter_map(free_bytes_of).collect()
+            .filter(|other| other.host == id.host)
+            .count();
+        if !disks.is_empty() {
+            free.insert(id.clone(), sum_free_bytes(&disks) / on_same_host as u64);
+        }
+    }
+    free
 }
 
-/// Sums the free space of disks in bytes; entries with equal size and free space count once, as the same disk.
-/// So two equal disks that are equally full count once too, which errs on the safe side.
+/// Sums the free space of disks. Entries with equal size and free space are taken for the same
+/// disk. So two equal disks that are equally full count once, which errs on the safe side.
 fn sum_free_bytes(disks: &[&DiskSpace]) -> u64 {
     let disks: BTreeSet<(u64, u64)> = disks.iter().map(|d| (d.total_mb, d.free_mb)).collect();
     disks.iter().map(|(_, free_mb)| free_mb << 20).sum()

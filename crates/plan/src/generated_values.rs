@@ -1,4 +1,5 @@
-//! Values that are generated at the first deploy, recorded on all hosts, and never changed afterwards.
+//! Values that are generated at the first deploy, recorded on all hosts, and never changed
+//! afterwards.
 
 use std::collections::BTreeMap;
 
@@ -14,9 +15,10 @@ use sdtd_model::id::{HostName, ServiceName, is_name_suffix};
 use crate::host_paths::name_prefix;
 use crate::secret_settings::{fixed_secret_entries, secret_settings};
 
-/// Returns a copy of the cluster with its IDs and secrets filled in: recorded, from the inventory, or made from `seed`.
-/// Of an ID, a recorded value comes first, then that of the inventory, else a new one is derived from `seed`, which is
-/// unique to the cluster.
+/// Returns a copy of the cluster with its IDs and secrets filled in.
+///
+/// Of an ID, a recorded value comes first, then that of the inventory. Else a new one is derived
+/// from `seed`, which is unique to the cluster. `secret_settings.rs` has the rules for secrets.
 #[must_use]
 pub fn with_generated_values(
     cluster: &Cluster,
@@ -30,6 +32,7 @@ pub fn with_generated_values(
         let settings = &mut completed.services[secret.service].settings;
         settings.insert(secret.name.to_owned(), Json::from(value));
     }
+
     let prefix = name_prefix(cluster);
     for (name, service) in &mut completed.services {
         let roles = catalog
@@ -40,6 +43,7 @@ pub fn with_generated_values(
             .flatten()
             .map(|role| format!("{prefix}{name}-{role}"));
         let units: Vec<String> = units.collect();
+
         let generated =
             applicable_settings(catalog, service).filter(|(_, s)| s.kind == SettingKind::Uuid);
         let keys: Vec<String> = generated
@@ -60,7 +64,8 @@ pub fn with_generated_values(
     completed
 }
 
-/// Returns the values of settings that can't change after the first deploy, by `<service>.<setting>`; none of secrets.
+/// Returns the settings that can't change after the first deploy, by `<service>.<setting>`.
+///
 /// For a fixed secret there is only an entry that says that it exists.
 #[must_use]
 pub fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<String, String> {
@@ -79,7 +84,7 @@ pub fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<String, St
     fixed
 }
 
-/// Returns the settings in a service's descriptor, without those that its other settings make inapplicable (`when`).
+/// Returns a service's settings, without those that its other settings switch off (`when`).
 fn applicable_settings<'a>(
     catalog: &'a Catalog,
     service: &Service,
@@ -90,8 +95,10 @@ fn applicable_settings<'a>(
     all.filter(move |(_, setting)| setting.when.holds_with(&values))
 }
 
-/// Returns a fixed setting's recorded value, if any; hosts that initialized one of `units` win, then the majority.
-/// Hosts may differ after an interrupted first deploy.
+/// Returns a fixed setting's recorded value.
+///
+/// Hosts may differ after an interrupted first deploy. Then those win that have initialized one of
+/// `units` with their value, and else the majority.
 fn recorded_value(
     facts: &BTreeMap<HostName, HostFacts>,
     units: &[String],
@@ -104,16 +111,18 @@ fn recorded_value(
             .as_ref()
             .and_then(|record| record.fixed.get(key));
         if let Some(value) = value {
-            let count = counts.entry(value).or_default();
-            count.0 |= has_used_values(facts, units);
-            count.1 += 1;
+            let (is_used, hosts) = counts.entry(value).or_default();
+            *is_used |= has_used_values(facts, units);
+            *hosts += 1;
         }
     }
+
     let most = counts.into_iter().max_by_key(|(_, count)| *count);
     most.map(|(value, _)| value.clone())
 }
 
-/// Whether one of these units ran an initialization step on a host, and so has used the recorded values.
+/// Whether one of these units ran an initialization step on a host, and so has used the recorded
+/// values.
 fn has_used_values(facts: &HostFacts, units: &[String]) -> bool {
     let is_done = |marker: &String| {
         let unit = marker

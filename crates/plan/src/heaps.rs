@@ -1,12 +1,13 @@
 //! Heaps that the inventory does not set: how instances share the memory of their host.
 //!
 //! 1. An instance gets its role's share of the host's memory, whatever else runs there.
-//! 2. Where all instances of a host need more than services may use, the heaps that sdtd chose shrink towards the
-//!    least of their roles, each by the same part of what lies between. Heaps of the inventory stay as they are.
+//! 2. Where all instances of a host need more than services may use, the heaps that sdtd chose
+//!    shrink towards the least of their roles, each by the same part of what lies between. Heaps of
+//!    the inventory stay as they are.
 //! 3. What needs too much even so is refused by the memory check ([`crate::check`]).
 //!
-//! So a heap changes, and an instance restarts, only where its host has no room for it.
-//! The cache of a service without Java is sized by the same rules, and counts as its heap here.
+//! So a heap changes, and an instance restarts, only where its host has no room for it. The cache
+//! of a service without Java is sized by the same rules, and counts as its heap here.
 
 use std::collections::BTreeMap;
 
@@ -20,11 +21,12 @@ use crate::placement::Placement;
 /// The percentage of a host's memory that is left to its system.
 const SYSTEM_PERCENT: u64 = 15;
 
-/// The largest heap, in MiB, that is chosen for 32-bit programs: mapped indexes share their 3 GiB of addresses.
-/// A role whose minimum is larger gets its minimum.
+/// The largest heap, in MiB, that is chosen for 32-bit programs: mapped indexes share their 3 GiB
+/// of addresses. A role whose minimum is larger gets its minimum.
 const LARGEST_ON_32_BITS: u64 = 1024;
 
-/// Reduced heaps are multiples of this, in MiB, so that a kernel that leaves a little less memory changes none.
+/// Reduced heaps are multiples of this, in MiB, so that a kernel that leaves a little less memory
+/// changes none.
 const STEP: u64 = 16;
 
 /// Returns how much of a host's memory services may use, in MiB.
@@ -57,7 +59,7 @@ pub struct HeapInput<'a> {
     pub facts: &'a BTreeMap<HostName, HostFacts>,
 }
 
-/// An instance's memory needs in MiB: its preferred heap, its minimum heap, and its overhead besides the heap.
+/// What an instance needs, in MiB.
 #[derive(Debug, Clone, Copy)]
 struct HeapDemand {
     usual: u64,
@@ -67,21 +69,25 @@ struct HeapDemand {
 }
 
 impl HeapSizes {
-    /// Computes the heaps of all placed and leaving instances, reduced on hosts whose memory is too small for all.
+    /// Computes the heaps of all placed and leaving instances.
     #[must_use]
     pub fn new(input: HeapInput<'_>, placement: &Placement) -> Self {
         let mut heaps = BTreeMap::new();
         for host in input.cluster.hosts.keys() {
-            let placed_instances = || placement.instances_on(host);
-            let mut leave = placement.leaving.iter().map(|(id, _)| id);
-            if leave.any(|id| &id.host == host) {
-                let leave = placement.leaving.iter().map(|(id, _)| id);
-                let is_joining = |id: &&InstanceId| placement.joining.contains(*id);
-                let now = placed_instances().filter(|id| !is_joining(id));
-                let now = now.chain(leave.filter(|id| &id.host == host));
-                heaps.extend(input.share_memory(host, now));
+            // Leaving instances get the heaps that they have now, without the joining ones.
+            let leaving: Vec<&InstanceId> = placement
+                .leaving
+                .iter()
+                .map(|(id, _)| id)
+                .filter(|id| &id.host == host)
+                .collect();
+            if !leaving.is_empty() {
+                let staying = placement
+                    .instances_on(host)
+                    .filter(|id| !placement.joining.contains(*id));
+                heaps.extend(input.share_memory(host, staying.chain(leaving)));
             }
-            heaps.extend(input.share_memory(host, placed_instances()));
+            heaps.extend(input.share_memory(host, placement.instances_on(host)));
         }
         Self(heaps)
     }
@@ -94,7 +100,8 @@ impl HeapSizes {
 }
 
 impl HeapInput<'_> {
-    /// Returns the memory of a host in MiB: that of the inventory, else that of its facts, else 1024.
+    /// Returns the memory of a host in MiB: that of the inventory, else that of its facts, else
+    /// 1024.
     #[must_use]
     pub fn host_memory_mb(&self, host: &HostName) -> u64 {
         let given = self.cluster.hosts.get(host).and_then(|h| h.memory_mb);
@@ -103,7 +110,7 @@ impl HeapInput<'_> {
             .unwrap_or(1024)
     }
 
-    /// Returns the heap size that an instance has on a host with enough memory; `None` if its role has no heap.
+    /// Returns an instance's heap on a host with enough memory; `None` if its role has no heap.
     #[must_use]
     pub fn usual_heap(&self, id: &InstanceId) -> Option<HeapSize> {
         let need = self.heap_demand(id).filter(|need| need.usual > 0)?;
@@ -113,7 +120,6 @@ impl HeapInput<'_> {
         })
     }
 
-    /// Computes the heap sizes of a host's instances; they are reduced if the memory is too small for all.
     fn share_memory<'i>(
         &self,
         host: &HostName,
@@ -122,22 +128,23 @@ impl HeapInput<'_> {
         let needs: Vec<_> = ids
             .filter_map(|id| Some((id, self.heap_demand(id)?)))
             .collect();
-        let sum =
-            |part: fn(&HeapDemand) -> u64| needs.iter().map(|(_, need)| part(need)).sum::<u64>();
-        let room =
-            usable_memory_mb(self.host_memory_mb(host)).saturating_sub(sum(|need| need.overhead));
-        let (usual, least) = (sum(|need| need.usual), sum(|need| need.least));
-        let heap_size_of = |need: &HeapDemand| HeapSize {
-            mb: shrunk_heap(need, usual, least, room),
-            usual_mb: need.usual,
-        };
-        let with_heap = needs.iter().filter(|(_, need)| need.usual > 0);
-        with_heap
-            .map(|(id, need)| ((*id).clone(), heap_size_of(need)))
-            .collect()
+        let overhead: u64 = needs.iter().map(|(_, need)| need.overhead).sum();
+        let usual: u64 = needs.iter().map(|(_, need)| need.usual).sum();
+        let least: u64 = needs.iter().map(|(_, need)| need.least).sum();
+        let room = usable_memory_mb(self.host_memory_mb(host)).saturating_sub(overhead);
+
+        let mut heaps = BTreeMap::new();
+        for (id, need) in needs.iter().filter(|(_, need)| need.usual > 0) {
+            let heap = HeapSize {
+                mb: shrunk_heap(need, usual, least, room),
+                usual_mb: need.usual,
+            };
+            heaps.insert((*id).clone(), heap);
+        }
+        heaps
     }
 
-    /// Returns how much memory an instance would like to have and needs at least; `None` if its role declares none.
+    /// Returns `None` if the instance's role declares no memory.
     fn heap_demand(&self, id: &InstanceId) -> Option<HeapDemand> {
         let service = self.cluster.services.get(&id.service)?;
         let memory = self.catalog.role_spec(&id.service, &id.role)?.memory?;
@@ -149,6 +156,7 @@ impl HeapInput<'_> {
                 overhead,
             });
         };
+
         let host_heap = service.hosts.get(&id.host).and_then(|own| own.heap_mb);
         if let Some(given) = host_heap.or(service.heap_mb).filter(|_| !rule.fixed_rule) {
             return Some(HeapDemand {
@@ -157,6 +165,7 @@ impl HeapInput<'_> {
                 overhead,
             });
         }
+
         let facts = self.facts.get(&id.host);
         let most = match facts.is_some_and(|facts| facts.arch == CpuArchitecture::Armhf) {
             true => LARGEST_ON_32_BITS.clamp(rule.min, rule.max),
@@ -171,8 +180,7 @@ impl HeapInput<'_> {
     }
 }
 
-/// Returns an instance's heap in MiB, reduced towards its minimum if the usual heaps of its host exceed `room_mb`.
-/// The sums are those of all heaps on the host.
+/// Returns an instance's heap in MiB, by rule 2. The sums are those of all heaps on its host.
 fn shrunk_heap(need: &HeapDemand, usual_sum: u64, minimum_sum: u64, room_mb: u64) -> u64 {
     if usual_sum <= room_mb || need.usual == need.least {
         return need.usual;

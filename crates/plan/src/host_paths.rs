@@ -1,4 +1,5 @@
-//! The paths of everything that sdtd uses on a host. Those of a local host lie below its root folder.
+//! The paths of everything that sdtd uses on a host. Those of a local host lie below its root
+//! folder.
 
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::{ClusterName, InstanceId, ServiceName};
@@ -18,7 +19,8 @@ pub fn is_within(path: &str, folder: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Returns the prefix of the names of a cluster's folders, links, units and users, with a dash; usually empty.
+/// Returns the prefix of the names of a cluster's folders, links, units and users, with a dash;
+/// usually empty.
 pub(super) fn name_prefix(cluster: &Cluster) -> String {
     let prefix = cluster.prefix.as_ref();
     prefix.map_or_else(String::new, |prefix| format!("{prefix}-"))
@@ -106,7 +108,8 @@ impl HostPaths {
         format!("{}/previous", self.state_folder())
     }
 
-    /// Returns the folder in which the host keeps sdtd's state of a unit, such as markers of completed steps.
+    /// Returns the folder in which the host keeps sdtd's state of a unit, such as markers of
+    /// completed steps.
     #[must_use]
     pub fn unit_state_folder(&self, unit: &str) -> String {
         format!("{}/units/{unit}", self.state_folder())
@@ -136,13 +139,15 @@ impl HostPaths {
         self.on_host("/opt/sdtd/incoming")
     }
 
-    /// Returns the folder of a service's configuration, by the name from `Catalog::host_folder_name`.
+    /// Returns the folder of a service's configuration, by the name from
+    /// `Catalog::host_folder_name`.
     #[must_use]
     pub fn config_folder(&self, host_folder_name: &str) -> String {
         self.on_host(&format!("/etc/{}{host_folder_name}", self.prefix))
     }
 
-    /// Returns the default folder of a service's data, by the name from `Catalog::host_folder_name`.
+    /// Returns the default folder of a service's data, by the name from
+    /// `Catalog::host_folder_name`.
     #[must_use]
     pub fn data_folder(&self, host_folder_name: &str) -> String {
         self.on_host(&format!("/var/lib/{}{host_folder_name}", self.prefix))
@@ -154,7 +159,8 @@ impl HostPaths {
         self.on_host(&format!("/var/log/{}{host_folder_name}", self.prefix))
     }
 
-    /// Returns the path of the link to an installed package: the descriptor's `link` path with the cluster's prefix.
+    /// Returns the path of the link to an installed package: the descriptor's `link` path with the
+    /// cluster's prefix.
     #[must_use]
     pub fn package_link(&self, link: &str) -> String {
         let (above, name) = link.rsplit_once('/').unwrap_or_default();
@@ -167,7 +173,8 @@ impl HostPaths {
         format!("{}{}", self.prefix, id.unit_name())
     }
 
-    /// Returns the name of a service's system user with the cluster's prefix; `root` stays as it is.
+    /// Returns the name of a service's system user with the cluster's prefix; `root` stays as it
+    /// is.
     #[must_use]
     pub fn system_user(&self, name: &str) -> String {
         match name {
@@ -176,7 +183,8 @@ impl HostPaths {
         }
     }
 
-    /// Returns the file that login shells read: `/etc/profile`, or `env.sh` in the root folder of a local host.
+    /// Returns the file that login shells read: `/etc/profile`, or `env.sh` in the root folder of a
+    /// local host.
     #[must_use]
     pub fn profile_file(&self) -> String {
         if self.root.is_empty() {
@@ -186,7 +194,8 @@ impl HostPaths {
         }
     }
 
-    /// Returns the name of the cluster's marked blocks in files that sdtd does not own, such as `/etc/profile`.
+    /// Returns the name of the cluster's marked blocks in files that sdtd does not own, such as
+    /// `/etc/profile`.
     #[must_use]
     pub fn block_name(&self) -> String {
         format!("sdtd {}", self.cluster)

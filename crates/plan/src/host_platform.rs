@@ -16,7 +16,8 @@ const PYTHON_OF_RELEASE: [(&str, &str); 6] = [
 /// What the path of an interpreter has before its version.
 const INTERPRETER: &str = "/usr/bin/python";
 
-/// Returns the paths `/usr/bin/python3.9` to `3.18`, which are looked for on hosts, the oldest version first.
+/// Returns the paths `/usr/bin/python3.9` to `3.18`, which are looked for on hosts, the oldest
+/// version first.
 pub(super) fn python_interpreter_paths() -> impl Iterator<Item = String> {
     (9..=18).map(|minor| format!("{INTERPRETER}3.{minor}"))
 }
@@ -28,7 +29,8 @@ pub fn release_with_python(version: &str) -> Option<&'static str> {
     releases.find_map(|(release, python)| (python == version).then_some(release))
 }
 
-/// Returns a host's architecture and Python version: that of its Linux release, else the oldest installed, else 3.13.
+/// Returns a host's architecture and its version of Python: that of its release of Linux, else the
+/// oldest installed one, else the usual one.
 #[must_use]
 pub fn host_platform(facts: &HostFacts) -> HostPlatform {
     let mut releases = PYTHON_OF_RELEASE.into_iter();

@@ -6,6 +6,8 @@
 //! 3. Each host's record has its release, so that the plan after an upgrade of the host can say
 //!    which packages changed with it. sdtd itself never upgrades a package of the distribution.
 
+use tracing::debug;
+
 use sdtd_catalog::Catalog;
 use sdtd_catalog::release_line::version_numbers;
 use sdtd_facts::Facts;
@@ -67,6 +69,7 @@ fn take_versions_of_releases(cluster: &mut Cluster, catalog: &Catalog, facts: &F
             .filter_map(|(_, host)| folder.descriptor.version_in_release(&host.release))
             .min_by_key(|version| version_numbers(version));
         if let Some(version) = oldest {
+            debug!(service = %name, %version, "a new service gets the version of its hosts' release");
             version.clone_into(&mut cluster.services[name].version);
         }
     }

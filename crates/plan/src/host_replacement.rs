@@ -1,13 +1,15 @@
 //! Replaced hosts: another host takes over the instances of a dead one, with their numbers.
 //!
-//! A dead host can't hand anything over, so its instances are not moved. Everywhere in the hosts' records they get the
-//! name of the new host, and there they are found to have lost their data. From then on the plan is the same as for a
-//! host with a new disk.
+//! A dead host can't hand anything over, so its instances are not moved. Everywhere in the hosts'
+//! records they get the name of the new host, and there they are found to have lost their data.
+//! From then on the plan is the same as for a host with a new disk.
 //!
-//! Hosts record which host replaced which. So an interrupted replacement can continue, and a replaced host that comes
-//! back with its old data does not run the same instances again.
+//! Hosts record which host replaced which. So an interrupted replacement can continue, and a
+//! replaced host that comes back with its old data does not run the same instances again.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
 
 use sdtd_catalog::descriptor::CountRule;
 use sdtd_facts::{Facts, HostAccess, HostFacts, HostRecord};
@@ -22,8 +24,9 @@ use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 use crate::role_moves;
 
-/// Adds the recorded host replacements to `cluster.replaced`, and drops those whose old host is back as a new machine.
-/// A host counts as new if the inventory lists it again, it answers, and it has nothing that its replacement runs.
+/// Adds the recorded host replacements to `cluster.replaced`, and drops those whose old host is
+/// back as a new machine. A host counts as new if the inventory lists it again, it answers, and it
+/// has nothing that its replacement runs.
 pub fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
     for (host, by) in recorded_replacements(facts) {
         let successor = HostReplacement {
@@ -32,14 +35,15 @@ pub fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
         };
         let known = cluster.replaced.entry(host.clone());
         known.or_insert(successor);
+
         let asked = cluster.is_listed(host).then(|| facts.get(host)).flatten();
         if asked.is_some_and(|own| !still_has_replaced_instance(cluster, host, own, facts)) {
+            debug!(%host, "a replaced host is back as a new machine");
             cluster.replaced.remove(host);
         }
     }
 }
 
-/// Returns the host replacements in all records, each as the replaced host and its replacement.
 fn recorded_replacements(facts: &Facts) -> impl Iterator<Item = (&HostName, &HostName)> {
     let records = facts.values().filter_map(|f| f.record.as_ref());
     records.flat_map(|record| &record.replaced)
@@ -64,8 +68,8 @@ fn still_has_replaced_instance(
     })
 }
 
-/// Returns the replaced hosts whose replacement is not complete.
-/// A record or a list of data still names them, or an interrupted run was moving data to their replacement.
+/// Returns the replaced hosts whose replacement is not complete. A record or a list of data still
+/// names them, or an interrupted run was moving data to their replacement.
 pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostName> {
     let mut known: BTreeSet<HostName> = BTreeSet::new();
     for record in valid_records(cluster, facts) {
@@ -76,11 +80,13 @@ pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostNa
             .into_iter()
             .map(|id| id.host),
     );
+
     let begun = role_moves::interrupted_moves(cluster, facts).into_values();
     let begun: BTreeSet<HostName> = begun
         .flat_map(|b| b.instances_to_reinitialize)
         .map(|id| id.host)
         .collect();
+
     let host_if_under_way = |(host, next): (&HostName, &HostReplacement)| {
         (known.contains(host) || begun.contains(&next.by)).then(|| host.clone())
     };
@@ -91,7 +97,8 @@ pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostNa
         .collect()
 }
 
-/// Returns the instances that are recorded as having had data; renamed and replaced hosts keep their old names.
+/// Returns the instances that are recorded as having had data; renamed and replaced hosts keep
+/// their old names.
 fn instances_with_data(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
     let lines = InitializedData::data_list_texts(cluster, facts).flat_map(str::lines);
     lines
@@ -99,23 +106,26 @@ fn instances_with_data(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId>
         .collect()
 }
 
-/// Returns the instances on replacement hosts whose predecessors had data, and that have none themselves yet.
+/// Returns the instances on replacement hosts whose predecessors had data, and that have none
+/// themselves yet.
 #[must_use]
 pub fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
     if cluster.replaced.is_empty() {
         return BTreeSet::new();
     }
-    let instances_with_data = instances_with_data(cluster, facts);
-    let after = |id: &InstanceId| current_instance(cluster, id);
-    let taken = instances_with_data.iter().map(|id| (id, after(id)));
-    let taken = taken.filter(|(id, _)| cluster.services.contains_key(&id.service));
-    let taken = taken.filter(|(id, after)| *id != after && !instances_with_data.contains(after));
-    taken.map(|(_, after)| after).collect()
+
+    let with_data = instances_with_data(cluster, facts);
+    with_data
+        .iter()
+        .filter(|id| cluster.services.contains_key(&id.service))
+        .map(|id| current_instance(cluster, id))
+        .filter(|successor| !with_data.contains(successor))
+        .collect()
 }
 
-/// Refuses host replacements if an old host runs or is back, a host is down, members change, or the new one is in use.
+/// Refuses host replacements that are not safe now.
 pub(super) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
-    let (cluster, facts) = (input.cluster, input.facts);
+    let PlanInput { cluster, facts, .. } = input;
     if cluster.replaced.is_empty() {
         return Vec::new();
     }
@@ -124,66 +134,63 @@ pub(super) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) 
     if under_way.is_empty() {
         return problems;
     }
+
     for host in &under_way {
         problems.extend(alive_host_refusal(cluster, host, facts));
     }
     problems.extend(doubled_instance_refusals(input));
-    let away = cluster
-        .listed_hosts()
-        .filter(|(name, _)| !facts.contains_key(*name));
-    problems.extend(away.map(|(name, _)| {
-        Problem::new(
-            ErrorCode::AllHostsNeeded,
-            format!("{name} is unreachable, and all hosts must take part in a host replacement"),
-        )
-        .with_help("bring it back first, and run the same command again")
-    }));
-    if let Some(role) = placement.resized.iter().next() {
+    for host in input.unreachable_hosts() {
+        let cause =
+            format!("{host} is unreachable, and all hosts must take part in a host replacement");
+        let help = "bring it back first, and run the same command again";
+        problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
+    }
+    if let Some(role) = placement.resized.first() {
         let cause = format!("the members of {role} can't change during a host replacement");
         let help = "undo the other change in the inventory, and make it in a second run";
         problems.push(Problem::new(ErrorCode::OneChangeAtATime, cause).with_help(help));
     }
+
+    // A replacement that was not found empty has somebody else's data, unless an earlier run began.
     let begun: BTreeSet<InstanceId> = role_moves::interrupted_moves(cluster, facts)
         .into_values()
         .flat_map(|begun| begun.instances_to_reinitialize)
         .collect();
-    let full = replacements_to_start(cluster, facts);
-    let full = full.iter().filter(|id| {
-        !input.options.instances_to_reinitialize.contains(*id) && !begun.contains(*id)
-    });
-    problems.extend(full.map(|id| {
-        let cause = format!("the data folders of {id} contain data that do not belong to it");
-        Problem::new(ErrorCode::ForeignThingFound, cause).with_help(format!(
-            "remove them from {}, and run the same command again",
-            id.host
-        ))
-    }));
+    for id in replacements_to_start(cluster, facts) {
+        if !input.options.instances_to_reinitialize.contains(&id) && !begun.contains(&id) {
+            let cause = format!("the data folders of {id} contain data that do not belong to it");
+            let help = format!(
+                "remove them from {}, and run the same command again",
+                id.host
+            );
+            problems.push(Problem::new(ErrorCode::ForeignThingFound, cause).with_help(help));
+        }
+    }
     problems
 }
 
-/// Returns a problem for each replaced host that is in the inventory again and still has its replacement's instances.
+/// Refuses replaced hosts that are listed again, and still have the instances of their replacement.
 fn returned_host_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
-    let back = cluster
-        .replaced
-        .iter()
-        .filter(|(host, _)| cluster.is_listed(host));
-    let describe_replacement = |(host, next): (&HostName, &HostReplacement)| {
-        let own_facts = facts.get(host)?;
-        let cause = format!(
-            "{host} still has the instances that {} has taken over",
-            next.by
-        );
-        let help = format!(
-            "remove {host} from `hosts:` and run `sdtd deploy`, which cleans it; then it can be added again"
-        );
-        still_has_replaced_instance(cluster, host, own_facts, facts)
-            .then(|| Problem::new(ErrorCode::ReplacedHostReturned, cause).with_help(help))
-    };
-    back.filter_map(describe_replacement).collect()
+    let mut problems = Vec::new();
+    for (host, next) in &cluster.replaced {
+        if cluster.is_listed(host)
+            && let Some(own_facts) = facts.get(host)
+            && still_has_replaced_instance(cluster, host, own_facts, facts)
+        {
+            let cause = format!(
+                "{host} still has the instances that {} has taken over",
+                next.by
+            );
+            let help = format!(
+                "remove {host} from `hosts:` and run `sdtd deploy`, which cleans it; then it can be added again"
+            );
+            problems.push(Problem::new(ErrorCode::ReplacedHostReturned, cause).with_help(help));
+        }
+    }
+    problems
 }
 
-/// Returns a problem if a host that is to be replaced is reachable and still runs units of the cluster; else `None`.
-/// Two instances must never have the same number.
+/// Refuses to replace a host that still runs units: two instances must never have the same number.
 fn alive_host_refusal(cluster: &Cluster, host: &HostName, facts: &Facts) -> Option<Problem> {
     let own_facts = facts.get(host)?;
     let units = own_facts.record.iter().flat_map(|record| &record.units);
@@ -220,6 +227,7 @@ fn doubled_instance_refusals(input: PlanInput<'_>) -> Vec<Problem> {
             if &after == id || spare || is_removed || !record.placement.contains_key(&after) {
                 continue;
             }
+
             let cause = format!("{after} exists already, so its host can't take over {id}");
             let help = format!("name a host without {}.{}", id.service, id.role);
             problems.insert(
@@ -231,9 +239,11 @@ fn doubled_instance_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     problems.into_values().collect()
 }
 
-/// Returns the replacements to record (old host to new host), and adds to `hosts` how the old hosts are reached.
-/// They are kept as long as the replaced hosts may come back with old data.
-/// The record at the end of a stage no longer has those whose old host is clean.
+/// Returns the replacements to record, from old host to new, and adds to `hosts` how the old hosts
+/// are reached.
+///
+/// They are kept as long as a replaced host may come back with old data. The record at the end of a
+/// stage no longer has those whose old host is clean.
 pub(super) fn replacements_to_record(
     input: PlanInput<'_>,
     hosts: &mut BTreeMap<HostName, HostAccess>,
@@ -250,10 +260,12 @@ pub(super) fn replacements_to_record(
         if !stays {
             continue;
         }
+
         replacements.insert(host.clone(), next.by.clone());
-        let records = input.facts.values().filter_map(|f| f.record.as_ref());
-        let reach = records.filter_map(|record| record.hosts.get(host)).next();
-        if let (Some(reach), false) = (reach, hosts.contains_key(host)) {
+        let reach = input.records().find_map(|record| record.hosts.get(host));
+        if let Some(reach) = reach
+            && !hosts.contains_key(host)
+        {
             hosts.insert(host.clone(), reach.clone());
         }
     }
@@ -273,10 +285,12 @@ pub fn unknown_host_refusal(cluster: &Cluster, facts: &Facts) -> Option<Problem>
             );
             return Some(Problem::new(ErrorCode::NothingToReplace, cause).with_help(help));
         }
+
         // The records drop a host that is clean already, or that this run cleans.
         if next.gone || cluster.hosts.get(host).is_some_and(|own| own.leaving) {
             return None;
         }
+
         let names_host = |record: &HostRecord| {
             let mut all = record.placement.keys();
             record.replaced.contains_key(host) || all.any(|id| &id.host == host)

@@ -1,11 +1,12 @@
 //! Which data folders are known to have held data, and which of them are empty now.
 //!
-//! An instance whose disk is not mounted, or whose host was replaced, must not start as if it were new. An empty broker
-//! that was the only one in sync would lead again without its messages, and an empty voter would help to elect a leader
-//! that lacks committed data.
+//! An instance whose disk is not mounted, or whose host was replaced, must not start as if it were
+//! new. An empty broker that was the only one in sync would lead again without its messages, and an
+//! empty voter would help to elect a leader that lacks committed data.
 //!
-//! So all hosts keep a list of the data folders that hold data. The plan refuses to start an instance on a folder that
-//! is empty although the list names it, and so does the instance's unit, by the list of its own host.
+//! So all hosts keep a list of the data folders that hold data. The plan refuses to start an
+//! instance on a folder that is empty although the list names it, and so does the instance's unit,
+//! by the list of its own host.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,7 @@ use crate::desired::DesiredInstance;
 use crate::empty_data_guard::EmptyDataGuard;
 use crate::host_paths::HostPaths;
 
-/// The set of data folders that are known to have held data, as lines `INSTANCE FOLDER`; it reveals lost data.
+/// The data folders that are known to have held data, as lines `INSTANCE FOLDER`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct InitializedData(BTreeSet<String>);
 
@@ -29,7 +30,7 @@ impl InitializedData {
         Self(text.lines().map(str::to_owned).collect())
     }
 
-    /// Merges all hosts' lists of folders that have held data; renamed or replaced hosts get their present name.
+    /// Merges the lists of all hosts. Renamed and replaced hosts get their present names.
     #[must_use]
     pub fn from_hosts(cluster: &Cluster, facts: &BTreeMap<HostName, HostFacts>) -> Self {
         let mut lines = BTreeSet::new();
@@ -71,8 +72,9 @@ impl InitializedData {
         owners.any(|owner| owner.parse().is_ok_and(has_same_role))
     }
 
-    /// Returns an instance's folders that held data and are empty (unchecked while it runs) or no longer configured.
-    /// Those that are no longer configured don't count if at least as many new folders hold data.
+    /// Returns an instance's folders that held data, and that are empty or no longer configured.
+    ///
+    /// The folders of a running instance are not looked into.
     #[must_use]
     pub fn lost_folders(&self, desired: &DesiredInstance, facts: &HostFacts) -> Vec<String> {
         let unit = facts.units.get(&desired.member.unit);
@@ -83,6 +85,7 @@ impl InitializedData {
             .iter()
             .filter_map(|l| l.strip_prefix(&prefix))
             .collect();
+
         let has_data = |guard: &&EmptyDataGuard| facts.markers.contains(&guard.marker);
         let (old, new): (Vec<&EmptyDataGuard>, Vec<&EmptyDataGuard>) = desired
             .guards
@@ -90,6 +93,7 @@ impl InitializedData {
             .partition(|g| known.contains(g.folder.as_str()));
         let empty = old.iter().filter(|guard| !runs && !has_data(guard));
         let mut lost: Vec<String> = empty.map(|guard| guard.folder.clone()).collect();
+
         let is_configured = |folder: &&str| old.iter().any(|guard| guard.folder == **folder);
         let dropped: Vec<&str> = known
             .iter()
@@ -115,22 +119,24 @@ impl InitializedData {
         self.0.contains(&format!("{id} {folder}"))
     }
 
-    /// Returns a copy of the list in which these instances' entries are replaced by their present guarded data folders.
+    /// Returns the list after these instances have started: it names their present data folders.
     #[must_use]
     pub fn after_start<'a>(&self, desired: impl Iterator<Item = &'a DesiredInstance>) -> Self {
         let desired: Vec<&DesiredInstance> = desired.collect();
-        let named: BTreeSet<String> = desired.iter().map(|d| d.member.id.to_string()).collect();
-        let is_named = |line: &String| {
+        let started: BTreeSet<String> = desired
+            .iter()
+            .map(|one| one.member.id.to_string())
+            .collect();
+
+        let mut lines = self.0.clone();
+        lines.retain(|line| {
             line.split_once(' ')
-                .is_some_and(|(id, _)| named.contains(id))
-        };
-        let guards = desired.into_iter().flat_map(|d| &d.guards);
-        let other_lines = self.0.iter().filter(|line| !is_named(line)).cloned();
-        Self(
-            other_lines
-                .chain(guards.map(|g| g.list_line.clone()))
-                .collect(),
-        )
+                .is_none_or(|(id, _)| !started.contains(id))
+        });
+        for guard in desired.iter().flat_map(|one| &one.guards) {
+            lines.insert(guard.list_line.clone());
+        }
+        Self(lines)
     }
 
     /// Returns the list without the folders of an instance.

@@ -7,7 +7,7 @@ use sdtd_catalog::descriptor::{FileChangeAction, InitStepScope, RoleFileSpec, Ro
 use sdtd_catalog::{DynamicKeys, RenderError, parse_dynamic_keys};
 use sdtd_inventory::HostConnection;
 use sdtd_model::id::InstanceId;
-use sdtd_plan_model::{FolderClaim, InstanceView};
+use sdtd_plan_model::{FolderClaim, InstanceView, RoleRef};
 
 use crate::command_line::CommandLine;
 use crate::config_fingerprint::config_fingerprint;
@@ -19,7 +19,7 @@ use crate::host_paths::HostPaths;
 use crate::render_context::{RenderContext, ServiceContext};
 
 impl RenderContext<'_> {
-    /// Renders an instance's desired files, unit, folders and init steps; `None` if its service, role or host is gone.
+    /// Renders what an instance should have; `None` if its service, role or host is gone.
     ///
     /// # Errors
     /// When a template can't be rendered.
@@ -39,18 +39,22 @@ impl RenderContext<'_> {
         let Some(host) = self.cluster.hosts.get(&id.host) else {
             return Ok(None);
         };
+
         let member = self.instance_view(id, &service_context, role, host);
         let values = self.template_values(&service_context, host, &member);
         let paths = HostPaths::new(self.cluster, host);
         let data = self.data_folders(&service_context, id, &paths);
+
         let mut files = Vec::new();
         for spec in &role.files {
             files.extend(self.render_file(&service_context, spec, &values)?);
         }
         let extra = self.extra_files(&service_context, host);
         files.extend(extra.desired_files());
+
         let mut old_paths = self.paths_in_other_versions(id, &values)?;
         old_paths.extend(extra.existing_files(self.facts.get(&id.host)).cloned());
+
         let certificate = self.desired_certificate(role, &member, &values)?;
         if let Some((tls, certificate)) = role.tls.as_ref().zip(certificate.as_ref()) {
             files.extend(self.certificate_files(tls, certificate));
@@ -59,6 +63,7 @@ impl RenderContext<'_> {
                 certificate.paths.description.clone(),
             ]);
         }
+
         let guards = self.empty_data_guards(&service_context, role, id, &values, &data)?;
         let unit = self.render_unit(
             &service_context,
@@ -70,6 +75,7 @@ impl RenderContext<'_> {
                 guards: &guards,
             },
         )?;
+
         let state = paths.unit_state_folder(&member.unit);
         let fingerprint_file = (format!("{state}/wanted"), config_fingerprint(&files, &unit));
         Ok(Some(DesiredInstance {
@@ -90,7 +96,6 @@ impl RenderContext<'_> {
         }))
     }
 
-    /// Returns a guard for each data folder that keeps the instance from starting if the folder has lost its data.
     fn empty_data_guards(
         &self,
         service_context: &ServiceContext<'_>,
@@ -108,8 +113,7 @@ impl RenderContext<'_> {
         Ok(data.iter().map(guard_of_folder).collect())
     }
 
-    /// Renders an instance's file, private to its owner if it contains a secret; `None` if its path renders empty.
-    /// An empty path means that this version has no such file.
+    /// Returns `None` if the path renders empty, which means that this version has no such file.
     fn render_file(
         &self,
         service_context: &ServiceContext<'_>,
@@ -121,14 +125,16 @@ impl RenderContext<'_> {
         if path.is_empty() {
             return Ok(None);
         }
+
         let dynamic_keys = match &spec.dynamic_keys {
             Some(keys) => self.dynamic_keys(service_context, keys)?,
             None => DynamicKeys::default(),
         };
+
         let text = service_context.folder.render_file(&spec.template, values)?;
         let mut mode = spec.mode.clone();
         if self.cluster.security.has_secret_in(&text) {
-            // Nothing for the group and for others.
+            // A file with a secret in it gives nothing to the group and to others.
             mode.replace_range(mode.len().saturating_sub(2).., "00");
         }
         Ok(Some(DesiredFile {
@@ -145,7 +151,7 @@ impl RenderContext<'_> {
         }))
     }
 
-    /// Reads a file of the service's folder that lists dynamic keys. It is parsed only once for all instances.
+    /// Reads a list of dynamic keys from the service's folder, only once for all instances.
     fn dynamic_keys(
         &self,
         service_context: &ServiceContext<'_>,
@@ -178,27 +184,22 @@ impl RenderContext<'_> {
         values: &Value,
         data_folders: DataFolders<'_>,
     ) -> Result<DesiredFile, RenderError> {
-        let (data, guards) = (data_folders.paths, data_folders.guards);
+        let DataFolders {
+            paths: data,
+            guards,
+        } = data_folders;
         let host = &self.cluster.hosts[&member.id.host];
         let paths = HostPaths::new(self.cluster, host);
         let place = format!("{}/service.yaml (run)", service_context.folder.origin);
-        let render_args = |list: &[String]| -> Result<Vec<String>, RenderError> {
-            let rendered = list
-                .iter()
-                .map(|text| self.renderer.render(&place, text, values));
-            Ok(rendered
-                .collect::<Result<Vec<_>, _>>()?
-                .into_iter()
-                .filter(|w| !w.is_empty())
-                .collect())
-        };
+
         let mut env = indexmap::IndexMap::new();
         for (key, text) in &role.run.env {
             env.insert(key.clone(), self.renderer.render(&place, text, values)?);
         }
-        let command = render_args(&role.run.command)?;
+        let command = self.render_words(&place, values, &role.run.command)?;
         let mut line = CommandLine { command, env };
         self.add_process_options(service_context, &member.id, role, &mut line);
+
         let guards: Vec<String> = guards
             .iter()
             .map(|g| g.shell_command(&paths.initialized_data_file()))
@@ -206,11 +207,12 @@ impl RenderContext<'_> {
         let mut writable = data.to_vec();
         writable.push(paths.log_folder(service_context.host_folder_name()));
         writable.push(paths.data_folder(service_context.host_folder_name()));
-        writable.extend(render_args(&role.run.writes)?);
+        writable.extend(self.render_words(&place, values, &role.run.writes)?);
+
         let unit = json!({ "unit": {
             "title": service_context.folder.descriptor.title, "member": member.id.to_string(),
             "user": member.user.clone().unwrap_or_default(), "env": line.env,
-            "command": line.command, "reload": render_args(&role.run.reload)?,
+            "command": line.command, "reload": self.render_words(&place, values, &role.run.reload)?,
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
             "always_restart": role.run.always_restart,
             "has_key": role.tls.is_some() && self.cluster.security.state.phase.accepts_tls(),
@@ -220,6 +222,7 @@ impl RenderContext<'_> {
             "state": paths.unit_state_folder(&member.unit),
             "out": format!("{}/{}.out", paths.log_folder(service_context.host_folder_name()), member.unit),
         }});
+
         let local = matches!(host.connection, HostConnection::Local { .. });
         let (template, path, mode) = if local {
             (
@@ -253,7 +256,24 @@ impl RenderContext<'_> {
         })
     }
 
-    /// Returns the initialization steps that apply to an instance, done or not; some apply only to a role's first one.
+    /// Renders a list of templates. Those that render empty are left out.
+    fn render_words(
+        &self,
+        place: &str,
+        values: &Value,
+        templates: &[String],
+    ) -> Result<Vec<String>, RenderError> {
+        let mut words = Vec::new();
+        for template in templates {
+            let word = self.renderer.render(place, template, values)?;
+            if !word.is_empty() {
+                words.push(word);
+            }
+        }
+        Ok(words)
+    }
+
+    /// Returns the initialization steps that apply to an instance, whether they are done or not.
     fn init_steps(
         &self,
         role: &RoleSpec,
@@ -262,9 +282,8 @@ impl RenderContext<'_> {
         state: &str,
     ) -> Vec<DesiredInitStep> {
         let settings = &self.cluster.services[&id.service].settings;
-        let first = self.placement.instances.iter().map(|(i, _)| i);
-        let mut first = first.filter(|i| i.service == id.service && i.role == id.role);
-        let is_first = first.next() == Some(id);
+        let role_ref = RoleRef::of_instance(id);
+        let is_first = self.placement.members_of(&role_ref).next() == Some(id);
         role.init
             .iter()
             .filter(|step| step.instances == InitStepScope::All || is_first)
@@ -282,36 +301,41 @@ impl RenderContext<'_> {
     }
 }
 
-/// Returns the folders that an instance needs for its configuration, logs and data.
 fn service_folders(
     paths: &HostPaths,
     host_folder_name: &str,
     data: &[String],
 ) -> Vec<DesiredFolder> {
-    let desired_folder = |path: String, mode: &str, claim| DesiredFolder {
-        path,
-        mode: mode.to_owned(),
-        claim,
-    };
-    let (config, tree) = (FolderClaim::Folder, FolderClaim::Tree);
-    let mut dirs = vec![
-        desired_folder(paths.config_folder(host_folder_name), "0755", config),
-        desired_folder(paths.log_folder(host_folder_name), "0755", tree),
-        desired_folder(paths.data_folder(host_folder_name), "0755", tree),
-        desired_folder(
-            format!("{}/tmp", paths.data_folder(host_folder_name)),
-            "0750",
-            tree,
+    let data_folder = paths.data_folder(host_folder_name);
+    let tmp_folder = format!("{data_folder}/tmp");
+    let mut folders = vec![
+        (
+            paths.config_folder(host_folder_name),
+            "0755",
+            FolderClaim::Folder,
         ),
+        (
+            paths.log_folder(host_folder_name),
+            "0755",
+            FolderClaim::Tree,
+        ),
+        (data_folder, "0755", FolderClaim::Tree),
+        (tmp_folder, "0750", FolderClaim::Tree),
     ];
-    dirs.extend(
-        data.iter()
-            .map(|path| desired_folder(path.clone(), "0750", tree)),
-    );
-    dirs
+    for path in data {
+        folders.push((path.clone(), "0750", FolderClaim::Tree));
+    }
+
+    folders
+        .into_iter()
+        .map(|(path, mode, claim)| DesiredFolder {
+            path,
+            mode: mode.to_owned(),
+            claim,
+        })
+        .collect()
 }
 
-/// The data folders of an instance, and the guards that keep it from starting if they have lost their data.
 #[derive(Clone, Copy)]
 struct DataFolders<'a> {
     paths: &'a [String],

@@ -1,13 +1,17 @@
 //! Compares the inventory's jobs with the deployed ones. See `docs/design/jobs.md`.
 //!
-//! 1. Before all other changes, jobs stop that left the inventory or whose engine gets another version.
+//! 1. Before all other changes, jobs stop that left the inventory or whose engine gets another
+//!    version.
 //! 2. After all other changes, jobs start that are new, changed, stopped or failed.
-//! 3. An engine that does not answer prevents only its own upgrade: the plan may be what repairs it.
+//! 3. An engine that does not answer prevents only its own upgrade: the plan may be what repairs
+//!    it.
 
-use sdtd_model::JobDefinition;
+use tracing::debug;
+
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{JobName, ServiceName};
+use sdtd_model::{DesiredJob, JobDefinition};
 use sdtd_plan_model::job_model::{
     JobAction, JobChange, JobStart, JobState, ObservedJob, RolloutPhase,
 };
@@ -18,36 +22,40 @@ use crate::finalization::recorded_versions;
 use crate::plan_basis::plan_basis;
 use crate::plan_input::{PlanError, PlanInput};
 
-/// Returns the wave, if any, that stops removed or moved jobs and those of upgraded engines, before other changes.
-/// Refuses to upgrade an engine whose jobs are unknown.
+/// Returns the wave that stops jobs before all other changes, if any has to stop.
+///
+/// # Errors
+/// [`PlanError::Refused`] if an engine is upgraded whose jobs are unknown.
 pub(super) fn job_stop_waves(input: PlanInput<'_>) -> Result<Vec<Wave>, PlanError> {
     let mut changes = Vec::new();
     for (engine, jobs) in input.jobs {
         let is_upgraded = is_engine_upgraded(input, engine);
-        if let (true, Err(problem)) = (is_upgraded, jobs) {
-            let cause = format!(
-                "the jobs of {engine} must stop before its version changes, but {}",
-                problem.cause
-            );
-            let help = "repair the cluster with its present version first; `sdtd status` shows what is down";
-            return Err(PlanError::Refused(vec![
-                Problem::new(ErrorCode::VersionChangeRefused, cause).with_help(help),
-            ]));
-        }
-        for (name, _) in jobs
-            .iter()
-            .flatten()
-            .filter(|(_, job)| job.status.state.is_active())
-        {
+        let jobs = match jobs {
+            Ok(jobs) => jobs,
+            Err(problem) if is_upgraded => {
+                let cause = format!(
+                    "the jobs of {engine} must stop before its version changes, but {}",
+                    problem.cause
+                );
+                let help = "repair the cluster with its present version first; `sdtd status` shows what is down";
+                let problem = Problem::new(ErrorCode::VersionChangeRefused, cause).with_help(help);
+                return Err(PlanError::Refused(vec![problem]));
+            }
+            Err(_) => {
+                debug!(%engine, "no job is stopped: the engine's jobs are unknown");
+                continue;
+            }
+        };
+
+        for (name, _) in jobs.iter().filter(|(_, job)| job.status.state.is_active()) {
             let reason = match input.cluster.jobs.get(name) {
                 None => "it is not in the inventory",
                 Some(job) if job.engine != *engine => "it moves to another engine",
                 Some(_) if is_upgraded => "its engine gets another version",
                 Some(_) => continue,
             };
-            let text = format!("stop job {name} and keep its state: {reason}");
             changes.push(JobChange {
-                text,
+                text: format!("stop job {name} and keep its state: {reason}"),
                 ..job_change(input, engine, name, JobAction::Stop)
             });
         }
@@ -55,36 +63,17 @@ pub(super) fn job_stop_waves(input: PlanInput<'_>) -> Result<Vec<Wave>, PlanErro
     Ok(waves_of_changes("stop jobs", changes))
 }
 
-/// Returns the wave, if any, that starts new, changed, stopped or failed jobs at a plan's end; none in a rollback.
+/// Returns the wave that starts jobs after all other changes, if any has to start.
 pub(super) fn job_start_waves(input: PlanInput<'_>) -> Vec<Wave> {
+    if input.options.is_rollback {
+        return Vec::new();
+    }
+
     let mut changes = Vec::new();
-    for (name, job) in input
-        .cluster
-        .jobs
-        .iter()
-        .filter(|_| !input.options.is_rollback)
-    {
-        let text = match input
-            .jobs
-            .get(&job.engine)
-            .map(|jobs| jobs.as_ref().map(|jobs| jobs.get(name)))
-        {
-            None | Some(Ok(None)) => format!("submit job {name}"),
-            Some(Err(problem)) => format!(
-                "start or upgrade job {name} if it needs that: {}",
-                problem.cause
-            ),
-            Some(Ok(Some(observed))) => {
-                match describe_needed_change(name, &job.definition, observed) {
-                    Some(text) => text,
-                    None if observed.status.state.is_active()
-                        && is_engine_upgraded(input, &job.engine) =>
-                    {
-                        format!("start job {name} from its saved state")
-                    }
-                    None => continue,
-                }
-            }
+    for (name, job) in &input.cluster.jobs {
+        let Some(text) = describe_start(input, name, job) else {
+            debug!(job = %name, "a job is as the inventory has it, and is left alone");
+            continue;
         };
         let action = JobAction::Deploy(Box::new(job.clone()), JobStart::Resume);
         changes.push(JobChange {
@@ -93,6 +82,30 @@ pub(super) fn job_start_waves(input: PlanInput<'_>) -> Vec<Wave> {
         });
     }
     waves_of_changes("jobs", changes)
+}
+
+/// Says what the start of a job does; `None` if it needs none.
+fn describe_start(input: PlanInput<'_>, name: &JobName, job: &DesiredJob) -> Option<String> {
+    let observed = match input.jobs.get(&job.engine) {
+        None => None,
+        Some(Ok(jobs)) => jobs.get(name),
+        Some(Err(problem)) => {
+            let cause = &problem.cause;
+            return Some(format!(
+                "start or upgrade job {name} if it needs that: {cause}"
+            ));
+        }
+    };
+    let Some(observed) = observed else {
+        return Some(format!("submit job {name}"));
+    };
+
+    describe_needed_change(name, &job.definition, observed).or_else(|| {
+        // The same plan has stopped it for the upgrade.
+        let was_stopped =
+            observed.status.state.is_active() && is_engine_upgraded(input, &job.engine);
+        was_stopped.then(|| format!("start job {name} from its saved state"))
+    })
 }
 
 /// Creates the plan that changes one job and nothing else.
@@ -107,13 +120,15 @@ pub fn plan_job_action(
     Plan::new(plan_basis(input), cluster_view(input), waves)
 }
 
-/// Describes how a deployed job gets to its wanted definition; `None` if it has that one and is active or finished.
+/// Says how a deployed job gets its wanted definition; `None` if it has that, and runs or has
+/// finished.
 fn describe_needed_change(
     name: &JobName,
     wanted: &JobDefinition,
     observed: &ObservedJob,
 ) -> Option<String> {
-    let (present, state) = (&observed.record.run.definition, observed.status.state);
+    let present = &observed.record.run.definition;
+    let state = observed.status.state;
     let comparisons = [
         (
             "file",
@@ -128,6 +143,7 @@ fn describe_needed_change(
         .into_iter()
         .filter_map(|(key, differs)| differs.then_some(key))
         .collect();
+
     Some(match observed.record.phase {
         RolloutPhase::Rejected => format!("submit job {name} again"),
         _ if !changed.is_empty() => format!("upgrade job {name}: {} changed", changed.join(", ")),
@@ -148,7 +164,6 @@ fn is_engine_upgraded(input: PlanInput<'_>, engine: &ServiceName) -> bool {
         .any(|recorded| recorded.runs != wanted)
 }
 
-/// Creates the change that makes an action on a job, with the engine's agent hook and a standard description.
 fn job_change(
     input: PlanInput<'_>,
     engine: &ServiceName,
@@ -168,6 +183,7 @@ fn job_change(
             format!("start job {job} as the inventory has it, from its saved state")
         }
     };
+
     let agent = input
         .catalog
         .job_agent_hook(engine)
@@ -182,7 +198,6 @@ fn job_change(
     }
 }
 
-/// Returns one wave with these changes of jobs, or none if there are no changes.
 fn waves_of_changes(title: &str, jobs: Vec<JobChange>) -> Vec<Wave> {
     if jobs.is_empty() {
         return Vec::new();

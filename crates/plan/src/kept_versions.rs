@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use tracing::debug;
+
 use sdtd_catalog::Catalog;
 use sdtd_catalog::release_line::{is_older_version, is_same_line, version_numbers};
 use sdtd_facts::Facts;
@@ -29,6 +31,14 @@ pub fn keep_recorded_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &
                 VersionChoice::Unstated => true,
             });
         let version = kept.unwrap_or(&service.version).to_owned();
+        if version != service.version {
+            debug!(
+                service = %name,
+                %version,
+                instead_of = %service.version,
+                "keeping the recorded version, since the inventory leaves it open"
+            );
+        }
 
         // A part of another service's release follows that service, whatever its own record says.
         for need in &folder.descriptor.needs {

@@ -8,7 +8,7 @@ use crate::plan_input::{PackageTrees, PlanInput};
 use crate::planning_context::{planned_placement, render_context};
 use crate::render_context::RenderContext;
 
-/// Returns the memory of a host, with how much of it each of these instances needs, and the sum.
+/// Returns how much of a host's memory these instances need.
 pub fn memory_budget<'a>(
     context: &RenderContext<'_>,
     host: &HostName,
@@ -26,6 +26,7 @@ pub fn memory_budget<'a>(
             overhead_mb: memory.overhead,
         })
     };
+
     let parts: Vec<MemoryDemand> = ids.filter_map(demand_of_instance).collect();
     let total_mb = context.host_memory_mb(host);
     MemoryBudget {

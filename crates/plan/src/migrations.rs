@@ -1,7 +1,10 @@
 //! Migrations: settings that get another value while the cluster runs, through intermediate values.
-//! This module determines the phases between the recorded value and that of the inventory, and what forbids them.
 //!
-//! During a phase the records name both values, since some members still have the previous one.
+//! 1. Each step from one value to the next is a phase of the plan.
+//! 2. During a phase the records name both values, since some members still have the previous one.
+//! 3. A plan stops at the last value from which there is a way back, unless the user finalizes it.
+//! 4. Several settings are migrated one after another: until its turn comes, each keeps its
+//!    recorded value.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,8 +23,7 @@ use crate::generated_values::setting_key;
 use crate::placement::Placement;
 use crate::plan_input::{PlanInput, SettingTransition};
 
-/// A phase of a plan: the cluster at its end, and the change of a migrated setting that it makes, if any.
-/// A plan without a migration is a single phase, or has one for each security step.
+/// A phase of a plan. Without a migration there is a single one, or one for each security step.
 pub struct MigrationPhase<'a> {
     /// The cluster with the value that the setting has at the end of the phase.
     pub cluster: Cow<'a, Cluster>,
@@ -42,15 +44,16 @@ struct SettingInMigration<'a> {
     goal: &'a str,
 }
 
-/// Returns `<key> from`, the key under which records keep the previous value of a setting during a migration phase.
+/// Returns the key under which records keep the previous value of a setting during a phase.
 #[must_use]
 pub fn earlier_value_key(key: &str) -> String {
     format!("{key} from")
 }
 
-/// Returns a setting's recorded (value, previous value during a migration phase); `None` if no host records it.
-/// If hosts differ, a record that knows of a phase wins, then a value that the migration does not pass through, then
-/// the earliest one.
+/// Returns a setting's recorded value, and its previous one during a phase; `None` without records.
+///
+/// If hosts differ, a record that knows of a phase wins, then a value that the migration does not
+/// pass through, then the earliest one.
 fn recorded_migration_state(
     facts: &BTreeMap<HostName, HostFacts>,
     key: &str,
@@ -83,8 +86,7 @@ fn desired_value<'a>(service: &'a Service, setting: &str) -> &'a str {
     value.unwrap_or_default()
 }
 
-/// Returns the settings whose migration has to begin, go on or be finalized, with the value at which this plan ends.
-/// `migrations_to_finalize` names the services whose migration is finalized.
+/// Returns the settings whose migration has to begin, go on or be finalized.
 fn settings_in_migration<'a>(
     cluster: &'a Cluster,
     catalog: &'a Catalog,
@@ -99,14 +101,18 @@ fn settings_in_migration<'a>(
             else {
                 continue;
             };
+
             let wanted = desired_value(service, setting_name);
-            let over = at == migration.to;
+            let is_finalized = at == migration.to;
             let goal = match (wanted == migration.from, wanted == migration.to) {
-                (true, _) if !over => migration.from.as_str(),
-                (_, true) if over || migrations_to_finalize.contains(name) => migration.to.as_str(),
+                (true, _) if !is_finalized => migration.from.as_str(),
+                (_, true) if is_finalized || migrations_to_finalize.contains(name) => {
+                    migration.to.as_str()
+                }
                 (_, true) => migration.last_reversible_value(),
                 _ => continue,
             };
+
             if migration.position_of(&at).is_some()
                 && (at != goal || goal != wanted || from.is_some())
             {
@@ -129,12 +135,15 @@ impl SettingInMigration<'_> {
     fn remaining_values(&self) -> Vec<String> {
         let position_of = |value: &str| self.migration.position_of(value).unwrap_or_default();
         let forward = position_of(self.goal) >= position_of(&self.at);
-        // An interrupted forward phase is not completed before going back: the user may want to avoid it.
-        // An interrupted backward phase must be completed: some members may still be further along.
+
+        // An interrupted forward phase is not completed before going back: the user may want to
+        // avoid it. An interrupted backward phase must be completed: some members may still be
+        // further along.
         let again = match &self.from {
             Some(from) => forward || position_of(from) > position_of(&self.at),
             None => self.at == self.goal,
         };
+
         let mut values: Vec<String> = again.then(|| self.at.clone()).into_iter().collect();
         let mut now = self.at.as_str();
         while now != self.goal {
@@ -152,75 +161,77 @@ impl SettingInMigration<'_> {
 
     /// Returns the remaining changes of the value, each as the previous value and the next one.
     fn remaining_transitions(&self) -> Vec<(Option<String>, String)> {
-        let mut before = Some(self.at.clone());
-        let with_previous_value = |value: String| {
+        let mut transitions = Vec::new();
+        let mut before = self.at.clone();
+        for value in self.remaining_values() {
+            // The recorded value comes again if its phase was interrupted.
             let from = match value == self.at {
                 true => self.from.clone(),
-                false => before.clone(),
+                false => Some(before),
             };
-            before = Some(value.clone());
-            (from, value)
-        };
-        self.remaining_values()
-            .into_iter()
-            .map(with_previous_value)
-            .collect()
+            before = value.clone();
+            transitions.push((from, value));
+        }
+        transitions
     }
 }
 
-/// Returns the phases of a plan in order: one for each new value of a migrated setting, else a single one.
-/// Several settings are migrated one after another: until its turn comes, each keeps its recorded value.
+fn settings_of_plan(input: PlanInput<'_>) -> Vec<SettingInMigration<'_>> {
+    let to_finalize = &input.options.migrations_to_finalize;
+    settings_in_migration(input.cluster, input.catalog, input.facts, to_finalize)
+}
+
+/// Returns the phases of a plan in order: one for each new value of a setting, else a single one.
 #[must_use]
 pub fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> {
-    let (catalog, facts) = (input.catalog, input.facts);
-    let all = settings_in_migration(
-        input.cluster,
-        catalog,
-        facts,
-        &input.options.migrations_to_finalize,
-    );
-    let cluster_at_value = |cluster: &Cluster, migrating: &SettingInMigration<'_>, value: &str| {
-        cluster_with_value(cluster, catalog, facts, migrating, value)
-    };
+    let PlanInput { catalog, facts, .. } = input;
+    let all = settings_of_plan(input);
+
     let mut now = Cow::Borrowed(input.cluster);
     for migrating in &all {
-        now = Cow::Owned(cluster_at_value(&now, migrating, &migrating.at));
+        now = Cow::Owned(cluster_with_value(
+            &now,
+            catalog,
+            facts,
+            migrating,
+            &migrating.at,
+        ));
     }
+
     let mut phases = Vec::new();
     for migrating in &all {
+        let migration = migrating.migration;
         for (from, value) in migrating.remaining_transitions() {
             let transition = from.map(|from| SettingTransition {
                 service: migrating.service.name.clone(),
                 key: setting_key(&migrating.service.name, migrating.setting),
-                gate: match migrating.migration.position_of(&from)
-                    < migrating.migration.position_of(&value)
-                {
-                    true => migrating.migration.gate_for(&value).to_vec(),
+                // The way back has no gates.
+                gate: match migration.position_of(&from) < migration.position_of(&value) {
+                    true => migration.gate_for(&value).to_vec(),
                     false => Vec::new(),
                 },
-                undo: migrating.migration.undo.clone(),
-                cluster_before: cluster_at_value(&now, migrating, &from),
+                undo: migration.undo.clone(),
+                cluster_before: cluster_with_value(&now, catalog, facts, migrating, &from),
                 from,
             });
-            now = Cow::Owned(cluster_at_value(&now, migrating, &value));
-            let cluster = now.clone();
+            now = Cow::Owned(cluster_with_value(&now, catalog, facts, migrating, &value));
             phases.push(MigrationPhase {
-                cluster,
+                cluster: now.clone(),
                 transition,
             });
         }
     }
+
     if phases.is_empty() {
-        let (cluster, transition) = (now, None);
         phases.push(MigrationPhase {
-            cluster,
-            transition,
+            cluster: now,
+            transition: None,
         });
     }
     phases
 }
 
-/// Returns a copy of the cluster for each value of a setting in migration, so that hosts report facts for all of them.
+/// Returns a cluster for each value of a setting in migration. Hosts must report facts for all.
 #[must_use]
 pub fn clusters_to_ask_about(
     cluster: &Cluster,
@@ -237,8 +248,8 @@ pub fn clusters_to_ask_about(
     all
 }
 
-/// Returns a copy of the cluster in which a migrated setting has `value`, with the roles and dependencies that follow.
-/// What the inventory no longer has comes from the records.
+/// Returns the cluster in which a migrated setting has `value`, with the roles and dependencies
+/// that follow from it. What the inventory no longer has comes from the records.
 fn cluster_with_value(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -246,9 +257,8 @@ fn cluster_with_value(
     migrating: &SettingInMigration<'_>,
     value: &str,
 ) -> Cluster {
-    let (service, setting_name) = (migrating.service, migrating.setting);
+    let name = &migrating.service.name;
     let mut cluster = cluster.clone();
-    let (name, said) = (&service.name, &service.settings);
     let Some(folder) = catalog.service_folder(name) else {
         return cluster;
     };
@@ -258,19 +268,28 @@ fn cluster_with_value(
     };
     wanted
         .settings
-        .insert(setting_name.to_owned(), Json::from(value));
+        .insert(migrating.setting.to_owned(), Json::from(value));
+
+    // Fixed settings that only apply with this value are no longer in the inventory.
     let host_records = || facts.values().filter_map(|f| f.record.as_ref());
     for (other, setting) in &descriptor.settings {
-        let is_new = setting.when.holds_with(&wanted.settings) && !setting.when.holds_with(said);
+        let is_new = setting.when.holds_with(&wanted.settings)
+            && !setting.when.holds_with(&migrating.service.settings);
         let known = host_records().find_map(|record| record.fixed.get(&setting_key(name, other)));
-        if let (true, Some(known)) = (is_new && setting.fixed, known) {
+        if let Some(known) = known
+            && is_new
+            && setting.fixed
+        {
             wanted
                 .settings
                 .insert(other.clone(), setting_from_text(setting, known));
         }
     }
+
     wanted.needs = descriptor.dependencies_with(&wanted.settings);
     wanted.needs.extend(wanted.stand_ins.values().cloned());
+
+    // Neither are the roles that only exist with it.
     let with = wanted.settings.clone();
     for (role, _) in descriptor.roles_with(&with) {
         if !wanted.roles.contains_key(role) {
@@ -280,6 +299,7 @@ fn cluster_with_value(
                 .insert(role.clone(), RolePlacement::Hosts(hosts));
         }
     }
+
     let role_index = |role: &RoleName, _: &RolePlacement| descriptor.roles.get_index_of(role);
     wanted.roles.sort_by_cached_key(role_index);
     cluster.services = sort_by_dependency(cluster.services);
@@ -306,7 +326,8 @@ fn setting_from_text(setting: &SettingSpec, text: &str) -> Json {
     }
 }
 
-/// Returns the unrecorded settings that drivers must read from migrating services, as (service, name, definition).
+/// Returns the settings that no record has, and that drivers must read from migrating services:
+/// each with its service, its name and its definition.
 #[must_use]
 pub fn values_to_discover<'a>(
     cluster: &'a Cluster,
@@ -318,70 +339,76 @@ pub fn values_to_discover<'a>(
         let name = &migrating.service.name;
         let folder = catalog.service_folder(name);
         let settings = folder.into_iter().flat_map(|f| &f.descriptor.settings);
-        let host_records = || facts.values().filter_map(|f| f.record.as_ref());
-        let new = |(setting_name, setting): &(&String, &SettingSpec)| {
-            let known = host_records()
-                .any(|record| record.fixed.contains_key(&setting_key(name, setting_name)));
-            let can_be_discovered = setting.discovered_by.is_some() && !known;
-            can_be_discovered && setting.when.holds_with(&migrating.service.settings)
-        };
-        all.extend(
-            settings
-                .filter(new)
-                .map(|(setting_name, s)| (name, setting_name, s)),
-        );
+        for (setting_name, setting) in settings {
+            let key = setting_key(name, setting_name);
+            let is_recorded = facts
+                .values()
+                .filter_map(|host| host.record.as_ref())
+                .any(|record| record.fixed.contains_key(&key));
+            if setting.discovered_by.is_some()
+                && !is_recorded
+                && setting.when.holds_with(&migrating.service.settings)
+            {
+                all.push((name, setting_name, setting));
+            }
+        }
     }
     all
 }
 
-/// Returns the problems that forbid the wanted migrations now, including a request to finalize one too early.
+/// Returns what forbids the wanted migrations now, including a request to finalize one too early.
 #[must_use]
 pub fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
-    let all = settings_in_migration(
-        input.cluster,
-        input.catalog,
-        input.facts,
-        &input.options.migrations_to_finalize,
-    );
-    let mut refused: Vec<Problem> = all
-        .iter()
-        .flat_map(|one| setting_refusals(input, one))
-        .collect();
+    let mut refused = Vec::new();
+    for migrating in settings_of_plan(input) {
+        refused.extend(setting_refusals(input, &migrating));
+    }
+
     for name in &input.options.migrations_to_finalize {
         let Some(service) = input.cluster.services.get(name) else {
             continue;
         };
-        refused.extend(migratable_settings(input.catalog, service).filter_map(|(setting_name, migration)| {
-            let (at, from) = recorded_migration_state(input.facts, &setting_key(name, setting_name), migration)?;
-            let is_complete = at == migration.to || (at == migration.last_reversible_value() && from.is_none());
-            (!is_complete).then(|| {
-                Problem::new(ErrorCode::FinalizeRefused, format!("`{}` is `{at}`: there is nothing to finalize yet", setting_key(name, setting_name)))
-                    .with_help(format!("run `sdtd migrate {}` first, watch the cluster under its usual load, then finalize", migration.name))
-            })
-        }));
+        for (setting_name, migration) in migratable_settings(input.catalog, service) {
+            let key = setting_key(name, setting_name);
+            let Some((at, from)) = recorded_migration_state(input.facts, &key, migration) else {
+                continue;
+            };
+            let is_complete =
+                at == migration.to || (at == migration.last_reversible_value() && from.is_none());
+            if !is_complete {
+                let cause = format!("`{key}` is `{at}`: there is nothing to finalize yet");
+                let help = format!(
+                    "run `sdtd migrate {}` first, watch the cluster under its usual load, then finalize",
+                    migration.name
+                );
+                refused.push(Problem::new(ErrorCode::FinalizeRefused, cause).with_help(help));
+            }
+        }
     }
     refused
 }
 
-/// Refuses a setting's migration for a wrong version or settings, an unfinalized upgrade, hosts down, or other changes.
 fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) -> Vec<Problem> {
     // The setting has reached this plan's target value, so no phase runs.
     if migrating.at == migrating.goal && migrating.from.is_none() {
         return Vec::new();
     }
-    let (name, migration) = (&migrating.service.name, migrating.migration);
+
+    let name = &migrating.service.name;
+    let migration = migrating.migration;
     let mut all = Vec::new();
     let end = match migrating.goal == migration.from {
         true => &migration.from,
         false => &migration.to,
     };
-    let (setting, at) = (migrating.setting, &migrating.at);
+    let SettingInMigration { setting, at, .. } = migrating;
     let what = format!("{name} can't change from `{setting}: {at}` to `{end}`");
     let mut add_refusal = |why: String, help: String| {
         all.push(
             Problem::new(ErrorCode::MigrationRefused, format!("{what}: {why}")).with_help(help),
         )
     };
+
     let back = format!("or write `{}: {}` again", migrating.setting, migration.from);
     let version = &migrating.service.version;
     if !migration.supports_version(version) {
@@ -397,7 +424,7 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
             back.clone(),
         );
     }
-    let host_records = || input.facts.values().filter_map(|f| f.record.as_ref());
+
     let has_unfinished_upgrade = |record: &HostRecord| {
         let finalized = record.finalized.contains_key(name.as_str());
         finalized
@@ -406,21 +433,21 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
                 .get(name.as_str())
                 .is_some_and(|v| v != version)
     };
-    if migration.supports_version(version) && host_records().any(has_unfinished_upgrade) {
+    if migration.supports_version(version) && input.records().any(has_unfinished_upgrade) {
         add_refusal(
             format!("another version of {name} is not finalized"),
             format!("run `sdtd upgrade {name} --finalize` first; {back}"),
         );
     }
-    let hosts = input.cluster.listed_hosts().map(|(host, _)| host);
-    let away = hosts.filter(|host| !input.facts.contains_key(*host));
-    let away: Vec<&str> = away.map(HostName::as_str).collect();
+
+    let away: Vec<&str> = input.unreachable_hosts().map(HostName::as_str).collect();
     if !away.is_empty() {
         add_refusal(
             format!("{} unreachable", away.join(", ")),
             "bring all hosts back first: every member must take part".to_owned(),
         );
     }
+
     let options = input.options;
     if !options.instances_to_reinitialize.is_empty()
         || !options.upgrades_to_finalize.is_empty()
@@ -434,7 +461,8 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
     all
 }
 
-/// Refuses to change the members of a role while a setting is migrated; `None` if no members change.
+/// Refuses to change the members of a role while a setting is migrated; `None` if no members
+/// change.
 #[must_use]
 pub fn resize_refusal_during_migration(
     transition: &SettingTransition,
@@ -454,12 +482,7 @@ pub fn resize_refusal_during_migration(
 /// Describes the migrations that are not finalized when the plan is done.
 #[must_use]
 pub fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
-    let all = settings_in_migration(
-        input.cluster,
-        input.catalog,
-        input.facts,
-        &input.options.migrations_to_finalize,
-    );
+    let all = settings_of_plan(input);
     let pending = all
         .iter()
         .filter(|migrating| migrating.goal == migrating.migration.last_reversible_value());
@@ -476,27 +499,21 @@ pub fn recorded_migration_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = Vec::new();
     for service in input.cluster.services.values() {
         for (setting_name, migration) in migratable_settings(input.catalog, service) {
-            let known = recorded_migration_state(
-                input.facts,
-                &setting_key(&service.name, setting_name),
-                migration,
-            );
-            let pending = known.filter(|(at, from)| {
-                from.is_some()
-                    || (*at != migration.from
-                        && *at != migration.to
-                        && migration.position_of(at).is_some())
-            });
-            all.extend(pending.map(|(at, from)| {
-                match (at == migration.last_reversible_value(), from) {
-                    (true, None) => finalizable_migration_note(service, setting_name, migration),
-                    _ => interrupted_migration_note(
-                        &setting_key(&service.name, setting_name),
-                        migration,
-                        &at,
-                    ),
-                }
-            }));
+            let key = setting_key(&service.name, setting_name);
+            let Some((at, from)) = recorded_migration_state(input.facts, &key, migration) else {
+                continue;
+            };
+            let is_intermediate =
+                at != migration.from && at != migration.to && migration.position_of(&at).is_some();
+            if from.is_none() && !is_intermediate {
+                continue;
+            }
+
+            if from.is_none() && at == migration.last_reversible_value() {
+                all.push(finalizable_migration_note(service, setting_name, migration));
+            } else {
+                all.push(interrupted_migration_note(&key, migration, &at));
+            }
         }
     }
     all
@@ -508,10 +525,16 @@ fn finalizable_migration_note(
     setting: &str,
     migration: &SettingMigration,
 ) -> Problem {
-    let (key, name) = (setting_key(&service.name, setting), &migration.name);
-    Problem::new(ErrorCode::MigrationUnfinished, format!("`{key}` has migrated to `{}` but is not finalized: it can still return to `{}`", migration.to, migration.from)).with_help(format!(
-        "once the cluster is healthy, make it permanent with `sdtd migrate {name} --finalize`; `sdtd migrate {name} --undo` goes back"
-    ))
+    let key = setting_key(&service.name, setting);
+    let SettingMigration { name, from, to, .. } = migration;
+    let cause = format!(
+        "`{key}` has migrated to `{to}` but is not finalized: it can still return to `{from}`"
+    );
+    let help = format!(
+        "once the cluster is healthy, make it permanent with `sdtd migrate {name} --finalize`; \
+         `sdtd migrate {name} --undo` goes back"
+    );
+    Problem::new(ErrorCode::MigrationUnfinished, cause).with_help(help)
 }
 
 /// Describes a migration that stopped at an intermediate value, and can go on or back.
@@ -532,26 +555,17 @@ fn interrupted_migration_note(key: &str, migration: &SettingMigration, at: &str)
 /// Warns of migrations that the plan finalizes, since they can't go back afterwards.
 #[must_use]
 pub fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
-    let ends = settings_in_migration(
-        input.cluster,
-        input.catalog,
-        input.facts,
-        &input.options.migrations_to_finalize,
-    )
-    .into_iter();
-    let ends = ends.filter(|migrating| {
-        migrating.goal == migrating.migration.to && migrating.at != migrating.goal
-    });
-    let describe_migration = |migrating: SettingInMigration<'_>| {
-        let key = setting_key(&migrating.service.name, migrating.setting);
-        let problem = Problem::new(
-            ErrorCode::FinalizeIsPermanent,
-            format!(
+    let mut warnings = Vec::new();
+    for migrating in settings_of_plan(input) {
+        if migrating.goal == migrating.migration.to && migrating.at != migrating.goal {
+            let key = setting_key(&migrating.service.name, migrating.setting);
+            let cause = format!(
                 "`{key}` becomes `{}` permanently: it can't return to `{}` afterwards",
                 migrating.goal, migrating.migration.from
-            ),
-        );
-        problem.with_help("watch the cluster under its usual load first")
-    };
-    ends.map(describe_migration).collect()
+            );
+            let help = "watch the cluster under its usual load first";
+            warnings.push(Problem::new(ErrorCode::FinalizeIsPermanent, cause).with_help(help));
+        }
+    }
+    warnings
 }

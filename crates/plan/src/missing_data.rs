@@ -11,7 +11,8 @@ use crate::initialized_data::InitializedData;
 use crate::render_context::RenderContext;
 use crate::role_moves;
 
-/// Refuses instances that lost their data and are not to be reinitialized, and needless requests to reinitialize.
+/// Refuses to start instances that lost their data, unless they are to be reinitialized. It also
+/// refuses to reinitialize those that did not.
 #[must_use]
 pub fn empty_start_refusals(
     context: &RenderContext<'_>,
@@ -20,38 +21,48 @@ pub fn empty_start_refusals(
     instances_to_reinitialize: &BTreeSet<InstanceId>,
 ) -> Vec<Problem> {
     let lost = instances_with_lost_data(context, desired, initialized_data);
-    let mut problems: Vec<Problem> = lost
-        .iter()
-        .filter(|(id, _)| !instances_to_reinitialize.contains(id))
-        .map(|(id, folders)| {
-            let folders = folders.join(", ");
-            let role_spec = context.catalog.role_spec(&id.service, &id.role);
-            let condition = match role_spec.and_then(|role| role.data.as_ref()) {
-                Some(data) if data.may_reinitialize.is_empty() => "; sdtd can't tell whether that is safe, and instances that copy from it may lose their data too",
-                _ => ", as long as the other members have all of them",
-            };
-            Problem::new(ErrorCode::DataMissing, format!(
-                "{id} had data in {folders}, and they are missing now, or the inventory names other folders; it is not started without them"
-            ))
-            .with_help(format!(
-                "mount the disk, or correct `data:` in the inventory; if the data are lost for good, `sdtd deploy --reinitialize {id}` starts it empty{condition}"
-            ))
-        })
-        .collect();
+    let mut problems = Vec::new();
+    for (id, folders) in &lost {
+        if !instances_to_reinitialize.contains(*id) {
+            problems.push(lost_data_problem(context, id, folders));
+        }
+    }
+
+    // An interrupted reinitialization may have left files in the folders.
     let begun = role_moves::instances_to_reinitialize(context.cluster, context.facts);
-    let vain = instances_to_reinitialize.iter();
-    let vain = vain.filter(|id| !lost.contains_key(id) && !begun.contains(id));
-    problems.extend(vain.map(|id| {
-        Problem::new(
-            ErrorCode::InvalidArgument,
-            format!("--reinitialize {id}: this instance has not lost its data"),
-        )
-        .with_help("leave out `--reinitialize`; `sdtd status` shows all instances")
-    }));
+    for id in instances_to_reinitialize {
+        if !lost.contains_key(id) && !begun.contains(id) {
+            let cause = format!("--reinitialize {id}: this instance has not lost its data");
+            let help = "leave out `--reinitialize`; `sdtd status` shows all instances";
+            problems.push(Problem::new(ErrorCode::InvalidArgument, cause).with_help(help));
+        }
+    }
     problems
 }
 
-/// Returns the instances on reachable hosts that had data in folders which are now empty or dropped, with the folders.
+fn lost_data_problem(context: &RenderContext<'_>, id: &InstanceId, folders: &[String]) -> Problem {
+    let role_spec = context.catalog.role_spec(&id.service, &id.role);
+    let condition = match role_spec.and_then(|role| role.data.as_ref()) {
+        Some(data) if data.may_reinitialize.is_empty() => {
+            "; sdtd can't tell whether that is safe, and instances that copy from it may lose \
+             their data too"
+        }
+        _ => ", as long as the other members have all of them",
+    };
+
+    let cause = format!(
+        "{id} had data in {}, and they are missing now, or the inventory names other folders; it \
+         is not started without them",
+        folders.join(", ")
+    );
+    let help = format!(
+        "mount the disk, or correct `data:` in the inventory; if the data are lost for good, \
+         `sdtd deploy --reinitialize {id}` starts it empty{condition}"
+    );
+    Problem::new(ErrorCode::DataMissing, cause).with_help(help)
+}
+
+/// Returns the instances on reachable hosts that have lost data, with the folders.
 pub(super) fn instances_with_lost_data<'a>(
     context: &RenderContext<'_>,
     desired: &'a [DesiredInstance],

@@ -1,4 +1,5 @@
-//! Finds the paths of an instance's files in other versions of its service, to remove them after an upgrade.
+//! Finds the paths of an instance's files in other versions of its service, to remove them after an
+//! upgrade.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,8 +26,8 @@ fn release_values_in_path(path: &str) -> impl Iterator<Item = &str> {
     parts.map(move |rest| rest.split(ends_word).next().unwrap_or_default())
 }
 
-/// Whether the template of a path reads more of a version than `release.NAME`, such as the version itself.
-/// Then all template values must be computed for each version.
+/// Whether the template of a path reads more of a version than `release.NAME`, such as the version
+/// itself. Then all template values must be computed for each version.
 fn needs_all_version_values(path: &str) -> bool {
     let rest = path.replace(RELEASE_PREFIX, "");
     // Templates of earlier versions have `held` for `pinned`.
@@ -51,15 +52,18 @@ impl RenderContext<'_> {
         let (Some(current), Some(role)) = (service_context, role) else {
             return Ok(BTreeSet::new());
         };
+
         let find_other_versions = || Ok(Arc::new(self.other_versions(&current, role)));
         let other_versions = self
             .shared
             .other_versions
             .get_or_make(RoleRef::of_instance(id), find_other_versions)?;
-        let (host, mut paths) = (&self.cluster.hosts[&id.host], BTreeSet::new());
+
+        let host = &self.cluster.hosts[&id.host];
+        let mut paths = BTreeSet::new();
         let place = format!("{}/service.yaml (path)", current.folder.origin);
         for (service, release) in &other_versions.versions {
-            let values = if other_versions.more {
+            let values = if other_versions.needs_all_values {
                 let service_context = ServiceContext { service, ..current };
                 let member = self.instance_view(id, &service_context, role, host);
                 self.template_values(&service_context, host, &member)
@@ -70,12 +74,14 @@ impl RenderContext<'_> {
                 paths.insert(self.renderer.render(&place, path, &values)?);
             }
         }
+
+        // An empty path means that a version has no such file.
         paths.remove("");
         Ok(paths)
     }
 
-    /// Returns a role's version-dependent path templates, and the other versions of its service that give other values.
-    /// Versions with the same release values occur once.
+    /// Returns the path templates of a role that depend on the version, and the versions that give
+    /// them other values.
     fn other_versions(
         &self,
         service_context: &ServiceContext<'_>,
@@ -90,14 +96,16 @@ impl RenderContext<'_> {
             .iter()
             .flat_map(|path| release_values_in_path(path))
             .collect();
-        let more = paths.iter().any(|path| needs_all_version_values(path));
+        let needs_all_values = paths.iter().any(|path| needs_all_version_values(path));
+
         let version_values = |service: &Service| -> Vec<Option<String>> {
             let release = self.catalog.release_values(&service.name, &service.version);
             let release_values = read.iter().map(|name| release.get(*name).cloned());
             release_values
-                .chain([more.then(|| service.version.clone())])
+                .chain([needs_all_values.then(|| service.version.clone())])
                 .collect()
         };
+
         let mut seen = BTreeSet::from([version_values(service_context.service)]);
         let versions = service_context.folder.descriptor.versions.keys();
         let other = |version: &String| Service {
@@ -113,10 +121,11 @@ impl RenderContext<'_> {
             ));
             (other, release)
         };
+
         OtherVersions {
             versions: distinct_versions.map(template_value_of).collect(),
             paths: paths.into_iter().cloned().collect(),
-            more,
+            needs_all_values,
         }
     }
 }

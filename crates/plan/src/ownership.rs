@@ -1,13 +1,16 @@
-//! Makes sure that sdtd only changes what it created on a host: everything that the host's ledger lists.
+//! Makes sure that sdtd only changes what it created on a host: everything that the host's ledger
+//! lists.
 //!
 //! 1. Steps write each thing into the ledger before they create it (`host/steps.sh`).
 //! 2. A plan is refused if something else is at a place that it needs (`check/foreign_things.rs`).
 //! 3. Removal deletes the entries of the ledger, one by one.
 //!
-//! Hosts to which an earlier version deployed have no ledger. It is derived here from their record, and the next deploy
-//! writes it. Things that the record does not prove to be sdtd's stay.
+//! Hosts to which an earlier version deployed have no ledger. It is derived here from their record,
+//! and the next deploy writes it. Things that the record does not prove to be sdtd's stay.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::{HostFacts, HostRecord, Ledger, PathClaim};
@@ -20,7 +23,7 @@ use sdtd_plan_model::marked_block::read_marked_block;
 use crate::host_paths::HostPaths;
 use crate::packages;
 
-/// Gives each host with a record but no ledger one in its facts: derived from an older sdtd's record, else empty.
+/// Gives a ledger to the facts of each host that has a record but none.
 pub fn derive_missing_ledgers(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -36,6 +39,8 @@ pub fn derive_missing_ledgers(
                 facts.ledger = Some(Ledger::default());
                 continue;
             }
+
+            debug!(host = %name, "deriving the ledger from the record of an earlier version");
             let paths = HostPaths::new(cluster, host);
             facts.ledger = Some(ledger_from_record(cluster, catalog, &paths, facts, record));
             facts.is_ledger_derived = true;
@@ -43,8 +48,7 @@ pub fn derive_missing_ledgers(
     }
 }
 
-/// Derives the ledger of a host from its record, for a host to which an earlier version of sdtd deployed.
-/// It lists the files and data folders of the record, and the standard folders of its instances.
+/// Lists the files and data folders of a record, and the standard folders of its instances.
 fn ledger_from_record(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -66,6 +70,7 @@ fn ledger_from_record(
         }
         ledger.paths.insert(path.to_owned(), claim);
     };
+
     let here = record.placement.keys().filter(|id| id.host == record.host);
     let here: BTreeSet<&ServiceName> = here.map(|id| &id.service).collect();
     for service in &here {
@@ -77,6 +82,7 @@ fn ledger_from_record(
                 .filter(|folder| folder.len() > config.len())
                 .for_each(|folder| add_claim(folder, PathClaim::Folder));
         }
+
         let places = [
             (config, PathClaim::Folder),
             (paths.log_folder(folders), PathClaim::Tree),
@@ -88,20 +94,20 @@ fn ledger_from_record(
             }
         }
     }
+
     for service in cluster.services.keys() {
         let link = packages::package_link(catalog, service, paths);
-        let link = link.filter(|link| !here.is_empty() && facts.links.contains_key(link));
-        link.iter()
-            .for_each(|link| add_claim(link, PathClaim::File));
+        if let Some(link) = link.filter(|link| !here.is_empty() && facts.links.contains_key(link)) {
+            add_claim(&link, PathClaim::File);
+        }
     }
-    record
-        .owns
-        .iter()
-        .for_each(|path| add_claim(path, PathClaim::File));
-    record
-        .data
-        .iter()
-        .for_each(|path| add_claim(path, PathClaim::Tree));
+    for path in &record.owns {
+        add_claim(path, PathClaim::File);
+    }
+    for path in &record.data {
+        add_claim(path, PathClaim::Tree);
+    }
+
     let profile = paths.profile_file();
     if let Some(file) = facts.files.get(&profile) {
         let has_block = !matches!(read_marked_block(&file.text, &paths.block_name()), Ok(None));
@@ -116,7 +122,7 @@ fn ledger_from_record(
     ledger
 }
 
-/// Refuses hosts that belong to another cluster with the same prefix, and on which this one has nothing.
+/// Refuses hosts that belong to another cluster with the same prefix.
 #[must_use]
 pub fn taken_host_refusals(
     cluster: &Cluster,
@@ -131,6 +137,7 @@ pub fn taken_host_refusals(
             taken.entry(other).or_default().push(name.as_str());
         }
     }
+
     let taken_hosts_problem = |(other, hosts): (&str, Vec<&str>)| {
         let verb = if hosts.len() == 1 {
             "belongs"
@@ -143,7 +150,8 @@ pub fn taken_host_refusals(
     taken.into_iter().map(taken_hosts_problem).collect()
 }
 
-/// Returns another cluster with the same prefix on a host, if any; `None` if this one has a record or ledger there.
+/// Returns another cluster with the same prefix on a host, if any; `None` if this one has a record
+/// or ledger there.
 #[must_use]
 pub fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a str> {
     if facts.record.is_some() || facts.ledger.is_some() {

@@ -1,9 +1,17 @@
-//! Determines which package each host runs a service from: one that it has, else one that this machine can send.
+//! Determines the package from which each host runs a service. The first of these that applies:
+//!
+//! 1. A host that runs the service from its distribution's packages goes on doing so.
+//! 2. A host without an intact package of its own takes the distribution's, if that is offered or
+//!    the only source.
+//! 3. An intact package of the wanted version in its store is kept, wherever it came from. A file
+//!    that the user gave, and wheels, must match by their hash.
+//! 4. The host gets the file that this machine has or will fetch.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use minijinja::value::{Serde, Value};
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use sdtd_catalog::package_values::{ArchitectureNames, PackageTemplateValues};
 use sdtd_catalog::{Catalog, RenderError, TemplateRenderer, descriptor};
@@ -19,7 +27,7 @@ use crate::host_paths::HostPaths;
 use crate::host_platform::host_platform;
 use crate::placement::Placement;
 
-/// Describes a package archive on this machine that can be sent to hosts: its hash, its size, and how to unpack it.
+/// An archive on this machine that can be sent to hosts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PackageFile {
     /// The SHA-256 of the archive.
@@ -45,7 +53,7 @@ pub fn package_key(catalog: &Catalog, service: &Service, facts: &HostFacts) -> P
     (service.name.clone(), platform)
 }
 
-/// Where a package comes from: a file on this machine, or the apt repositories of the hosts' Linux distribution.
+/// Where a package comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PackageOffer {
     /// A file on this machine.
@@ -64,7 +72,7 @@ pub struct AptPackages {
 }
 
 impl AptPackages {
-    /// Returns the folder of these packages and those that a host lacks; the first `known` ones count as installed.
+    /// Returns which of these packages a host lacks. The first `known` ones count as installed.
     fn on_host(&self, facts: &HostFacts, known: usize) -> HostPackage {
         let mut missing: Vec<String> = self.names.iter().skip(known).cloned().collect();
         missing.retain(|name| {
@@ -92,11 +100,13 @@ pub fn dpkg_marker_files(package: &str, arch: CpuArchitecture) -> [String; 2] {
 /// Where each package comes from, by service and platform.
 pub type PackageOffers = BTreeMap<PackageKey, PackageOffer>;
 
-/// Stands for the hash of a package that was not downloaded. A plan with it can be shown, but not applied.
+/// Stands for the hash of a package that was not downloaded. A plan with it can be shown, but not
+/// applied.
 pub const UNFETCHED: &str = "unfetched";
 
-/// Whether a package in a host's store is of this version, by its name `<service>-<version>-<hash>`.
-/// A number follows if it replaces a damaged one. `1.0-rc1` is not `1.0`.
+/// Whether a package in a host's store is of this version, by its name
+/// `<service>-<version>-<hash>`. A number follows if it replaces a damaged one. `1.0-rc1` is not
+/// `1.0`.
 #[must_use]
 pub fn is_package_of_version(tree: &str, service: &ServiceName, version: &str) -> bool {
     let rest = tree.strip_prefix(&format!("{service}-{version}-"));
@@ -112,7 +122,7 @@ pub struct HostPackage {
     pub missing: Option<MissingPackage>,
 }
 
-/// How a host gets a package that it lacks: from a file on this machine, or from its Linux distribution.
+/// How a host gets a package that it lacks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MissingPackage {
     /// This file from the operator's machine.
@@ -123,8 +133,8 @@ pub enum MissingPackage {
     Unfetched,
 }
 
-/// Returns the services whose packages a host needs: its instances' own, their dependencies, and standalone packages.
-/// Only dependencies without roles count. Standalone packages are those on which no service depends.
+/// Returns the services whose packages a host needs: those of its instances, what these need that
+/// has no roles, such as Java, and the packages that no service needs.
 #[must_use]
 pub fn packages_needed_on(
     host: &HostName,
@@ -140,6 +150,7 @@ pub fn packages_needed_on(
     if cluster.is_listed(host) {
         found.extend(standalone_packages(cluster, catalog).cloned());
     }
+
     for service in running {
         let Some(service) = cluster.services.get(&service) else {
             continue;
@@ -173,7 +184,7 @@ fn standalone_packages<'a>(
     names.filter(move |name| is_package(name) && !is_needed(name))
 }
 
-/// Returns the path of the link to a service's package on a host; `None` if the service has no package.
+/// Returns the path of the link to a service's package on a host; `None` if it has no package.
 #[must_use]
 pub fn package_link(catalog: &Catalog, service: &ServiceName, paths: &HostPaths) -> Option<String> {
     let package = catalog
@@ -184,7 +195,8 @@ pub fn package_link(catalog: &Catalog, service: &ServiceName, paths: &HostPaths)
     Some(paths.package_link(&package.link))
 }
 
-/// Returns the packages in a host's store that belong to this cluster's services and that no other cluster uses.
+/// Returns the packages in a host's store that belong to this cluster's services and that no other
+/// cluster uses.
 pub fn cluster_packages_in_store<'a>(
     cluster: &'a Cluster,
     catalog: &'a Catalog,
@@ -221,8 +233,8 @@ pub(super) fn service_of_package<'a>(
         .max_by_key(|name| name.len())
 }
 
-/// Whether a name in a host's package store has sdtd's format.
-/// It ends in twelve digits of the package's hash, with a number behind them if another one was damaged.
+/// Whether a name in a host's store ends as sdtd's do: in twelve digits of a hash, with a number
+/// behind them if another one was damaged.
 fn is_package_name(tree: &str) -> bool {
     let is_hash = |part: &str| part.len() == 12 && part.bytes().all(|b| b.is_ascii_hexdigit());
     let mut parts = tree.rsplit('-');
@@ -265,9 +277,8 @@ pub struct PackageHost<'a> {
     pub facts: &'a HostFacts,
 }
 
-/// Chooses a service's package on a host, reusing an intact one, and says what is missing; `None` if it has no package.
-/// An unpacked package of the wanted version is kept, wherever it came from, unless the user gave a package file: then
-/// only that file's content will do. Wheels must be those of the lock file, for the host's Python.
+/// Chooses a service's package on a host, by the rules at the top of this file; `None` if the
+/// service has no package.
 #[must_use]
 pub fn package_for_host(
     catalog: &Catalog,
@@ -275,7 +286,8 @@ pub fn package_for_host(
     host: PackageHost<'_>,
     packages: &PackageOffers,
 ) -> Option<HostPackage> {
-    let (service, paths, facts) = (&wanted.name, host.paths, host.facts);
+    let service = &wanted.name;
+    let PackageHost { paths, facts, .. } = host;
     let package = catalog
         .service_folder(service)?
         .descriptor
@@ -284,19 +296,23 @@ pub fn package_for_host(
     let link = facts.links.get(&paths.package_link(&package.link));
     let offer = packages.get(&package_key(catalog, wanted, facts));
     let apt_packages = apt_packages(catalog, wanted, facts.arch);
-    let linked =
-        |home: &String| wanted.package.is_none() && link == Some(home) && facts.has_path(home);
-    if let Some(apt) = apt_packages.as_ref().filter(|apt| linked(&apt.home)) {
+
+    if let Some(apt) = &apt_packages
+        && wanted.package.is_none()
+        && link == Some(&apt.home)
+        && facts.has_path(&apt.home)
+    {
         // The link is created once the main package is installed.
         return Some(apt.on_host(facts, 1));
     }
+
+    // The offer is for hosts that lack the package. It must not replace what the others run from.
+    let linked_tree = link.and_then(|to| to.rsplit('/').next());
+    let has_own_tree = linked_tree.is_some_and(|tree| {
+        is_intact(facts, tree) && is_package_of_version(tree, service, &wanted.version)
+    });
     let nothing_else =
         allowed_sources(package, wanted).all(|source| source.kind_name() == "distribution");
-    // The offer is for hosts that lack the package. It must not replace what the others run from.
-    let has_own_tree = link
-        .and_then(|to| to.rsplit('/').next())
-        .filter(|tree| facts.store.contains(*tree) && !facts.damaged.contains_key(*tree))
-        .is_some_and(|tree| is_package_of_version(tree, service, &wanted.version));
     let offered = match offer {
         Some(PackageOffer::Distribution(apt)) if !has_own_tree => Some(apt.clone()),
         _ => apt_packages.filter(|_| nothing_else && wanted.package.is_none()),
@@ -304,37 +320,53 @@ pub fn package_for_host(
     if let Some(apt) = offered {
         return Some(apt.on_host(facts, 0));
     }
+
     let file = match offer {
         Some(PackageOffer::File(file)) => Some(file),
         _ => None,
     };
     let wheels = wheels_hash_of_service(catalog, wanted, &host_platform(facts));
-    let name = file.map_or(UNFETCHED, |file| &file.sha256);
-    let name = wheels.as_deref().unwrap_or(name);
-    let name = name.get(..12).unwrap_or(name);
-    let name = format!("{service}-{}-{name}", wanted.version);
-    // A user package and wheels must match by hash; else any of the version will do, the linked one first.
-    let fits = |tree: &str| match wanted.package.is_some() || wheels.is_some() {
-        true => tree.strip_prefix(&name).is_some_and(is_name_suffix),
-        false => is_package_of_version(tree, service, &wanted.version),
+    let hash = match (&wheels, file) {
+        (Some(hash), _) => hash.as_str(),
+        (None, Some(file)) => file.sha256.as_str(),
+        (None, None) => UNFETCHED,
     };
-    let is_undamaged =
-        |tree: &&str| facts.store.contains(*tree) && !facts.damaged.contains_key(*tree);
-    let linked = link.and_then(|to| to.rsplit('/').next());
-    let all = facts.store.iter().map(String::as_str);
-    let mut trees = linked.into_iter().chain([name.as_str()]).chain(all);
-    let home = |tree: &str| format!("{}/{tree}", paths.package_store());
-    if let Some(tree) = trees.find(|tree| fits(tree) && is_undamaged(tree)) {
-        let (home, missing) = (home(tree), None);
-        return Some(HostPackage { home, missing });
+    let name = format!(
+        "{service}-{}-{}",
+        wanted.version,
+        hash.get(..12).unwrap_or(hash)
+    );
+
+    // The linked one is tried first, so that nothing restarts for another copy of the same version.
+    let in_store = facts.store.iter().map(String::as_str);
+    for tree in linked_tree
+        .into_iter()
+        .chain([name.as_str()])
+        .chain(in_store)
+    {
+        let fits = match wanted.package.is_some() || wheels.is_some() {
+            true => tree.strip_prefix(&name).is_some_and(is_name_suffix),
+            false => is_package_of_version(tree, service, &wanted.version),
+        };
+        if fits && is_intact(facts, tree) {
+            return Some(HostPackage {
+                home: format!("{}/{tree}", paths.package_store()),
+                missing: None,
+            });
+        }
     }
+
     let missing = file
         .cloned()
         .map_or(MissingPackage::Unfetched, MissingPackage::File);
     Some(HostPackage {
-        home: home(&undamaged_name(&name, facts)),
+        home: format!("{}/{}", paths.package_store(), undamaged_name(&name, facts)),
         missing: Some(missing),
     })
+}
+
+fn is_intact(facts: &HostFacts, tree: &str) -> bool {
+    facts.store.contains(tree) && !facts.damaged.contains_key(tree)
 }
 
 /// Whether a service is installed from wheels, which fit only one version of Python.
@@ -348,8 +380,9 @@ pub fn uses_wheels(catalog: &Catalog, service: &Service) -> bool {
         })
 }
 
-/// Returns twelve digits that identify a service's wheels by lock file and version of Python; `None` if it uses none.
-/// They stand for the archive's hash in the package's name, since pip's own files differ between machines.
+/// Returns twelve digits that identify a service's wheels by lock file and version of Python;
+/// `None` if it uses none. They stand for the archive's hash in the package's name, since pip's own
+/// files differ between machines.
 #[must_use]
 pub fn wheels_hash_of_service(
     catalog: &Catalog,
@@ -359,11 +392,12 @@ pub fn wheels_hash_of_service(
     if !uses_wheels(catalog, service) {
         return None;
     }
-    let request = package_request(catalog, service, platform.clone()).ok()?;
+    let request = package_request(catalog, service, platform.clone())
+        .inspect_err(|error| debug!(service = %service.name, %error, "its wheels are not known"))
+        .ok()?;
     request.sources.iter().find_map(wheels_hash_of_source)
 }
 
-/// Returns twelve digits of the hash of a source's lock file and version of Python; `None` if it is not wheels.
 fn wheels_hash_of_source(source: &artifact::PackageSource) -> Option<String> {
     let artifact::PackageSource::Wheels(wheels) = source else {
         return None;
@@ -372,8 +406,8 @@ fn wheels_hash_of_source(source: &artifact::PackageSource) -> Option<String> {
     Some(hash[..12].to_owned())
 }
 
-/// Returns a name for a package in a host's store, with a number if a damaged one has the name already.
-/// The damaged one stays until nothing runs from it.
+/// Returns a name for a package in a host's store, with a number if a damaged one has the name
+/// already. The damaged one stays until nothing runs from it.
 fn undamaged_name(name: &str, facts: &HostFacts) -> String {
     let numbered = (2..).map(|n| format!("{name}-{n}"));
     let mut names = std::iter::once(name.to_owned()).chain(numbered);
@@ -381,7 +415,8 @@ fn undamaged_name(name: &str, facts: &HostFacts) -> String {
     undamaged.unwrap_or_default()
 }
 
-/// Returns the apt packages that can install a service; `None` if it has none, or the inventory chose another source.
+/// Returns the apt packages that can install a service; `None` if it has none, or the inventory
+/// chose another source.
 #[must_use]
 pub fn apt_packages(
     catalog: &Catalog,
@@ -397,19 +432,25 @@ pub fn apt_packages(
         descriptor::PackageSourceSpec::Distribution { packages, home, .. } => {
             let values = package_template_values(catalog, service, arch);
             let renderer = TemplateRenderer::new();
-            let names = packages
-                .iter()
-                .map(|name| renderer.render("package", name, &values).ok());
+            let render = |template: &String| {
+                renderer
+                    .render("package", template, &values)
+                    .inspect_err(|error| {
+                        debug!(service = %service.name, %error, "its apt packages are not known");
+                    })
+                    .ok()
+            };
             Some(AptPackages {
-                names: names.collect::<Option<_>>()?,
-                home: renderer.render("package", home, &values).ok()?,
+                names: packages.iter().map(render).collect::<Option<_>>()?,
+                home: render(home)?,
             })
         }
         _ => None,
     })
 }
 
-/// Returns the systemd units in a service's apt packages that must not start when these are installed.
+/// Returns the systemd units in a service's apt packages that must not start when these are
+/// installed.
 #[must_use]
 pub fn units_to_keep_stopped(catalog: &Catalog, service: &Service) -> Vec<String> {
     let folder = catalog.service_folder(&service.name);
@@ -440,7 +481,6 @@ fn allowed_sources<'a>(
         .filter(move |source| kind.is_none_or(|kind| kind == source.kind_name()))
 }
 
-/// Returns the values for the templates in the description of a package: version, release values and architecture.
 fn package_template_values(catalog: &Catalog, service: &Service, arch: CpuArchitecture) -> Value {
     Value::from(Serde(PackageTemplateValues {
         version: service.version.clone(),
@@ -453,7 +493,8 @@ fn package_template_values(catalog: &Catalog, service: &Service, arch: CpuArchit
     }))
 }
 
-/// Returns the packages that this machine needs before a deploy: hosts lack them, or the user gave a file for them.
+/// Returns the packages that this machine needs before a deploy: those that hosts lack, and those
+/// for which the user gave a file.
 #[must_use]
 pub fn missing_packages(
     cluster: &Cluster,
@@ -470,27 +511,27 @@ pub fn missing_packages(
         let paths = &HostPaths::new(cluster, host);
         let target = PackageHost { name, paths, facts };
         let no_offers = PackageOffers::new();
+
         for service in packages_needed_on(name, cluster, catalog, placement) {
-            let wanted = cluster.services.get(&service);
-            let tree =
-                wanted.and_then(|wanted| package_for_host(catalog, wanted, target, &no_offers));
-            let own_services = cluster
-                .services
-                .get(&service)
-                .is_some_and(|s| s.package.is_some());
-            if tree.is_some_and(|tree| tree.missing.is_some()) || own_services {
-                keys.extend(wanted.map(|wanted| package_key(catalog, wanted, facts)));
+            let Some(wanted) = cluster.services.get(&service) else {
+                continue;
+            };
+            let is_missing = package_for_host(catalog, wanted, target, &no_offers)
+                .is_some_and(|package| package.missing.is_some());
+            // Only the hash of the user's file tells whether the host has that one.
+            if is_missing || wanted.package.is_some() {
+                keys.insert(package_key(catalog, wanted, facts));
             }
         }
     }
     keys
 }
 
-/// Returns the request to fetch or build a service's package for a platform, from its allowed sources except apt.
-/// The sources are rendered for the service's version.
+/// Returns the request to fetch or build a service's package for a platform. It has the sources
+/// that the inventory allows, except apt.
 ///
 /// # Errors
-/// When a template of the descriptor can't be rendered, or its lock file is not there.
+/// When a template of the descriptor can't be rendered, or a file that it names is not there.
 pub fn package_request(
     catalog: &Catalog,
     service: &Service,
@@ -507,11 +548,13 @@ pub fn package_request(
         cause,
         source_line: None,
     };
+
     let folder = catalog
         .service_folder(&service.name)
         .ok_or_else(|| wrong("the service does not exist".into()))?;
     let package = folder.descriptor.package.as_ref();
     let package = package.ok_or_else(|| wrong("the service has no package".into()))?;
+
     let values = package_template_values(catalog, service, arch);
     let renderer = TemplateRenderer::new();
     let text = |t: &str| renderer.render(&place, t, &values);
@@ -527,6 +570,7 @@ pub fn package_request(
         let found = folder.text_file(&path).map(str::to_owned);
         found.ok_or_else(|| wrong(format!("there is no file `{path}`")))
     };
+
     // The checksums in the descriptor are those of the listed patches.
     let is_listed = folder.descriptor.versions.contains_key(&service.version);
     let mut sources = Vec::new();
@@ -610,7 +654,9 @@ pub fn package_request(
             }
         });
     }
-    // Bundles list packages by version. Wheels of another lock file, or for another Python, must not be taken from one.
+
+    // Bundles list packages by version. Wheels of another lock file, or for another Python, must
+    // not be taken from one.
     let version = match sources.iter().find_map(wheels_hash_of_source) {
         Some(hash) if service.package.is_none() => format!("{}-{hash}", service.version),
         _ => service.version.clone(),

@@ -6,19 +6,22 @@ use std::thread;
 /// The smallest number of items for which several threads are worthwhile.
 const MANY: usize = 32;
 
-/// Applies `make` to all items and returns the results in order; uses several threads from 32 items on.
+/// Applies `make` to all items, and returns the results in order.
 pub(super) fn parallel_map<T: Sync, R: Send>(all: &[T], make: impl Fn(&T) -> R + Sync) -> Vec<R> {
     if all.len() < MANY {
         return all.iter().map(make).collect();
     }
+
     let workers = thread::available_parallelism().map_or(1, NonZero::get);
     let part = all.len().div_ceil(workers);
     let make = &make;
     thread::scope(|scope| {
+        // Collecting starts all threads before the first one is waited for.
         let parts = all.chunks(part);
         let parts: Vec<_> = parts
             .map(|part| scope.spawn(move || part.iter().map(make).collect::<Vec<R>>()))
             .collect();
+
         let ended = parts.into_iter().map(thread::ScopedJoinHandle::join);
         ended
             .flat_map(|made| made.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))

@@ -1,4 +1,10 @@
-//! Decides which instance runs on which host, and which number it gets. Both never change afterwards.
+//! Decides which instance runs on which host, and which number it gets.
+//!
+//! 1. A recorded instance keeps its host and its number.
+//! 2. A new one goes to a host that the inventory names, or else to the host with the fewest
+//!    instances. Among equal hosts, the inventory's order decides.
+//! 3. A number is never used twice: a new instance gets one more than the highest so far.
+//! 4. If a role has too many members, those with the highest numbers leave.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +21,7 @@ use crate::current_instances;
 use crate::initialized_data::InitializedData;
 use crate::renamed_hosts;
 
-/// The hosts and numbers of all instances, with those that join or leave, and the problems that forbid the placement.
+/// The hosts and numbers of all instances, and those that join or leave.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Placement {
     /// All instances with their numbers, service by service, then by number, then by host.
@@ -75,7 +81,6 @@ impl Placement {
     }
 }
 
-/// Describes hosts that the inventory no longer lists, with their instances, one a line.
 fn describe_hosts_with_instances(removed: &BTreeMap<HostName, Vec<InstanceId>>) -> Vec<String> {
     let describe_host = |(host, ids): (&HostName, &Vec<InstanceId>)| {
         let ids: Vec<String> = ids.iter().map(InstanceId::to_string).collect();
@@ -87,8 +92,7 @@ fn describe_hosts_with_instances(removed: &BTreeMap<HostName, Vec<InstanceId>>) 
     removed.iter().map(describe_host).collect()
 }
 
-/// Decides the hosts and numbers of all instances, and which join or leave; problems go into the result's `refused`.
-/// Recorded instances stay where they are; new ones go to the hosts with the fewest instances, in inventory order.
+/// Places all instances. What forbids the result is in [`Placement::refused`].
 #[must_use]
 pub fn place_instances(
     cluster: &Cluster,
@@ -105,8 +109,10 @@ pub fn place_instances(
             *known = (*known).max(*highest);
         }
     }
+
     // Services that have left the inventory are removed as a whole (`service_removal.rs`).
     recorded.retain(|id, _| cluster.services.contains_key(&id.service));
+
     let mut placer = InstancePlacer {
         cluster,
         catalog,
@@ -133,16 +139,17 @@ pub fn place_instances(
             }
         }
     }
+
     placer.mark_obsolete_roles_leaving();
     placer.refuse_shared_hosts();
     placer.refuse_removed_hosts();
     placer.done
 }
 
-/// A place for an instance of a role: its host, and its number among the instances of the role there.
+/// A place for an instance of a role: its host, and its number among the role's instances there.
 type InstanceSlot = (HostName, u16);
 
-/// Returns `most` places on each host: the first place of every host, then the second ones, and so on.
+/// Returns `most` places on each host: the first of every host, then the second ones, and so on.
 fn slots_on_hosts(hosts: &[HostName], most: u16) -> Vec<InstanceSlot> {
     let of = |copy| hosts.iter().map(move |host| (host.clone(), copy));
     (1..=most).flat_map(of).collect()
@@ -159,7 +166,6 @@ fn describe_slots(slots: &[InstanceSlot]) -> String {
     names.join(", ")
 }
 
-/// Builds a [`Placement`] role by role, from the inventory and the recorded instances.
 struct InstancePlacer<'a> {
     cluster: &'a Cluster,
     catalog: &'a Catalog,
@@ -169,93 +175,124 @@ struct InstancePlacer<'a> {
 }
 
 impl InstancePlacer<'_> {
-    /// Places and numbers a role's instances, marks those that join or leave, and records refusals of unsafe changes.
     fn place_role(&mut self, role_ref: &RoleRef, role: &RoleSpec, amount: &RolePlacement) {
-        let (service, role_name) = (&role_ref.service, &role_ref.role);
-        let id = |(host, copy): &InstanceSlot| InstanceId {
-            service: service.clone(),
-            role: role_name.clone(),
-            host: host.clone(),
-            copy: *copy,
-        };
-        let recorded = self.recorded.iter();
-        let mut existing: Vec<(Option<u32>, InstanceSlot)> = recorded
-            .filter(|(i, _)| &i.service == service && &i.role == role_name)
-            .map(|(i, number)| (*number, (i.host.clone(), i.copy)))
-            .collect();
-        existing.sort();
-        let existing: Vec<InstanceSlot> = existing.into_iter().map(|(_, slot)| slot).collect();
-        let most = role.max_per_host(self.cluster.services[service].per_host);
+        let existing = self.recorded_slots(role_ref);
+        let most = role.max_per_host(self.cluster.services[&role_ref.service].per_host);
         let wanted = match amount {
             RolePlacement::Hosts(hosts) => slots_on_hosts(hosts, most),
             RolePlacement::Count(n) => {
-                let avoided = self.hosts_to_avoid(service, role_name);
+                let avoided = self.hosts_to_avoid(&role_ref.service, &role_ref.role);
                 self.choose_slots(&existing, usize::from(*n), most, &avoided)
             }
         };
-        let resized = self.check_resize(role_ref, role, &existing, &wanted);
-        let slots = if resized || existing.is_empty() {
+
+        // A role that can't change keeps its recorded members.
+        let is_resized = self.check_resize(role_ref, role, &existing, &wanted);
+        let slots = if is_resized || existing.is_empty() {
             &wanted
         } else {
             &existing
         };
-        let key = format!("{service}.{role_name}");
-        let number = |id: InstanceId| {
-            let number = self.recorded.get(&id).copied().flatten();
-            (id, number)
-        };
-        let mut placed: Vec<_> = slots.iter().map(id).map(number).collect();
-        if let Some(rule) = &role.id {
-            let first = rule.first_number(&self.cluster.services[service].settings);
-            for (_, number) in placed.iter_mut().filter(|(_, number)| number.is_none()) {
-                let next = self
-                    .done
-                    .numbers
-                    .get(&key)
-                    .map_or(first, |highest| highest + 1);
-                if next > rule.last {
-                    self.done.refused.push(Problem::new(
-                        ErrorCode::MembersNotChangeable,
-                        format!(
-                            "{key} has no free instance number left: the highest is {}",
-                            rule.last
-                        ),
-                    ));
-                }
-                self.done.numbers.insert(key.clone(), next);
-                *number = Some(next);
-            }
-            placed.sort_by_key(|(_, number)| *number);
-        }
+        let mut placed: Vec<_> = slots
+            .iter()
+            .map(|slot| self.instance_in_slot(role_ref, slot))
+            .collect();
+        self.assign_numbers(role_ref, role, &mut placed);
+
         // A recorded instance that was never ready still has to join the members that were.
-        let before = existing.iter().map(id);
-        let mut all = placed.iter().map(|(id, _)| id.clone()).chain(before);
-        let has_peers_with_data = all.any(|id| self.initialized_data.has_instance(&id));
-        let is_in = |id: &InstanceId| {
-            self.recorded.contains_key(id)
-                && (!has_peers_with_data || self.initialized_data.has_instance(id))
-        };
-        if has_peers_with_data || resized {
-            let joins = placed.iter().map(|(id, _)| id);
-            self.done
-                .joining
-                .extend(joins.filter(|id| !is_in(id)).cloned());
+        let has_peers_with_data = slots.iter().chain(&existing).any(|slot| {
+            let (id, _) = self.instance_in_slot(role_ref, slot);
+            self.initialized_data.has_instance(&id)
+        });
+        if has_peers_with_data || is_resized {
+            for (id, _) in &placed {
+                let is_member = self.recorded.contains_key(id)
+                    && (!has_peers_with_data || self.initialized_data.has_instance(id));
+                if !is_member {
+                    self.done.joining.insert(id.clone());
+                }
+            }
         }
-        if resized {
-            let (service, role) = (service.clone(), role_name.clone());
-            self.done.resized.insert(RoleRef { service, role });
-            let leaves = existing.iter().rev().filter(|slot| !wanted.contains(slot));
-            self.done.leaving.extend(leaves.map(id).map(number));
+
+        if is_resized {
+            self.done.resized.insert(role_ref.clone());
+            for slot in existing.iter().rev().filter(|slot| !wanted.contains(slot)) {
+                let instance = self.instance_in_slot(role_ref, slot);
+                self.done.leaving.push(instance);
+            }
         }
         self.done.instances.extend(placed);
     }
 
-    /// Returns the hosts that have, or are named for, a role with which this one must not share a host.
+    /// Returns the places of a role's recorded instances, the lowest number first.
+    fn recorded_slots(&self, role: &RoleRef) -> Vec<InstanceSlot> {
+        let mut numbered: Vec<(Option<u32>, InstanceSlot)> = self
+            .recorded
+            .iter()
+            .filter(|(id, _)| role.includes(id))
+            .map(|(id, number)| (*number, (id.host.clone(), id.copy)))
+            .collect();
+        numbered.sort();
+        numbered.into_iter().map(|(_, slot)| slot).collect()
+    }
+
+    /// Returns the instance in a place, with its number if one is recorded.
+    fn instance_in_slot(
+        &self,
+        role: &RoleRef,
+        (host, copy): &InstanceSlot,
+    ) -> (InstanceId, Option<u32>) {
+        let id = InstanceId {
+            service: role.service.clone(),
+            role: role.role.clone(),
+            host: host.clone(),
+            copy: *copy,
+        };
+        let number = self.recorded.get(&id).copied().flatten();
+        (id, number)
+    }
+
+    /// Numbers the new instances of a role that has numbers, and sorts all by these.
+    fn assign_numbers(
+        &mut self,
+        role_ref: &RoleRef,
+        role: &RoleSpec,
+        placed: &mut [(InstanceId, Option<u32>)],
+    ) {
+        let Some(rule) = &role.id else {
+            return;
+        };
+        let key = role_ref.to_string();
+        let first = rule.first_number(&self.cluster.services[&role_ref.service].settings);
+
+        for (_, number) in placed.iter_mut().filter(|(_, number)| number.is_none()) {
+            let highest = self.done.numbers.get(&key);
+            let next = highest.map_or(first, |highest| highest + 1);
+            if next > rule.last {
+                let cause = format!(
+                    "{key} has no free instance number left: the highest is {}",
+                    rule.last
+                );
+                self.refuse(ErrorCode::MembersNotChangeable, cause);
+            }
+            self.done.numbers.insert(key.clone(), next);
+            *number = Some(next);
+        }
+        placed.sort_by_key(|(_, number)| *number);
+    }
+
+    fn refuse(&mut self, code: ErrorCode, cause: String) {
+        self.done.refused.push(Problem::new(code, cause));
+    }
+
+    /// Returns the hosts that have, or are named for, a role with which this one must not share a
+    /// host.
     fn hosts_to_avoid(&self, service: &ServiceName, role: &RoleName) -> BTreeSet<&HostName> {
         let mut hosts = BTreeSet::new();
         let Some(folder) = self.catalog.service_folder(service) else {
             return hosts;
         };
+
         let descriptor = &folder.descriptor;
         for other in descriptor
             .roles
@@ -276,8 +313,8 @@ impl InstancePlacer<'_> {
         hosts
     }
 
-    /// Adds a refusal to the placement for each two instances on one host whose roles must never share a host.
-    /// That holds even if they share it only until one of them has left.
+    /// Refuses instances on one host whose roles must never share one, even if they would share it
+    /// only until one of them has left.
     fn refuse_shared_hosts(&mut self) {
         let staying = self.done.instances.iter().map(|(id, _)| (id, false));
         let all = staying.chain(self.done.leaving.iter().map(|(id, _)| (id, true)));
@@ -290,12 +327,14 @@ impl InstancePlacer<'_> {
                 let Some((other, other_leaves)) = neighbor else {
                     continue;
                 };
+
                 let both_exist =
                     self.recorded.contains_key(id) && self.recorded.contains_key(other);
                 // This change separates them.
                 if both_exist && (leaves || other_leaves) {
                     continue;
                 }
+
                 let problem = Problem::new(
                     ErrorCode::RolesShareHost,
                     format!("{id} and {other} must not share a host"),
@@ -307,7 +346,8 @@ impl InstancePlacer<'_> {
         }
     }
 
-    /// Returns the hosts of the role beside whose instances this one must run; `None` if it is placed by itself.
+    /// Returns the hosts of the role beside which this one must run; `None` if it is placed by
+    /// itself.
     fn placement_beside(&self, service: &ServiceName, role: &RoleSpec) -> Option<RolePlacement> {
         let (service, other) = match &role.count {
             CountRule::SameHostsAs(other) => (service, other),
@@ -317,30 +357,32 @@ impl InstancePlacer<'_> {
             ),
             _ => return None,
         };
-        let of_role = |id: &&InstanceId| &id.service == service && &id.role == other;
-        let all = self.done.instances.iter().map(|(id, _)| id);
-        let first_on_hosts = all.filter(of_role).filter(|id| id.copy <= 1);
-        let hosts = first_on_hosts.map(|id| id.host.clone()).collect();
+
+        let hosts = self
+            .done
+            .instances
+            .iter()
+            .filter(|(id, _)| &id.service == service && &id.role == other && id.copy <= 1)
+            .map(|(id, _)| id.host.clone())
+            .collect();
         Some(RolePlacement::Hosts(hosts))
     }
 
     /// Marks the instances as leaving whose roles no longer exist with the inventory's settings.
     fn mark_obsolete_roles_leaving(&mut self) {
-        let is_member = |id: &InstanceId| {
-            let role_spec = self.catalog.role_spec(&id.service, &id.role);
-            let service = self.cluster.services.get(&id.service);
-            role_spec
-                .zip(service)
-                .is_none_or(|(w, s)| w.when.holds_with(&s.settings))
-        };
-        let gone = self.recorded.iter().filter(|(id, _)| !is_member(id));
-        let gone = gone.map(|(id, number)| (id.clone(), *number));
-        self.done.leaving.extend(gone);
+        for (id, number) in &self.recorded {
+            if let Some(role) = self.catalog.role_spec(&id.service, &id.role)
+                && let Some(service) = self.cluster.services.get(&id.service)
+                && !role.when.holds_with(&service.settings)
+            {
+                self.done.leaving.push((id.clone(), *number));
+            }
+        }
     }
 
-    /// Chooses places for `n` instances of a role, with at most `most` on a host, and `avoided` hosts last.
-    /// Existing instances stay, new ones go to the hosts with the fewest instances, and a host gets a second one when
-    /// all have a first. If there are too many, those with the highest numbers leave.
+    /// Chooses places for `n` instances of a role, with at most `most` on a host.
+    ///
+    /// A host gets a second instance only when all have a first, and `avoided` hosts come last.
     fn choose_slots(
         &self,
         existing: &[InstanceSlot],
@@ -348,13 +390,19 @@ impl InstancePlacer<'_> {
         most: u16,
         avoided: &BTreeSet<&HostName>,
     ) -> Vec<InstanceSlot> {
-        let fits = |(host, copy): &&InstanceSlot| *copy <= most && self.cluster.is_listed(host);
-        let stay = existing.iter().filter(fits);
-        let mut chosen: Vec<InstanceSlot> = stay.take(n).cloned().collect();
+        let mut chosen: Vec<InstanceSlot> = existing
+            .iter()
+            .filter(|(host, copy)| *copy <= most && self.cluster.is_listed(host))
+            .take(n)
+            .cloned()
+            .collect();
+
         let hosts = self.cluster.listed_hosts().map(|(name, _)| name.clone());
         let hosts: Vec<HostName> = hosts.collect();
         let mut free: Vec<InstanceSlot> = slots_on_hosts(&hosts, most);
         free.retain(|slot| !existing.contains(slot));
+
+        // The sort is stable, so equal hosts stay in the inventory's order.
         free.sort_by_key(|(host, copy)| {
             (
                 avoided.contains(host),
@@ -363,11 +411,12 @@ impl InstancePlacer<'_> {
             )
         });
         chosen.extend(free.into_iter().take(n.saturating_sub(chosen.len())));
+
         chosen.sort_by_key(|(host, copy)| (*copy, self.cluster.hosts.get_index_of(host)));
         chosen
     }
 
-    /// Returns whether a deployed role's members change and the role supports that; adds refusals of unsafe changes.
+    /// Returns whether the members of a deployed role change; refuses that where it is not safe.
     fn check_resize(
         &mut self,
         role_ref: &RoleRef,
@@ -375,28 +424,32 @@ impl InstancePlacer<'_> {
         existing: &[InstanceSlot],
         wanted: &[InstanceSlot],
     ) -> bool {
-        let (service, name) = (&role_ref.service, &role_ref.role);
-        let there = |(host, _): &InstanceSlot| self.cluster.hosts.contains_key(host);
-        let (was, shall): (BTreeSet<_>, BTreeSet<_>) =
-            (existing.iter().collect(), wanted.iter().collect());
-        if existing.is_empty() || was == shall || !existing.iter().all(there) {
+        let is_same = BTreeSet::from_iter(existing) == BTreeSet::from_iter(wanted);
+        // `refuse_removed_hosts` reports the members on hosts that are not known at all.
+        let has_unknown_host = existing
+            .iter()
+            .any(|(host, _)| !self.cluster.hosts.contains_key(host));
+        if existing.is_empty() || is_same || has_unknown_host {
             return false;
         }
+
         if role.scale.is_some() || role.data.is_none() {
             let few = self.too_few_members_refusal(role_ref, role, existing.len(), wanted.len());
             self.done.refused.extend(few);
             return true;
         }
-        self.done.refused.push(Problem::new(ErrorCode::MembersNotChangeable, format!(
-            "{service}.{name} runs on {}, and the inventory wants {}: the members of this role can't change on a \
-             running cluster",
+
+        let cause = format!(
+            "{role_ref} runs on {}, and the inventory wants {}: the members of this role can't \
+             change on a running cluster",
             describe_slots(existing),
             describe_slots(wanted)
-        )));
+        );
+        self.refuse(ErrorCode::MembersNotChangeable, cause);
         false
     }
 
-    /// Refuses to remove members if the others are too few to hold all replicas; `None` if they are enough.
+    /// Refuses to remove members if the others are too few to hold all replicas.
     fn too_few_members_refusal(
         &self,
         role_ref: &RoleRef,
@@ -404,54 +457,54 @@ impl InstancePlacer<'_> {
         were: usize,
         stay: usize,
     ) -> Option<Problem> {
-        let (service, name) = (&role_ref.service, &role_ref.role);
         let min_members = role.scale.as_ref()?.min_members.as_ref()?;
-        let config = &self.cluster.services[service].config;
+        let config = &self.cluster.services[&role_ref.service].config;
         let given = config.get(&min_members.key);
         let given = given.and_then(|text| text.parse().ok());
-        let copies = usize::from(given.unwrap_or(min_members.default));
-        let few = stay < were && stay < copies.min(were);
-        few.then(|| {
-            Problem::new(ErrorCode::TooFewMembersForReplicas, format!(
-                "{service}.{name}: only {stay} of {were} members would remain, but its data need {} replicas (`{}`); \
-                 add another host first, or lower the number of replicas",
-                copies.min(were),
-                min_members.key
-            ))
-        })
+        let replicas = usize::from(given.unwrap_or(min_members.default)).min(were);
+        if stay >= replicas {
+            return None;
+        }
+
+        let cause = format!(
+            "{role_ref}: only {stay} of {were} members would remain, but its data need {replicas} \
+             replicas (`{}`); add another host first, or lower the number of replicas",
+            min_members.key
+        );
+        Some(Problem::new(ErrorCode::TooFewMembersForReplicas, cause))
     }
 
-    /// Fills `removed` with the hosts that the inventory dropped, and refuses those whose instances can't leave.
+    /// Notes the hosts that the inventory dropped, and refuses those whose instances can't leave.
     fn refuse_removed_hosts(&mut self) {
+        let mut stuck: BTreeMap<HostName, Vec<InstanceId>> = BTreeMap::new();
         for id in self.recorded.keys() {
-            if !self.cluster.is_listed(&id.host) {
-                let removed = self.done.removed.entry(id.host.clone());
-                removed.or_default().push(id.clone());
+            if self.cluster.is_listed(&id.host) {
+                continue;
+            }
+            let removed = self.done.removed.entry(id.host.clone());
+            removed.or_default().push(id.clone());
+            if !self.done.leaving.iter().any(|(other, _)| other == id) {
+                stuck.entry(id.host.clone()).or_default().push(id.clone());
             }
         }
-        let leaves = |id: &InstanceId| self.done.leaving.iter().any(|(other, _)| other == id);
-        let stuck: BTreeMap<HostName, Vec<InstanceId>> = (self.done.removed.iter())
-            .map(|(host, ids)| {
-                (
-                    host.clone(),
-                    ids.iter().filter(|id| !leaves(id)).cloned().collect(),
-                )
-            })
-            .filter(|(_, ids): &(_, Vec<_>)| !ids.is_empty())
-            .collect();
-        for host in stuck.keys().filter_map(|host| self.cluster.hosts.get(host)) {
-            if let Some(folder) = renamed_hosts::local_folder(host) {
-                self.done.refused.push(Problem::new(ErrorCode::RemovedWhileRunning, format!(
-                    "{} is a local host, and its folder has its name: if you only renamed the host, write `root: {folder}` below its new name",
-                    host.name
-                )));
+
+        for name in stuck.keys() {
+            let host = self.cluster.hosts.get(name);
+            if let Some(folder) = host.and_then(renamed_hosts::local_folder) {
+                let cause = format!(
+                    "{name} is a local host, and its folder has its name: if you only renamed the \
+                     host, write `root: {folder}` below its new name"
+                );
+                self.refuse(ErrorCode::RemovedWhileRunning, cause);
             }
         }
         for what in describe_hosts_with_instances(&stuck) {
-            self.done.refused.push(Problem::new(ErrorCode::RemovedWhileRunning, format!(
-                "{what}, which can't be removed from the running cluster now: put it back; `sdtd replace OLD --with NEW` \
-                 replaces a dead host, `sdtd destroy` removes the whole cluster"
-            )));
+            let cause = format!(
+                "{what}, which can't be removed from the running cluster now: put it back; \
+                 `sdtd replace OLD --with NEW` replaces a dead host, `sdtd destroy` removes the \
+                 whole cluster"
+            );
+            self.refuse(ErrorCode::RemovedWhileRunning, cause);
         }
     }
 }

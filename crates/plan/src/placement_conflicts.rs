@@ -10,7 +10,8 @@ use sdtd_model::id::{HostName, RoleName, ServiceName};
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 
-/// Returns a problem for each rule from `list` that applies because its roles are not all on one host.
+/// Returns a problem for each rule that applies because its roles are not all on one host.
+///
 /// `list` selects the rules of a descriptor: those that refuse, or those that warn.
 pub(super) fn placement_conflicts(
     input: PlanInput<'_>,
@@ -22,15 +23,13 @@ pub(super) fn placement_conflicts(
         let Some(folder) = input.catalog.service_folder(name) else {
             continue;
         };
-        let is_violated = |refusal: &&SettingConflict| {
-            refusal.when.holds_with(&service.settings)
-                && hosts_with_roles(placement, name, &refusal.on_different_hosts).len() > 1
-        };
-        for refusal in list(&folder.descriptor).iter().filter(is_violated) {
-            let hosts: Vec<&str> = hosts_with_roles(placement, name, &refusal.on_different_hosts)
-                .into_iter()
-                .map(HostName::as_str)
-                .collect();
+        for refusal in list(&folder.descriptor) {
+            let hosts = hosts_with_roles(placement, name, &refusal.on_different_hosts);
+            if hosts.len() <= 1 || !refusal.when.holds_with(&service.settings) {
+                continue;
+            }
+
+            let hosts: Vec<&str> = hosts.into_iter().map(HostName::as_str).collect();
             let cause = format!("{name} on {}: {}", hosts.join(", "), refusal.because);
             problems.push(
                 Problem::new(ErrorCode::PlacementConflict, cause).with_help(refusal.help.clone()),
@@ -40,7 +39,6 @@ pub(super) fn placement_conflicts(
     problems
 }
 
-/// Returns the hosts that have instances of these roles.
 fn hosts_with_roles<'a>(
     placement: &'a Placement,
     service: &ServiceName,

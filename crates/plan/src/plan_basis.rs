@@ -7,27 +7,28 @@ use sdtd_model::digest::to_hex;
 use crate::plan_input::PlanInput;
 use crate::preflight_fixes::PreflightFix;
 
-/// Hashes a plan's inventory, stable facts, jobs, driver changes and main options, to recognize an outdated plan.
-/// What changes by itself is left out: clock, free space, uptime.
+/// Hashes what a plan is made from, without what changes by itself, such as clocks and free space.
 pub(super) fn plan_basis(input: PlanInput<'_>) -> String {
     let mut sum = Sha256::new();
     let mut add_to_hash =
         |value: serde_json::Result<Vec<u8>>| sum.update(value.unwrap_or_default());
     add_to_hash(serde_json::to_vec(input.cluster));
+
     // Only `check` looks into these.
     let checked = PreflightFix::block_locations().map(|(path, _)| path);
     for (name, facts) in input.facts {
-        let mut still = facts.clone();
-        still.files.retain(|path, _| !checked.contains(path));
-        still.time = 0;
-        still.disks.clear();
-        still.listening.clear();
-        for unit in still.units.values_mut() {
+        let mut stable = facts.clone();
+        stable.files.retain(|path, _| !checked.contains(path));
+        stable.time = 0;
+        stable.disks.clear();
+        stable.listening.clear();
+        for unit in stable.units.values_mut() {
             unit.uptime_s = None;
             unit.memory_mb = None;
         }
-        add_to_hash(serde_json::to_vec(&(name, still)));
+        add_to_hash(serde_json::to_vec(&(name, stable)));
     }
+
     add_to_hash(serde_json::to_vec(input.resources));
     let moves: Vec<_> = input.moves.iter().collect();
     add_to_hash(serde_json::to_vec(&moves));
@@ -38,11 +39,13 @@ pub(super) fn plan_basis(input: PlanInput<'_>) -> String {
     for service in &input.options.data_to_delete {
         add_to_hash(serde_json::to_vec(service));
     }
+
     // Without drift, the hash equals that of earlier sdtd versions, which did not look for drift.
     let live: Vec<_> = input.live.iter().collect();
     if !live.is_empty() {
         add_to_hash(serde_json::to_vec(&live));
     }
+
     for (engine, jobs) in input.jobs {
         for (name, job) in jobs.iter().flatten() {
             // An active job goes from starting to running and back by itself.

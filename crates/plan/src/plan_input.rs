@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use sdtd_catalog::descriptor::{MigrationUndoHook, Probe};
 use sdtd_catalog::{Catalog, RenderError};
-use sdtd_facts::HostFacts;
+use sdtd_facts::{HostFacts, HostRecord};
 use sdtd_inventory::Cluster;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
@@ -36,23 +36,26 @@ pub struct PlanInput<'a> {
     pub moves: &'a MovesByRole,
     /// What the plan does besides following the inventory.
     pub options: &'a PlanOptions,
-    /// A text that is unique to this cluster: generated values are derived from it at the first deploy.
+    /// A text that is unique to this cluster: generated values are derived from it at the first
+    /// deploy.
     pub seed: &'a str,
     /// The change of a migrated setting that this part of the plan makes.
     pub transition: Option<&'a SettingTransition>,
     /// The dynamic configuration drift of running instances.
     pub live: &'a DriftByInstance,
-    /// The heap sizes at the end of the plan, for a part of it in which some instances do not exist yet.
+    /// The heap sizes at the end of the plan, for a part of it in which some instances do not exist
+    /// yet.
     pub heaps: Option<&'a HeapSizes>,
 }
 
 static NO_JOBS: JobsByEngine = JobsByEngine::new();
-static NO_MOVES: MovesByRole = MovesByRole::new();
+pub(crate) static NO_MOVES: MovesByRole = MovesByRole::new();
 static NO_PACKAGES: PackageOffers = PackageOffers::new();
-static NO_DRIFT: DriftByInstance = DriftByInstance::new();
+pub(crate) static NO_DRIFT: DriftByInstance = DriftByInstance::new();
 
 impl<'a> PlanInput<'a> {
-    /// Creates the input for a plan that follows the inventory, without packages, answers of drivers or a random seed.
+    /// Creates the input for a plan that follows the inventory, without packages, answers of
+    /// drivers or a random seed.
     #[must_use]
     pub fn of_facts(
         cluster: &'a Cluster,
@@ -75,7 +78,19 @@ impl<'a> PlanInput<'a> {
         }
     }
 
-    /// Returns the input for the time after this migration phase, when no member has the previous value any more.
+    /// Returns the hosts that the inventory lists and that did not answer, in its order.
+    pub(crate) fn unreachable_hosts(self) -> impl Iterator<Item = &'a HostName> {
+        let names = self.cluster.listed_hosts().map(|(name, _)| name);
+        names.filter(move |name| !self.facts.contains_key(*name))
+    }
+
+    /// Returns the records of all reachable hosts, also of replaced ones.
+    pub(crate) fn records(self) -> impl Iterator<Item = &'a HostRecord> {
+        self.facts.values().filter_map(|host| host.record.as_ref())
+    }
+
+    /// Returns the input for the time after this migration phase, when no member has the previous
+    /// value any more.
     pub(super) fn after_transition(self) -> Self {
         Self {
             transition: None,
@@ -84,7 +99,7 @@ impl<'a> PlanInput<'a> {
     }
 }
 
-/// Why a plan can't be made: a template can't be rendered, the change is not safe, or preflight checks failed.
+/// Why a plan can't be made.
 #[derive(Debug, thiserror::Error)]
 pub enum PlanError {
     /// A template of a service can't be rendered.
@@ -98,7 +113,14 @@ pub enum PlanError {
     Blocked(Vec<Problem>),
 }
 
-/// Joins the causes of problems, one a line.
+/// Fails with [`PlanError::Refused`] unless there are no problems.
+pub(crate) fn refuse_if_any(problems: Vec<Problem>) -> Result<(), PlanError> {
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(PlanError::Refused(problems)),
+    }
+}
+
 fn join_causes(problems: &[Problem]) -> String {
     let causes: Vec<&str> = problems.iter().map(|p| p.cause.as_str()).collect();
     causes.join("\n")
@@ -108,7 +130,6 @@ fn join_causes(problems: &[Problem]) -> String {
 pub type PackageTrees = BTreeMap<(HostName, ServiceName), HostPackage>;
 
 impl<'a> From<PlanInput<'a>> for HeapInput<'a> {
-    /// Takes what heap sizes depend on from the input of a plan.
     fn from(input: PlanInput<'a>) -> Self {
         Self {
             cluster: input.cluster,
@@ -118,7 +139,7 @@ impl<'a> From<PlanInput<'a>> for HeapInput<'a> {
     }
 }
 
-/// The previous value of a setting that is being migrated, and what the change to its next value needs.
+/// The change of a migrated setting from one value to the next, and what that needs.
 #[derive(Debug, Clone)]
 pub struct SettingTransition {
     /// The service.

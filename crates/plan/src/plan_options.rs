@@ -6,8 +6,7 @@ use sdtd_model::id::{InstanceId, ServiceName};
 
 use crate::roll_options::RollOptions;
 
-/// A plan's options: instances to reinitialize, rollback, what to finalize, a security action, and restart limits.
-/// By default the plan only follows the inventory.
+/// The options of a plan. By default it only follows the inventory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PlanOptions {
     /// Instances that lost their data and are to start empty.
@@ -28,7 +27,7 @@ pub struct PlanOptions {
     pub roll_options: RollOptions,
 }
 
-/// A plan's extra security action: none, finalize the phase, or trust, finalize or reset a certificate authority.
+/// How far a plan goes with a change of security.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum SecurityAction {
     /// Nothing: it stops before any step that would lock out a program.

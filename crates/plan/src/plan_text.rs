@@ -317,7 +317,8 @@ fn diff_text(before: &str, after: &str) -> String {
     out
 }
 
-/// Returns a copy of the plan with secrets masked in its files, and with all arguments and settings of jobs masked.
+/// Returns a copy of the plan with the secrets in its files masked, and all arguments and settings
+/// of jobs.
 #[must_use]
 pub fn mask_plan(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
@@ -328,6 +329,7 @@ pub fn mask_plan(plan: &Plan) -> Plan {
             text.push('\n');
         }
     };
+
     let steps = plan
         .waves
         .iter_mut()
@@ -339,6 +341,7 @@ pub fn mask_plan(plan: &Plan) -> Plan {
             mask_lines(after);
         }
     }
+
     for change in plan.waves.iter_mut().flat_map(|wave| &mut wave.jobs) {
         // Any argument or setting may be a password.
         if let JobAction::Deploy(job, _) = &mut change.action {

@@ -1,7 +1,21 @@
-//! Creates plans from the inventory, the facts, the catalog and the packages.
+//! Creates the plan of a deploy: all that must change so that the hosts are as the inventory says.
+//!
+//! A plan has these parts, each of which waits for all before it:
+//!
+//! 1. Jobs stop that must not run during the change.
+//! 2. Services that have left the inventory stop, and lose their units and files.
+//! 3. The phases: one for each value of a migration or each security step, and usually a single
+//!    one. A phase consists of stages, which `stage_planner.rs` plans.
+//! 4. What is left of removed services is deleted.
+//! 5. Jobs start.
+//!
+//! Each part is planned from the facts that the parts before it will leave behind. A refusal
+//! anywhere refuses the whole plan, so nothing changes unless the way to the end is known.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+
+use tracing::debug;
 
 use sdtd_catalog::Catalog;
 use sdtd_facts::{Facts, HostFacts};
@@ -9,9 +23,7 @@ use sdtd_inventory::Cluster;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{CpuArchitecture, InstanceId, ServiceName};
-use sdtd_plan_model::dynamic_config::DriftByInstance;
-use sdtd_plan_model::move_records::MovesByRole;
-use sdtd_plan_model::{FORMAT, Plan, ResourceChange, Wave};
+use sdtd_plan_model::{Plan, ResourceChange, Wave};
 
 use crate::check;
 use crate::check::{CheckVerdict, HostCheck};
@@ -32,8 +44,7 @@ use crate::operations::schedule::append_waves;
 use crate::placement::Placement;
 use crate::placement_conflicts::placement_conflicts;
 use crate::plan_basis::plan_basis;
-use crate::plan_input::{PackageTrees, PlanError, PlanInput};
-use crate::planner;
+use crate::plan_input::{NO_DRIFT, NO_MOVES, PackageTrees, PlanError, PlanInput, refuse_if_any};
 use crate::planning_context::{
     desired_instances, planned_placement, render_context, with_final_phase, with_render_context,
 };
@@ -42,7 +53,7 @@ use crate::records::fixed_value_refusals;
 use crate::removed_services;
 use crate::renamed_hosts;
 use crate::roll_options;
-use crate::scaling_stages::scaling_stages;
+use crate::scaling_stages::{ScalingStage, scaling_stages};
 use crate::secret_settings::fixed_secret_refusals;
 use crate::security_notes::{open_port_warning, pending_security_notes};
 use crate::security_steps::{security_change_refusal, with_security_steps};
@@ -54,12 +65,14 @@ use crate::unlisted_topics::unlisted_topic_warnings;
 use crate::version_advice::support_warnings;
 use crate::versions;
 
-/// Creates the plan that changes the hosts to what the inventory wants; refuses unsafe changes and failed checks.
+/// Creates the plan that changes the hosts to what the inventory wants.
 ///
 /// # Errors
-/// When a template can't be rendered, a change is not safe, or something on a host stands in the way.
+/// [`PlanError::Refused`] if a change is not safe, [`PlanError::Blocked`] if a preflight check
+/// fails, and [`PlanError::Render`] if a template can't be rendered.
 pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     let mut result = plan_changes(input);
+
     // The inventory doesn't show that a new service has kept data, and so is bound to them.
     if let Err(PlanError::Refused(problems)) = &mut result {
         for name in removed_services::returning_services(input) {
@@ -78,59 +91,52 @@ pub fn plan(input: PlanInput<'_>) -> Result<Plan, PlanError> {
 fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     let mut refused = migrations::migration_refusals(input);
     refused.extend(removal_refusals(input));
-    if !refused.is_empty() {
-        return Err(PlanError::Refused(refused));
-    }
+    refuse_if_any(refused)?;
+
     let phases = with_security_steps(input, migrations::migration_phases(input))
         .map_err(|problem| PlanError::Refused(vec![problem]))?;
     let removed = service_removal::services_to_remove(input)?;
+    for host in input.unreachable_hosts() {
+        debug!(%host, "the plan leaves out a host that is unreachable");
+    }
+
     let mut plan = empty_plan(&phases, input);
     append_waves(&mut plan.waves, job_stop_waves(input)?);
+
     let mut facts = Cow::Borrowed(input.facts);
     if !removed.is_empty() {
-        let (waves, then) = service_removal::first_waves(input, &removed);
+        let (waves, facts_after) = service_removal::first_waves(input, &removed);
         append_in_sequence(&mut plan, waves);
-        facts = Cow::Owned(then);
+        facts = Cow::Owned(facts_after);
     }
 
     let mut warnings = Vec::new();
-    let (none, nobody) = (MovesByRole::new(), DriftByInstance::new());
     for (n, phase) in phases.iter().enumerate() {
-        let last = n + 1 == phases.len();
-        let input = PlanInput {
-            cluster: &phase.cluster,
-            transition: phase.transition.as_ref(),
-            facts: &facts,
-            resources: if last { input.resources } else { &[] },
-            moves: if last { input.moves } else { &none },
-            // A migration phase or a security step restarts the instances that it changes.
-            live: match (&phase.transition, &phase.cluster.security.previous) {
-                (None, None) => input.live,
-                _ => &nobody,
-            },
-            ..input
-        };
-        let position = if last && removed.is_empty() {
+        let is_last = n + 1 == phases.len();
+        let input = input_of_phase(input, phase, &facts, is_last);
+        let position = if is_last && removed.is_empty() {
             PhasePosition::Last
         } else {
             PhasePosition::Earlier
         };
-        let (found, then) = add_phase(input, position, &mut plan)?;
-        warnings = found;
-        if let Some(then) = then {
-            facts = Cow::Owned(then);
+
+        let planned = add_phase(input, position, &mut plan)?;
+        warnings = planned.warnings;
+        if let Some(facts_after) = planned.facts_after {
+            facts = Cow::Owned(facts_after);
         }
     }
 
     if !removed.is_empty() {
-        let then = PlanInput {
+        let after_phases = PlanInput {
             facts: &facts,
             ..input
         };
-        let waves = service_removal::last_waves(then, &plan.view, &removed)?;
+        let waves = service_removal::last_waves(after_phases, &plan.view, &removed)?;
         append_in_sequence(&mut plan, waves);
-        let kept = removed.iter().filter(|service| service.keeps_data());
-        (plan.left).extend(kept.map(|service| service.kept_data_note(input.facts)));
+        for service in removed.iter().filter(|service| service.keeps_data()) {
+            plan.left.push(service.kept_data_note(input.facts));
+        }
     }
     append_in_sequence(&mut plan, service_removal::rollback_end_wave(input));
     append_waves(&mut plan.waves, job_start_waves(input));
@@ -144,11 +150,51 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
             ..input
         })?);
     }
-    let refused = roll_options::refusals(&plan, input.catalog, &input.options.roll_options);
-    if !refused.is_empty() {
-        return Err(PlanError::Refused(refused));
-    }
+
+    // Only the waves tell which roles restart, and so whether the user's widths are safe.
+    refuse_if_any(roll_options::refusals(
+        &plan,
+        input.catalog,
+        &input.options.roll_options,
+    ))?;
+    debug!(
+        waves = plan.waves.len(),
+        steps = plan.step_count(),
+        unchanged = plan.unchanged,
+        "the plan is complete"
+    );
     Ok(plan)
+}
+
+fn input_of_phase<'a>(
+    input: PlanInput<'a>,
+    phase: &'a MigrationPhase<'_>,
+    facts: &'a Facts,
+    is_last: bool,
+) -> PlanInput<'a> {
+    let mut input = PlanInput {
+        cluster: &phase.cluster,
+        transition: phase.transition.as_ref(),
+        facts,
+        ..input
+    };
+
+    // Drivers make their changes once, when the services are as the inventory wants them.
+    if !is_last {
+        input.resources = &[];
+        input.moves = &NO_MOVES;
+    }
+
+    // A migration phase or a security step restarts the instances that it changes.
+    let security = &phase.cluster.security;
+    if let Some(transition) = &phase.transition {
+        debug!(setting = %transition.key, from = %transition.from, "planning a phase of a migration");
+        input.live = &NO_DRIFT;
+    } else if let Some(previous) = &security.previous {
+        debug!(from = %previous.phase, to = %security.state.phase, "planning a security step");
+        input.live = &NO_DRIFT;
+    }
+    input
 }
 
 /// Refuses unsafe removals of services, deletions of their data, and returns to kept data.
@@ -198,10 +244,11 @@ fn is_worth_a_warning(check: &HostCheck, input: PlanInput<'_>, plan: &Plan) -> b
         || plan.new_instances.iter().any(|id| id.host == check.host)
 }
 
-/// Creates the deploy plan from the inventory and the hosts' facts alone, without package files or answers of drivers.
+/// Creates the plan from the inventory and the hosts' facts alone, without package files or answers
+/// of drivers.
 ///
 /// # Errors
-/// As [`plan`].
+/// Those of [`plan`].
 pub fn plan_of_facts(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -210,7 +257,8 @@ pub fn plan_of_facts(
     plan(PlanInput::of_facts(cluster, catalog, facts))
 }
 
-/// Returns made-up facts for plans without hosts: each host is empty, and has the inventory's memory or else 4 GiB.
+/// Returns made-up facts for plans without hosts: each host is empty, and has the inventory's
+/// memory or else 4 GiB.
 #[must_use]
 pub fn assumed_facts(cluster: &Cluster) -> Facts {
     let arch = CpuArchitecture::current().unwrap_or(CpuArchitecture::Aarch64);
@@ -225,19 +273,17 @@ pub fn assumed_facts(cluster: &Cluster) -> Facts {
     all
 }
 
-/// Creates a plan without waves, but with the warnings, notes and memory budgets for its end.
+/// Creates a plan without waves, but with the view, warnings, notes and memory budgets for its end.
 fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
-    let last = phases
+    let cluster = phases
         .last()
         .map_or(input.cluster, |phase| phase.cluster.as_ref());
-    let then = PlanInput {
-        cluster: last,
-        ..input
-    };
-    let placement = planned_placement(last, input.catalog, input.facts);
-    let mut warnings = versions::version_warnings(then);
-    warnings.extend(support_warnings(then));
-    warnings.extend(placement_conflicts(then, &placement, |spec| &spec.warns));
+    let at_end = PlanInput { cluster, ..input };
+    let placement = planned_placement(cluster, input.catalog, input.facts);
+
+    let mut warnings = versions::version_warnings(at_end);
+    warnings.extend(support_warnings(at_end));
+    warnings.extend(placement_conflicts(at_end, &placement, |spec| &spec.warns));
     warnings.extend(migrations::migration_warnings(input));
     warnings.extend(renamed_hosts::describe_renamed_hosts(
         input.cluster,
@@ -245,20 +291,18 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
     ));
     warnings.extend(unlisted_topic_warnings(input));
     warnings.extend(release_change_warnings(input));
-    let mut left = versions::finalization_pending_notes(then);
+
+    let mut left = versions::finalization_pending_notes(at_end);
     left.extend(migrations::migration_pending_notes(input));
-    left.extend(pending_security_notes(&last.security));
+    left.extend(pending_security_notes(&cluster.security));
+
+    let view = view_of_placement(at_end, &placement);
     Plan {
-        format: FORMAT,
-        basis: plan_basis(input),
-        view: view_of_placement(then, &placement),
-        waves: Vec::new(),
-        unchanged: 0,
         warnings,
         left,
-        memory: memory_budgets(&render_context(then, &placement, &PackageTrees::new())),
+        memory: memory_budgets(&render_context(at_end, &placement, &PackageTrees::new())),
         new_instances: unrecorded_instances(input, &placement),
-        deleted_bytes: BTreeMap::new(),
+        ..Plan::new(plan_basis(input), view, Vec::new())
     }
 }
 
@@ -276,32 +320,91 @@ fn unrecorded_instances(input: PlanInput<'_>, placement: &Placement) -> BTreeSet
     instances
 }
 
-/// Whether a phase is the last of its plan, or an earlier one after which the hosts' facts must be predicted.
+/// Whether anything is planned after a phase. Only then are the facts after it predicted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PhasePosition {
-    /// Another phase, or the end of a removal, follows, which needs the predicted facts.
+    /// Another phase follows, or the end of a removal.
     Earlier,
-    /// It is the last one.
     Last,
 }
 
-/// Adds a migration phase's waves to a plan, or refuses an unsafe change; returns its warnings and predicted facts.
-/// The last phase has no predicted facts.
+struct PlannedPhase {
+    /// The preflight checks of its last stage that warn.
+    warnings: Vec<HostCheck>,
+    /// `None` after [`PhasePosition::Last`].
+    facts_after: Option<Facts>,
+}
+
+/// Adds the waves of all stages of a phase to a plan.
 fn add_phase(
     input: PlanInput<'_>,
     position: PhasePosition,
     plan: &mut Plan,
-) -> Result<(Vec<HostCheck>, Option<Facts>), PlanError> {
+) -> Result<PlannedPhase, PlanError> {
     let placement = planned_placement(input.cluster, input.catalog, input.facts);
-    let mut refused: Vec<Problem> = placement.refused.clone();
-    refused.extend(unreachable_host_refusals(input, &placement));
-    refused.extend(host_replacement::replacement_refusals(input, &placement));
+    log_placement(&placement, plan);
+    refuse_if_any(placement_refusals(input, &placement))?;
+
+    // The first stage reports these, together with its own refusals.
+    let mut refused = versions::version_refusals(input, &placement);
+    refused.extend(fixed_value_refusals(input, &placement));
+    refused.extend(fixed_secret_refusals(input));
+    if refused.is_empty() {
+        refused.extend(premature_finalization_refusals(input)?);
+    }
+
+    // All stages use the heaps of the end, so that no instance restarts for a heap in between.
+    let heaps = HeapSizes::new(input.into(), &placement);
+    let input = PlanInput {
+        heaps: Some(&heaps),
+        ..input
+    };
+
+    let stages = scaling_stages(&placement, input.cluster, input.catalog);
+    let mut facts = Cow::Borrowed(input.facts);
+    let mut warnings = Vec::new();
+    for (n, stage) in stages.iter().enumerate() {
+        log_stage(stage, n + 1, stages.len());
+        let input = PlanInput {
+            facts: &facts,
+            ..input
+        };
+        let planned = with_render_context(input, &stage.placement, |input, context, trees| {
+            let sources = StageSources { context, trees };
+            plan_stage(input, sources, stage, refused.clone())
+        })?;
+
+        // Each stage counts the unchanged things again; the last stage covers all of them.
+        plan.unchanged = planned.unchanged;
+        warnings = planned.warnings;
+        plan.warnings
+            .extend(scaling_pause_warning(stage, &planned.waves));
+
+        if n + 1 < stages.len() || position == PhasePosition::Earlier {
+            facts = Cow::Owned(facts_after_waves(&facts, &planned.waves, &planned.desired));
+        }
+        append_waves(&mut plan.waves, planned.waves);
+    }
+
+    Ok(PlannedPhase {
+        warnings,
+        facts_after: (position == PhasePosition::Earlier).then(|| facts.into_owned()),
+    })
+}
+
+/// Refuses a placement that is not safe, or that changes together with something else.
+fn placement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
+    let mut refused = placement.refused.clone();
+    refused.extend(unreachable_host_refusals(input, placement));
+    refused.extend(host_replacement::replacement_refusals(input, placement));
     refused.extend(renamed_hosts::mistaken_name_refusals(
         input.cluster,
         input.facts,
     ));
-    refused.extend(placement_conflicts(input, &placement, |spec| &spec.refuses));
-    if let (Some(role), Some(_)) = (placement.resized.first(), &input.cluster.security.previous)
+    refused.extend(placement_conflicts(input, placement, |spec| &spec.refuses));
+
+    if let Some(role) = placement.resized.first()
+        && input.cluster.security.previous.is_some()
         && input.options.instances_to_reinitialize.is_empty()
     {
         refused.push(security_change_refusal(
@@ -309,50 +412,52 @@ fn add_phase(
             "make the changes one after the other",
         ));
     }
-    let transition = input.transition;
-    refused.extend(transition.and_then(|transition| {
-        migrations::resize_refusal_during_migration(transition, &placement)
-    }));
-    if !refused.is_empty() {
-        return Err(PlanError::Refused(refused));
+    if let Some(transition) = input.transition {
+        refused.extend(migrations::resize_refusal_during_migration(
+            transition, placement,
+        ));
     }
-    let mut refused = versions::version_refusals(input, &placement);
-    refused.extend(fixed_value_refusals(input, &placement));
-    refused.extend(fixed_secret_refusals(input));
-    if refused.is_empty() {
-        refused.extend(premature_finalization_refusals(input)?);
-    }
-    let heaps = HeapSizes::new(input.into(), &placement);
-    let input = PlanInput {
-        heaps: Some(&heaps),
-        ..input
-    };
-    let stages = scaling_stages(&placement, input.cluster, input.catalog);
-    let mut facts = Cow::Borrowed(input.facts);
-    let mut warnings = Vec::new();
-    for (n, stage) in stages.iter().enumerate() {
-        let input = PlanInput {
-            facts: &facts,
-            ..input
-        };
-        let done = with_render_context(input, &stage.placement, |input, context, trees| {
-            let sources = StageSources { context, trees };
-            plan_stage(input, sources, stage, refused.clone())
-        })?;
-        // Each stage counts the unchanged things again; the last stage covers all of them.
-        plan.unchanged = done.unchanged;
-        warnings = done.warnings;
-        plan.warnings
-            .extend(scaling_pause_warning(stage, &done.waves));
-        if n + 1 < stages.len() || position == PhasePosition::Earlier {
-            facts = Cow::Owned(facts_after_waves(&facts, &done.waves, &done.desired));
+    refused
+}
+
+/// Placing is logged here and not where it is done, since every view of the cluster repeats it.
+fn log_placement(placement: &Placement, plan: &Plan) {
+    for (id, number) in &placement.instances {
+        let joins = placement.joining.contains(id);
+        if joins || plan.new_instances.contains(id) {
+            debug!(instance = %id, number = *number, joins, "placed an instance that has not run yet");
         }
-        append_waves(&mut plan.waves, done.waves);
     }
-    Ok((
-        warnings,
-        (position == PhasePosition::Earlier).then(|| facts.into_owned()),
-    ))
+    for (id, number) in &placement.leaving {
+        debug!(instance = %id, number = *number, "the inventory has no place for a recorded instance");
+    }
+    for budget in &plan.memory {
+        for part in &budget.parts {
+            if let Some(usual_mb) = part.usual_heap_mb {
+                debug!(
+                    instance = %part.instance,
+                    heap_mb = part.heap_mb,
+                    usual_mb,
+                    usable_mb = budget.usable_mb,
+                    "reduced a heap so that all instances fit on the host"
+                );
+            }
+        }
+    }
+}
+
+fn log_stage(stage: &ScalingStage, number: usize, count: usize) {
+    match &stage.only {
+        Some(role) => debug!(
+            stage = number,
+            of = count,
+            %role,
+            joining = stage.placement.joining.len(),
+            leaving = stage.placement.leaving.len(),
+            "planning a stage that changes the members of one role"
+        ),
+        None => debug!(stage = number, of = count, "planning the last stage"),
+    }
 }
 
 /// Returns the results of the preflight checks of all reachable hosts.
@@ -382,7 +487,8 @@ pub fn rendered_files(
     Ok(files.collect())
 }
 
-/// Returns the instances on reachable hosts whose data folders held data and are now empty or no longer configured.
+/// Returns the instances on reachable hosts whose data folders held data and are now empty or no
+/// longer configured.
 ///
 /// # Errors
 /// When a template can't be rendered.
@@ -396,16 +502,23 @@ pub fn instances_with_lost_data(input: PlanInput<'_>) -> Result<BTreeSet<Instanc
     })
 }
 
-/// Warns of running instances whose data folder lacks its marker file, so that they could not start again.
+/// Warns of running instances that could not start again, since a data folder lacks its marker.
 #[must_use]
 pub fn missing_marker_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+    let instances = with_final_phase(input, desired_instances)
+        .inspect_err(|error| debug!(%error, "the markers of data folders are not checked"))
+        .unwrap_or_default();
+
     let mut warnings = Vec::new();
-    for instance in with_final_phase(input, desired_instances).unwrap_or_default() {
-        let (id, facts) = (&instance.member.id, &input.facts[&instance.member.id.host]);
+    for instance in instances {
+        let id = &instance.member.id;
+        let facts = &input.facts[&id.host];
+        if !facts.is_unit_running(&instance.member.unit) {
+            continue;
+        }
+
         for guard in &instance.guards {
-            if facts.is_unit_running(&instance.member.unit)
-                && !facts.markers.contains(&guard.marker)
-            {
+            if !facts.markers.contains(&guard.marker) {
                 let cause = format!(
                     "{id} runs, but can't start again as long as {} is missing",
                     guard.marker
@@ -418,47 +531,50 @@ pub fn missing_marker_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     warnings
 }
 
-/// Refuses to finalize upgrades while a deploy would still change anything; it makes a plan to find out.
-/// Members that run the version before would no longer understand the others.
+/// Refuses to finalize upgrades while a deploy would still change anything: members that run the
+/// version before would no longer understand the others.
 ///
 /// # Errors
-/// When the plan without the finalization can't be made.
+/// Those of [`plan`], since it makes the plan without the finalization to find out.
 pub fn premature_finalization_refusals(input: PlanInput<'_>) -> Result<Vec<Problem>, PlanError> {
     let options = input.options.without_upgrade_finalization();
-    let first = PlanInput {
+    let deploy = PlanInput {
         options: &options,
         ..input
     };
-    let pending = versions_not_finalized(first);
-    let pending: Vec<&ServiceName> = pending
-        .keys()
-        .filter(|name| input.options.upgrades_to_finalize.contains(*name))
+    let pending: Vec<ServiceName> = versions_not_finalized(deploy)
+        .into_keys()
+        .filter(|name| input.options.upgrades_to_finalize.contains(name))
         .collect();
-    // Raising feature levels is part of the finalization, so it is no pending change.
-    let raises_features = |change: &ResourceChange| {
-        let service = &input.cluster.services[&change.service];
-        let definitions =
-            finalization_spec(input.catalog, service).and_then(|spec| spec.raises.as_ref());
-        definitions.is_some_and(|raises| raises.action == change.action)
-    };
-    let resources: Vec<ResourceChange> = input.resources.to_vec();
-    let resources: Vec<_> = resources
-        .into_iter()
-        .filter(|one| !raises_features(one))
-        .collect();
-    let first = PlanInput {
-        resources: &resources,
-        ..first
-    };
-    if pending.is_empty() || planner::plan(first)?.is_empty() {
+    if pending.is_empty() {
         return Ok(Vec::new());
     }
-    let undeployed_problem = |name: &&ServiceName| {
-        Problem::new(
-            ErrorCode::FinalizeRefused,
-            format!("{name} can't be finalized yet: changes in the inventory are not deployed"),
-        )
-        .with_help("run `sdtd deploy` first: all members must run the new version and be healthy")
+
+    // Raising feature levels is part of the finalization, so it is no pending change.
+    let mut resources = input.resources.to_vec();
+    resources.retain(|change| !raises_features(input, change));
+    let deploy = PlanInput {
+        resources: &resources,
+        ..deploy
     };
-    Ok(pending.iter().map(undeployed_problem).collect())
+    debug!("planning without the finalization first, to see whether all is deployed");
+    if plan(deploy)?.is_empty() {
+        return Ok(Vec::new());
+    }
+
+    let mut problems = Vec::new();
+    for name in pending {
+        let cause =
+            format!("{name} can't be finalized yet: changes in the inventory are not deployed");
+        let help = "run `sdtd deploy` first: all members must run the new version and be healthy";
+        problems.push(Problem::new(ErrorCode::FinalizeRefused, cause).with_help(help));
+    }
+    Ok(problems)
+}
+
+fn raises_features(input: PlanInput<'_>, change: &ResourceChange) -> bool {
+    let service = &input.cluster.services[&change.service];
+    finalization_spec(input.catalog, service)
+        .and_then(|spec| spec.raises.as_ref())
+        .is_some_and(|raises| raises.action == change.action)
 }

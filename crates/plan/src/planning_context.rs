@@ -1,4 +1,5 @@
-//! What planning starts from: the placement of all instances, their packages, and the context that renders their files.
+//! What planning starts from: the placement of all instances, their packages, and the context that
+//! renders their files.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -27,8 +28,7 @@ use crate::previous_state;
 use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 
-/// Returns where all instances run after the plan, and which of them join or leave.
-/// It follows from the hosts' records and the inventory.
+/// Returns where all instances run after the plan, by the hosts' records and the inventory.
 #[must_use]
 pub fn planned_placement(
     cluster: &Cluster,
@@ -43,7 +43,7 @@ pub fn planned_placement(
     placement
 }
 
-/// Calls `work` with the input and render context as of the last migration phase, generated values included.
+/// Calls `work` with the input and the render context at the end of the last migration phase.
 pub(super) fn with_final_phase<T>(
     input: PlanInput<'_>,
     work: impl FnOnce(PlanInput<'_>, &RenderContext<'_>) -> T,
@@ -58,7 +58,10 @@ pub(super) fn with_final_phase<T>(
     with_render_context(input, &placement, |input, context, _| work(input, context))
 }
 
-/// Calls `work` with the input including generated values, a render context and the hosts' packages.
+/// Calls `work` with a render context, the hosts' packages, and the input with its generated
+/// values.
+///
+/// It takes a closure since the context borrows the completed cluster, which is made here.
 pub(super) fn with_render_context<T>(
     input: PlanInput<'_>,
     placement: &Placement,
@@ -69,6 +72,7 @@ pub(super) fn with_render_context<T>(
         cluster: &cluster,
         ..input
     };
+
     let present_trees = package_trees(input, placement);
     if placement.leaving.is_empty() {
         return work(
@@ -77,6 +81,8 @@ pub(super) fn with_render_context<T>(
             &present_trees,
         );
     }
+
+    // Leaving instances are rendered too, to learn what goes with them. That needs their packages.
     let all = package_trees(input, &placement.with_leaving());
     work(
         input,
@@ -85,7 +91,7 @@ pub(super) fn with_render_context<T>(
     )
 }
 
-/// Renders the desired files, units and folders of all placed instances on reachable hosts, in parallel.
+/// Renders all placed instances on reachable hosts, in parallel.
 pub(super) fn desired_instances(
     input: PlanInput<'_>,
     context: &RenderContext<'_>,
@@ -129,34 +135,32 @@ pub(super) fn package_trees(input: PlanInput<'_>, placement: &Placement) -> Pack
     trees.into_iter().flatten().collect()
 }
 
-/// Returns a host's package for each service and its added files; in a rollback the previous ones, none if unreachable.
-/// A rollback has no packages of added files.
+/// Returns the packages of one host, also those of added files; none if it is unreachable.
 fn host_package_trees(input: PlanInput<'_>, placement: &Placement, host: &Host) -> PackageTrees {
-    let (name, mut trees) = (&host.name, PackageTrees::new());
+    let name = &host.name;
+    let mut trees = PackageTrees::new();
     let Some(facts) = input.facts.get(name) else {
         return trees;
     };
     let paths = &HostPaths::new(input.cluster, host);
     let target = packages::PackageHost { name, paths, facts };
+
     for service in packages::packages_needed_on(name, input.cluster, input.catalog, placement) {
-        let wanted = input.cluster.services.get(&service);
         let tree = if input.options.is_rollback {
             previous_package(input, &service, paths, facts)
-        } else {
-            wanted.and_then(|wanted| {
-                packages::package_for_host(input.catalog, wanted, target, input.packages)
-            })
-        };
-        if let Some(wanted) = wanted.filter(|_| !input.options.is_rollback) {
+        } else if let Some(wanted) = input.cluster.services.get(&service) {
             let extra = opaque_files_package(wanted, placement, target, input.packages);
             trees.extend(extra.map(|(files, tree)| ((name.clone(), files), tree)));
-        }
+            packages::package_for_host(input.catalog, wanted, target, input.packages)
+        } else {
+            None
+        };
         trees.extend(tree.map(|tree| ((name.clone(), service), tree)));
     }
     trees
 }
 
-/// Returns the package from which a host ran a service before its last change, or the present one if that is gone.
+/// Returns the package from before the host's last change, or the present one if that is gone.
 fn previous_package(
     input: PlanInput<'_>,
     service: &ServiceName,
@@ -171,11 +175,11 @@ fn previous_package(
     })
 }
 
-/// Returns the folder of each package on each host.
 fn package_homes(trees: &PackageTrees) -> BTreeMap<(HostName, ServiceName), String> {
-    let home =
-        |(key, tree): (&(HostName, ServiceName), &HostPackage)| (key.clone(), tree.home.clone());
-    trees.iter().map(home).collect()
+    trees
+        .iter()
+        .map(|(key, tree)| (key.clone(), tree.home.clone()))
+        .collect()
 }
 
 /// Returns the descriptor of a role; `None` if the catalog has no such role.

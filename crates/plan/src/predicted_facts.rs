@@ -1,9 +1,12 @@
-//! Predicts the facts of hosts after the steps of a plan: its later stages are planned from them. Pure.
+//! Predicts the facts of hosts after the steps of a plan: its later stages are planned from them.
+//! Pure.
 //!
-//! The scenarios in `tests/` compare the predictions with what steps do: each file of a later stage names the text that
-//! it expects, and its step fails if there is another one.
+//! The scenarios in `tests/` compare the predictions with what steps do: each file of a later stage
+//! names the text that it expects, and its step fails if there is another one.
 
 use std::collections::BTreeMap;
+
+use tracing::debug;
 
 use sdtd_facts::{DirFact, FileFact, HostFacts, Ledger, PathClaim, UnitFact, parse_record};
 use sdtd_model::id::HostName;
@@ -14,7 +17,7 @@ use crate::desired::DesiredInstance;
 use crate::host_paths::{LEDGER, RECORD};
 use crate::packages::dpkg_marker_files;
 
-/// Predicts the facts of the hosts after these waves, once all instances that they start are ready.
+/// Predicts the facts of the hosts after these waves, once all that they start is ready.
 #[must_use]
 pub fn facts_after_waves(
     facts: &BTreeMap<HostName, HostFacts>,
@@ -23,26 +26,23 @@ pub fn facts_after_waves(
 ) -> BTreeMap<HostName, HostFacts> {
     let mut facts = facts.clone();
     for batch in waves.iter().flat_map(|wave| &wave.batches) {
-        if let Some(host) = facts.get_mut(&batch.host) {
-            let instance_of_unit = |unit: &str| {
-                let has_unit = |desired: &&DesiredInstance| {
-                    desired.member.id.host == batch.host && desired.member.unit == unit
-                };
-                desired.iter().find(has_unit)
-            };
-            for step in &batch.steps {
-                apply_step_to_facts(host, step);
-                if let Step::Unit { unit, to, .. } = step {
-                    self::apply_unit_change(host, unit, *to, instance_of_unit(unit));
-                }
+        let Some(host) = facts.get_mut(&batch.host) else {
+            continue;
+        };
+        for step in &batch.steps {
+            apply_step_to_facts(host, step);
+            if let Step::Unit { unit, to, .. } = step {
+                let instance = desired
+                    .iter()
+                    .find(|one| one.member.id.host == batch.host && &one.member.unit == unit);
+                apply_unit_change(host, unit, *to, instance);
             }
         }
     }
     facts
 }
 
-/// Changes a host's predicted facts, including its ledger, as a step will change the host; skips unit and kernel steps.
-/// Changes of units are made by [`apply_unit_change`].
+/// Changes a host's facts and ledger as a step will. Units are left to [`apply_unit_change`].
 fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
     let owner_or_login =
         |owner: &Option<String>| owner.clone().unwrap_or_else(|| host.user.clone());
@@ -54,10 +54,13 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             mode,
             claim,
         } => {
-            let (mode, owner) = (mode.clone(), owner_or_login(owner));
+            let folder = DirFact {
+                mode: mode.clone(),
+                owner: owner_or_login(owner),
+            };
             let claim = claim.ledger_entry(host.dirs.get(path));
-            self::claim_path(host, path, claim);
-            host.dirs.insert(path.clone(), DirFact { mode, owner });
+            claim_path(host, path, claim);
+            host.dirs.insert(path.clone(), folder);
         }
         Step::File {
             path,
@@ -66,32 +69,43 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             mode,
             ..
         } => {
-            let (text, mode, owner) = (after.clone(), mode.clone(), owner_or_login(owner));
+            let file = FileFact {
+                text: after.clone(),
+                mode: mode.clone(),
+                owner: owner_or_login(owner),
+            };
+
             // The facts also hold the record and the ledger in parsed form.
             if path.ends_with(RECORD) {
-                host.record = parse_record(&text).ok();
+                host.record = parse_record(after)
+                    .inspect_err(|_| debug!(%path, "a planned record can't be parsed again"))
+                    .ok();
             }
             if path.ends_with(LEDGER) {
-                host.ledger = Some(Ledger::parse(&text));
+                host.ledger = Some(Ledger::parse(after));
                 host.is_ledger_derived = false;
                 return;
             }
+
             let is_new = !host.files.contains_key(path);
             claim_path(host, path, is_new.then_some(PathClaim::File));
-            host.files
-                .insert(path.clone(), FileFact { text, mode, owner });
+            host.files.insert(path.clone(), file);
         }
         Step::Block {
             path, name, after, ..
         } => {
-            let (text, mode, owner) = (String::new(), "0644".to_owned(), owner_or_login(&None));
+            let new_file = FileFact {
+                text: String::new(),
+                mode: "0644".to_owned(),
+                owner: owner_or_login(&None),
+            };
             let blocks = &mut host.ledger.get_or_insert_default().blocks;
             match after {
                 Some(_) => _ = blocks.insert(path.clone()),
                 None => _ = blocks.remove(path),
             }
-            let file = host.files.entry(path.clone());
-            let file = file.or_insert(FileFact { text, mode, owner });
+
+            let file = host.files.entry(path.clone()).or_insert(new_file);
             if let Ok(text) = replace_marked_block(&file.text, name, after.as_deref()) {
                 file.text = text;
             }
@@ -105,9 +119,10 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
             claim_path(host, path, is_new.then_some(PathClaim::File));
             host.links.insert(path.clone(), to.clone());
             // The distribution's trees are looked for as folders.
-            let (mode, owner) = ("0755".to_owned(), "root".to_owned());
-            let dir = host.dirs.entry(to.clone());
-            dir.or_insert(DirFact { mode, owner });
+            host.dirs.entry(to.clone()).or_insert(DirFact {
+                mode: "0755".to_owned(),
+                owner: "root".to_owned(),
+            });
         }
         Step::Certificate { path, .. } => {
             claim_path(host, path, Some(PathClaim::File));
@@ -120,8 +135,11 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
         Step::RemoveEmpty { path } => _ = host.dirs.remove(path),
         Step::GiveBack { path, mode, owner } => {
             remove_path(host, path);
-            let (mode, owner) = (mode.clone(), owner.clone());
-            host.dirs.insert(path.clone(), DirFact { mode, owner });
+            let folder = DirFact {
+                mode: mode.clone(),
+                owner: owner.clone(),
+            };
+            host.dirs.insert(path.clone(), folder);
         }
         Step::RemoveUser { name } => _ = host.users.remove(name),
         Step::Unit { .. } | Step::Sysctl { .. } | Step::SudoersRule { .. } => {}
@@ -131,31 +149,24 @@ fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
     }
 }
 
-/// Changes the predicted state of a unit; a started instance counts as ready, and its data as present.
+/// A started instance counts as ready, and its data as present.
 fn apply_unit_change(
     host: &mut HostFacts,
     unit_name: &str,
     change: UnitChange,
     instance: Option<&DesiredInstance>,
 ) {
-    let read_fingerprint = |desired: &DesiredInstance| {
-        Some(
-            host.files
-                .get(&desired.fingerprint_file.0)?
-                .text
-                .trim()
-                .to_owned(),
-        )
-    };
-    let wanted = instance.and_then(read_fingerprint);
+    let wanted = instance
+        .and_then(|desired| host.files.get(&desired.fingerprint_file.0))
+        .map(|file| file.text.trim().to_owned());
+
     let unit = host.units.entry(unit_name.to_owned()).or_default();
     match change {
         UnitChange::Start if unit.active => unit.enabled = true,
         UnitChange::Start | UnitChange::Restart => {
-            let (active, enabled) = (true, true);
             *unit = UnitFact {
-                active,
-                enabled,
+                active: true,
+                enabled: true,
                 state: "active".to_owned(),
                 running: wanted,
                 ..UnitFact::default()

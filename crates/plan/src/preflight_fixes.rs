@@ -7,10 +7,12 @@ use sdtd_inventory::{Cluster, Host};
 use sdtd_plan_model::marked_block::read_marked_block;
 use sdtd_plan_model::{FolderClaim, Step};
 
-/// The kernel setting for swapping, and its recommended value.
-const SWAPPINESS: (&str, &str) = ("vm.swappiness", "1");
+/// The kernel setting for swapping.
+const SWAPPINESS: &str = "vm.swappiness";
+const RECOMMENDED_SWAPPINESS: &str = "1";
 
-/// The folder of kernel settings for the next boot. A user's own /etc/sysctl.conf is read later, and wins.
+/// The folder of kernel settings for the next boot. A user's own /etc/sysctl.conf is read later,
+/// and wins.
 const SYSCTL_DIR: &str = "/etc/sysctl.d";
 
 /// The name of the marked block with the swappiness.
@@ -22,7 +24,7 @@ const OWN_NAME_BLOCK: &str = "own name";
 /// The file with host names that the system looks up first.
 const HOSTS: &str = "/etc/hosts";
 
-/// A host problem that `sdtd check --apply` can fix: too high a swappiness, or an own name that does not resolve.
+/// A problem of a host that `sdtd check --apply` can fix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PreflightFix {
@@ -39,9 +41,10 @@ pub enum PreflightFix {
 }
 
 impl PreflightFix {
-    /// Returns the fix that maps a host's name to its loopback; `None` if the name is an inventory address or unusual.
-    /// Others that reach a host by that name would find the loopback, too.
-    /// Usual names have only letters, digits, dashes and dots.
+    /// Returns the fix that maps a host's name to its loopback.
+    ///
+    /// `None` if the inventory has the name as an address, since others would then find the
+    /// loopback too, or if it has more than letters, digits, dashes and dots.
     #[must_use]
     pub fn for_own_name(cluster: &Cluster, name: &str) -> Option<Self> {
         let is_reached = |host: &Host| host.address.eq_ignore_ascii_case(name);
@@ -53,7 +56,7 @@ impl PreflightFix {
         safe.then_some(Self::OwnName { name })
     }
 
-    /// Returns (file, block name) of the two marked blocks that fixes write: for swappiness, and in `/etc/hosts`.
+    /// Returns the file and the name of each marked block that fixes write.
     #[must_use]
     pub fn block_locations() -> [(String, &'static str); 2] {
         [
@@ -62,7 +65,8 @@ impl PreflightFix {
         ]
     }
 
-    /// Whether the fix can write its marked block: not if the present one lacks its begin or end mark.
+    /// Whether the fix can write its marked block: not if the present one lacks its begin or end
+    /// mark.
     #[must_use]
     pub fn can_write(&self, facts: &HostFacts) -> bool {
         let [swappiness, own_name] = Self::block_locations();
@@ -78,9 +82,8 @@ impl PreflightFix {
     pub(super) fn reason(&self) -> String {
         match self {
             Self::Swappiness { now } => {
-                let (key, _) = SWAPPINESS;
-                let undo = format!("rm {}; sysctl -w {key}={now}", sysctl_file());
-                format!("{key} is {now} (to undo: `{undo}`)")
+                let undo = format!("rm {}; sysctl -w {SWAPPINESS}={now}", sysctl_file());
+                format!("{SWAPPINESS} is {now} (to undo: `{undo}`)")
             }
             Self::OwnName { name } => {
                 format!(
@@ -90,7 +93,7 @@ impl PreflightFix {
         }
     }
 
-    /// Returns the steps that set the swappiness to 1 now and at boot, or that add the host's name to `/etc/hosts`.
+    /// Returns the steps that make the fix, now and for the next boot.
     pub(super) fn steps(&self) -> Vec<Step> {
         let new_block_step = |path: String, name: &str, text: String| Step::Block {
             path,
@@ -100,7 +103,7 @@ impl PreflightFix {
         };
         match self {
             Self::Swappiness { now } => {
-                let (key, to) = SWAPPINESS;
+                let line = format!("{SWAPPINESS}={RECOMMENDED_SWAPPINESS}");
                 vec![
                     Step::Dir {
                         path: SYSCTL_DIR.to_owned(),
@@ -108,11 +111,11 @@ impl PreflightFix {
                         mode: "0755".to_owned(),
                         claim: FolderClaim::Folder,
                     },
-                    new_block_step(sysctl_file(), SWAPPINESS_BLOCK, format!("{key}={to}")),
+                    new_block_step(sysctl_file(), SWAPPINESS_BLOCK, line),
                     Step::Sysctl {
-                        key: key.to_owned(),
+                        key: SWAPPINESS.to_owned(),
                         before: now.to_string(),
-                        after: to.to_owned(),
+                        after: RECOMMENDED_SWAPPINESS.to_owned(),
                     },
                 ]
             }

@@ -1,8 +1,8 @@
 //! The state of each host before its last change, which the host keeps for a rollback.
 //!
-//! Only what changed is kept: the earlier files of services, and the packages at which links pointed. If a run
-//! continues an interrupted change, it adds to the saved state; the next change replaces it.
-//! It also names the services that the change added, which a rollback removes.
+//! Only what changed is kept: the earlier files of services, and the packages at which links
+//! pointed. If a run continues an interrupted change, it adds to the saved state; the next change
+//! replaces it. It also names the services that the change added, which a rollback removes.
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, ServiceName};
 
 use crate::config_fingerprint::config_fingerprint;
-use crate::desired::{DesiredFile, DesiredInstance};
+use crate::desired::DesiredInstance;
 use crate::extra_files::{obsolete_extra_files, restored_extra_files};
 use crate::finalization::pinned_keys;
 use crate::host_paths::HostPaths;
@@ -31,7 +31,7 @@ const HEAD: &str = "# What this host had before its last change; `sdtd rollback`
 /// The line after a file whose last line has no line break. Earlier versions of sdtd skip it.
 const NO_FINAL_NEWLINE: &str = "no-final-newline";
 
-/// The earlier texts of files and targets of links that a host's last change replaced, saved for a rollback.
+/// The files and links that a host's last change replaced.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PreviousHostState {
     /// The hash of the state to which the change led.
@@ -40,7 +40,7 @@ pub struct PreviousHostState {
     files: BTreeMap<String, String>,
     /// The earlier targets of changed links, by path.
     links: BTreeMap<String, String>,
-    /// The services that the change added, each with the hash of the state to which it led on all hosts.
+    /// The services that the change added, each with the hash of the state it led to on all hosts.
     added: BTreeMap<ServiceName, String>,
 }
 
@@ -60,6 +60,7 @@ impl PreviousHostState {
                 *text += &format!("{line}\n");
                 continue;
             }
+
             // A local host's folder may have blanks in its path.
             match line.split_once(' ') {
                 Some(("target", hash)) => hash.clone_into(&mut read.target),
@@ -105,7 +106,7 @@ impl PreviousHostState {
         text
     }
 
-    /// Whether the last change left all files and links as they were, so that there is nothing to roll back.
+    /// Whether there is nothing to roll back.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.files.is_empty() && self.links.is_empty() && self.added.is_empty()
@@ -124,8 +125,8 @@ impl PreviousHostState {
             || self.files.values().any(|text| text.contains(tree))
     }
 
-    /// If an interrupted run of the same change saved `earlier`, uses its entries, which are the true old state.
-    /// Otherwise changes nothing.
+    /// If an interrupted run of the same change saved `earlier`, uses its entries, which are the
+    /// true old state. Otherwise changes nothing.
     fn merge_if_same_change(mut self, earlier: &Self) -> Self {
         if earlier.target == self.target {
             self.files.extend(earlier.files.clone());
@@ -142,15 +143,16 @@ pub fn read_previous_state(paths: &HostPaths, facts: &HostFacts) -> Option<Previ
     Some(PreviousHostState::parse(&file.text))
 }
 
-/// Returns each host's rollback state: the present files and links that the plan changes, else its saved state.
-/// If an interrupted run of the same change saved a state, its entries win.
+/// Returns the state that each host should keep: the present files and links that the plan changes,
+/// or the state that it has saved if the plan changes none.
 #[must_use]
 pub fn states_to_keep(
     context: &RenderContext<'_>,
     desired: &[DesiredInstance],
     trees: &PackageTrees,
 ) -> BTreeMap<HostName, PreviousHostState> {
-    let (cluster, all_facts) = (context.cluster, context.facts);
+    let cluster = context.cluster;
+    let all_facts = context.facts;
     let cluster_target = LazyCell::new(|| {
         let targets = context.asked_hosts().map(|(name, paths, _)| {
             let links = package_links(context, &paths, name, trees);
@@ -158,12 +160,14 @@ pub fn states_to_keep(
         });
         sha256_hex(&targets.collect::<String>())[..16].to_owned()
     });
+
     let mut added = BTreeMap::new();
     for (_, paths, facts) in context.asked_hosts() {
         added.extend(read_previous_state(&paths, facts).unwrap_or_default().added);
     }
     // After a later change, even of other hosts only, these services are no longer the last one.
     added.retain(|_, target| *target == *cluster_target);
+
     // A first deploy has no state before it.
     if all_facts.values().any(|facts| facts.record.is_some()) {
         let services = cluster.services.keys();
@@ -175,24 +179,26 @@ pub fn states_to_keep(
     for (name, paths, facts) in context.asked_hosts() {
         let files = restorable_texts(desired, name);
         let links = package_links(context, &paths, name, trees);
-        let here = desired.iter().filter(|one| &one.member.id.host == name);
-        let taken = here.flat_map(|one| obsolete_extra_files(context.catalog, &paths, one, facts));
-        let old = |(path, text): (&&str, &&str)| {
-            let old = facts.files.get(*path).filter(|old| old.text != **text)?;
-            Some(((*path).to_owned(), old.text.clone()))
-        };
-        let moved = |(path, to): (&String, &String)| {
-            let old = facts.links.get(path).filter(|old| *old != to)?;
-            Some((path.clone(), old.clone()))
-        };
+
         let mut now = PreviousHostState {
-            target: String::new(),
-            files: files.iter().filter_map(old).collect(),
-            links: links.iter().filter_map(moved).collect(),
             added: added.clone(),
+            ..PreviousHostState::default()
         };
-        now.files
-            .extend(taken.map(|(path, text)| (path.clone(), text.clone())));
+        for (path, text) in &files {
+            if let Some(old) = facts.files.get(*path).filter(|old| old.text != *text) {
+                now.files.insert((*path).to_owned(), old.text.clone());
+            }
+        }
+        for one in desired.iter().filter(|one| &one.member.id.host == name) {
+            for (path, text) in obsolete_extra_files(context.catalog, &paths, one, facts) {
+                now.files.insert(path.clone(), text.clone());
+            }
+        }
+        for (path, to) in &links {
+            if let Some(old) = facts.links.get(path).filter(|old| *old != to) {
+                now.links.insert(path.clone(), old.clone());
+            }
+        }
 
         let mut earlier = read_previous_state(&paths, facts).unwrap_or_default();
         let had_state = !earlier.is_empty();
@@ -219,8 +225,8 @@ pub(super) fn added_services(cluster: &Cluster, facts: &Facts) -> BTreeSet<Servi
     states.flat_map(|state| state.added.into_keys()).collect()
 }
 
-/// Returns the cluster to which a rollback returns: without the services that the last change added,
-/// and without those that were never deployed.
+/// Returns the cluster to which a rollback returns: without the services that the last change
+/// added, and without those that were never deployed.
 ///
 /// # Errors
 /// When a service that stays needs one of these, so that its files can't be rendered without it.
@@ -250,8 +256,9 @@ pub fn cluster_before_last_change(input: PlanInput<'_>) -> Result<Cluster, Probl
     Ok(cluster)
 }
 
-/// Resets the desired files to their texts before the last change, else to their present ones, for a rollback.
-/// It also brings back removed added files, leaves certificates as they are, and updates the fingerprints.
+/// Gives the desired files their texts from before the last change, or else their present ones.
+///
+/// It also brings back added files that were removed. Certificates stay as they are.
 pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [DesiredInstance]) {
     for one in desired {
         let Some(facts) = context.facts.get(&one.member.id.host) else {
@@ -260,21 +267,22 @@ pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [Desire
         let host = &context.cluster.hosts[&one.member.id.host];
         let paths = HostPaths::new(context.cluster, host);
         let previous = read_previous_state(&paths, facts).unwrap_or_default();
-        let was = |file: &mut DesiredFile| {
-            let now = || facts.files.get(&file.path).map(|now| now.text.clone());
-            if let Some(text) = previous.files.get(&file.path).cloned().or_else(now) {
-                file.text = text;
-            }
-        };
+
         let restored = restored_extra_files(context.catalog, &paths, one, &previous.files);
         one.files.extend(restored);
+        for file in one.files.iter_mut().chain([&mut one.unit]) {
+            let present = facts.files.get(&file.path).map(|now| &now.text);
+            if let Some(text) = previous.files.get(&file.path).or(present) {
+                file.text.clone_from(text);
+            }
+        }
         one.certificate = None;
-        one.files.iter_mut().chain([&mut one.unit]).for_each(was);
         one.fingerprint_file.1 = config_fingerprint(&one.files, &one.unit);
     }
 }
 
-/// Refuses a rollback that would leave out data folders which the last change added and which hold data.
+/// Refuses a rollback that would leave out data folders which the last change added and which hold
+/// data.
 #[must_use]
 pub fn lost_folder_refusals(
     context: &RenderContext<'_>,
@@ -287,6 +295,7 @@ pub fn lost_folder_refusals(
         let Some(facts) = context.facts.get(&id.host) else {
             continue;
         };
+
         let files = || one.files.iter().chain([&one.unit]);
         for guard in one
             .guards
@@ -327,6 +336,7 @@ pub fn irreversible_change_refusals(
         ) else {
             continue;
         };
+
         let apt_packages = packages::apt_packages(context.catalog, wanted, facts.arch);
         let stored = tree.home.rsplit('/').next().unwrap_or_default();
         let same = packages::is_package_of_version(stored, service, &wanted.version)
@@ -345,6 +355,8 @@ pub fn irreversible_change_refusals(
             );
         }
     }
+
+    // Restored files that pin a setting are from before the finalization.
     for one in restored {
         let service = &one.member.id.service;
         let is_pinned = |key: &String| {
@@ -369,7 +381,8 @@ pub fn irreversible_change_refusals(
     problems.into_values().collect()
 }
 
-/// Returns the folder of the package to which a link pointed before the last change, else the present one.
+/// Returns the folder of the package to which a link pointed before the last change, else the
+/// present one.
 #[must_use]
 pub fn previous_package_tree(paths: &HostPaths, facts: &HostFacts, link: &str) -> Option<String> {
     let previous = read_previous_state(paths, facts).unwrap_or_default();
@@ -383,8 +396,8 @@ pub fn previous_package_tree(paths: &HostPaths, facts: &HostFacts, link: &str) -
         .or_else(|| facts.links.get(link).cloned())
 }
 
-/// Returns the texts of the files and unit files of a host's instances by path, except internal ones and
-/// those only for a first start.
+/// Returns the texts of the files and unit files of a host's instances by path, except internal
+/// ones and those only for a first start.
 fn restorable_texts<'a>(
     desired: &'a [DesiredInstance],
     host: &HostName,
@@ -399,7 +412,7 @@ fn restorable_texts<'a>(
         .collect()
 }
 
-/// Returns a host's package links, as a map from the link's path to the package folder that it should point to.
+/// Returns the folder to which each package link of a host should point, by the link's path.
 fn package_links(
     context: &RenderContext<'_>,
     paths: &HostPaths,

@@ -1,9 +1,9 @@
-//! The records that hosts get, and the changes of recorded values that are refused.
+//! The records that hosts get (`record.json`), and the changes of recorded values that are refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sdtd_catalog::{RenderError, TemplateRenderer, hook_environment};
+use sdtd_catalog::{RenderError, hook_environment};
 use sdtd_facts::{FINALIZED_FORMAT, HostAccess, HostRecord, PLAINTEXT_FORMAT, RECORD_FORMAT};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
@@ -15,14 +15,12 @@ use crate::desired::DesiredInstance;
 use crate::finalization::versions_not_finalized;
 use crate::footprints::FootprintSource;
 use crate::generated_values::fixed_values;
-use crate::heaps::HeapSizes;
 use crate::host_replacement;
 use crate::initialized_data::InitializedData;
 use crate::migrations::earlier_value_key;
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 use crate::removed_services::{carry_over, find_removed_services};
-use crate::render_cache::RenderCache;
 use crate::render_context::RenderContext;
 use crate::security_steps::security_record_during;
 use crate::unlisted_topics::{topic_keys_to_record, topics_to_record};
@@ -30,50 +28,43 @@ use crate::unlisted_topics::{topic_keys_to_record, topics_to_record};
 /// The end of the key under which an instance's first data folder is recorded.
 const FIRST_FOLDER: &str = " first data folder";
 
-/// Refuses changes of values that are fixed since the first deploy, except migrations and updatable voter addresses.
+/// Refuses changes of values that are fixed since the first deploy.
+///
+/// A setting may change while it is migrated, and a voter's address where a driver can update it.
 pub(super) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
-    let mut refused = BTreeMap::new();
-    let records: Vec<&HostRecord> = input
-        .facts
-        .values()
-        .filter_map(|f| f.record.as_ref())
-        .collect();
-    if records.is_empty() {
+    if input.records().next().is_none() {
         return Vec::new();
     }
+
+    // By key, so that a change is reported once and not for each host.
+    let mut refused = BTreeMap::new();
     let prefix = input.cluster.prefix.as_ref().map(ToString::to_string);
-    if let Some(record) = records.iter().find(|record| record.prefix != prefix) {
-        let named = |prefix: &Option<String>| match prefix {
-            Some(prefix) => format!("`{prefix}`"),
-            None => "none".to_owned(),
-        };
-        let (old, new) = (named(&record.prefix), named(&prefix));
-        let cause = format!("`prefix` can't change from {old} to {new} after the first deployment");
-        refused.insert(
-            "prefix".to_owned(),
-            Problem::new(ErrorCode::FixedSettingChanged, cause),
+    if let Some(record) = input.records().find(|record| record.prefix != prefix) {
+        let cause = format!(
+            "`prefix` can't change from {} to {} after the first deployment",
+            describe_prefix(record.prefix.as_deref()),
+            describe_prefix(prefix.as_deref())
         );
+        let problem = Problem::new(ErrorCode::FixedSettingChanged, cause);
+        refused.insert("prefix".to_owned(), problem);
     }
-    let fixed = current_fixed_values(input, placement);
-    let is_migrating = |key: &&String| {
-        input
-            .transition
-            .is_some_and(|transition| &transition.key == *key)
-    };
+
+    let mut fixed = current_fixed_values(input, placement);
+    if let Some(transition) = input.transition {
+        fixed.remove(&transition.key);
+    }
+
     // An instance that never had data may get another first data folder.
     let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
-    let is_unused = |key: &&String| {
+    fixed.retain(|key, _| {
         let id = key
             .strip_suffix(FIRST_FOLDER)
             .and_then(|id| id.parse().ok());
-        id.is_some_and(|id| !initialized_data.has_instance(&id))
-    };
-    let fixed: Vec<_> = fixed
-        .iter()
-        .filter(|(key, _)| !is_migrating(key) && !is_unused(key))
-        .collect();
-    for record in records {
-        for (key, new) in fixed.iter().copied() {
+        id.is_none_or(|id| initialized_data.has_instance(&id))
+    });
+
+    for record in input.records() {
+        for (key, new) in &fixed {
             let Some(old) = record.fixed.get(key).filter(|old| *old != new) else {
                 continue;
             };
@@ -92,12 +83,18 @@ pub(super) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
     refused.into_values().collect()
 }
 
+fn describe_prefix(prefix: Option<&str>) -> String {
+    match prefix {
+        Some(prefix) => format!("`{prefix}`"),
+        None => "none".to_owned(),
+    }
+}
+
 /// Returns the members whose address changed although other members store it in their data.
 pub fn changed_addresses(input: PlanInput<'_>, placement: &Placement) -> Vec<ChangedAddress> {
     let fixed = current_fixed_values(input, placement);
-    let records = input.facts.values().filter_map(|f| f.record.as_ref());
     let mut changed = BTreeMap::new();
-    for record in records {
+    for record in input.records() {
         for (key, new) in &fixed {
             let old = record.fixed.get(key).filter(|old| *old != new);
             let change = old.and_then(|old| ChangedAddress::from_fixed_value(input, key, old, new));
@@ -107,26 +104,20 @@ pub fn changed_addresses(input: PlanInput<'_>, placement: &Placement) -> Vec<Cha
     changed.into_values().collect()
 }
 
-/// Returns the values that can't change after the first deploy: settings, members' addresses and first data folders.
+/// Returns the values that can't change after the first deploy: settings, the addresses that
+/// members store, and first data folders.
 fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap<String, String> {
     let mut all = fixed_values(input.cluster, input.catalog);
-    let nowhere = BTreeMap::new();
-    let context = RenderContext {
-        cluster: input.cluster,
-        catalog: input.catalog,
-        facts: &nowhere,
-        placement,
-        homes: BTreeMap::new(),
-        unfinalized: BTreeMap::new(),
-        heaps: HeapSizes::default(),
-        renderer: TemplateRenderer::new(),
-        shared: RenderCache::default(),
-    };
+    let no_facts = BTreeMap::new();
+    let context =
+        RenderContext::without_packages(input.cluster, input.catalog, &no_facts, placement);
+
     for (id, _) in &placement.instances {
         let role = input.catalog.role_spec(&id.service, &id.role);
         let Some((role, service)) = role.zip(input.cluster.services.get(&id.service)) else {
             continue;
         };
+
         let settings = &service.settings;
         let mut steps = role.init.iter();
         let formats_folders = steps.any(|step| step.each_folder && step.when.holds_with(settings));
@@ -137,6 +128,7 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
         let Some(member) = context.view_of_id(id) else {
             continue;
         };
+
         for name in &role.stored_addresses {
             let Some(port) = member.ports.get(name) else {
                 continue;
@@ -144,6 +136,7 @@ fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap
             let at = format!("{}:{port}", member.address);
             all.insert(format!("{} {name}", member.id), at);
         }
+
         // What was written into the first folder is looked for there.
         if formats_folders {
             let first = member
@@ -176,7 +169,8 @@ pub(super) struct RecordContents<'a> {
     pub(super) hosts: &'a [(&'a HostName, &'a Host)],
 }
 
-/// Builds the record (`record.json`) that each host in the inventory gets at the start or at the end of a stage.
+/// Builds the record that each listed host gets at the start or at the end of a stage.
+///
 /// It keeps what the host's present record says of services that have left the inventory.
 ///
 /// # Errors
@@ -186,25 +180,27 @@ pub(super) fn new_records(
     contents: &RecordContents<'_>,
     boundary: StageBoundary,
 ) -> Result<BTreeMap<HostName, HostRecord>, RenderError> {
-    let (placement, desired) = (contents.placement, contents.desired);
-    let hosts_with_addresses = contents.hosts.iter().copied();
+    let placement = contents.placement;
     let is_stage_end = boundary == StageBoundary::End;
-    let mut records = BTreeMap::new();
+
     let mut fixed = current_fixed_values(input, placement);
     if let Some(transition) = input.transition {
-        // Keep the previous phase's fixed values until this one ends: they are needed to remove obsolete roles.
+        // Keep the previous phase's fixed values until this one ends: they are needed to remove
+        // obsolete roles.
         let cluster = &transition.cluster_before;
         for (key, value) in current_fixed_values(PlanInput { cluster, ..input }, placement) {
             fixed.entry(key).or_insert(value);
         }
         fixed.insert(earlier_value_key(&transition.key), transition.from.clone());
     }
+
     let finalized: BTreeMap<String, String> = versions_not_finalized(input)
         .into_iter()
         .map(|(name, version)| (name.to_string(), version))
         .collect();
     let mut security = security_record_during(&input.cluster.security);
     security.previous.take_if(|_| is_stage_end);
+
     // An older sdtd would switch security off, or raise pinned settings.
     let format = if !security.is_plain() {
         RECORD_FORMAT
@@ -213,13 +209,20 @@ pub(super) fn new_records(
     } else {
         PLAINTEXT_FORMAT
     };
-    let there = placement.instances.iter().chain(&placement.leaving);
-    let reach = |(name, host): (&HostName, &Host)| (name.clone(), host_access(host));
-    let mut hosts: BTreeMap<HostName, HostAccess> = hosts_with_addresses.map(reach).collect();
+
+    let mut hosts: BTreeMap<HostName, HostAccess> = contents
+        .hosts
+        .iter()
+        .map(|(name, host)| ((*name).clone(), host_access(host)))
+        .collect();
     let replaced = host_replacement::replacements_to_record(input, &mut hosts, is_stage_end);
-    // The same on every host, and as large as the cluster.
-    let (hosts, fixed) = (Arc::new(hosts), Arc::new(fixed));
-    let placed = Arc::new(there.cloned().collect());
+
+    // These are shared: they are the same on every host, and as large as the cluster.
+    let hosts = Arc::new(hosts);
+    let fixed = Arc::new(fixed);
+    let placed = placement.instances.iter().chain(&placement.leaving);
+    let placed = Arc::new(placed.cloned().collect());
+
     let services = input.cluster.services.iter();
     let versions: BTreeMap<String, String> = services
         .map(|(name, service)| (name.to_string(), service.version.clone()))
@@ -227,23 +230,29 @@ pub(super) fn new_records(
     let removed = find_removed_services(input);
     let topics = topics_to_record(input);
     let topic_keys = topic_keys_to_record(input, is_stage_end);
-    let mut on: BTreeMap<&HostName, Vec<&DesiredInstance>> = BTreeMap::new();
-    for one in desired {
-        on.entry(&one.member.id.host).or_default().push(one);
+
+    let mut by_host: BTreeMap<&HostName, Vec<&DesiredInstance>> = BTreeMap::new();
+    for one in contents.desired {
+        by_host.entry(&one.member.id.host).or_default().push(one);
     }
+
+    let mut records = BTreeMap::new();
     for (host, host_spec) in input.cluster.listed_hosts() {
-        let here = || on.get(host).into_iter().flatten();
-        let mut owns: BTreeSet<String> = here()
-            .flat_map(|d| d.files.iter().filter(|f| !f.first_start_only))
-            .map(|f| f.path.clone())
-            .collect();
-        owns.extend(here().map(|d| d.unit.path.clone()));
+        let here = by_host.remove(host).unwrap_or_default();
+        let mut owns = BTreeSet::new();
+        for one in &here {
+            let files = one.files.iter().filter(|file| !file.first_start_only);
+            owns.extend(files.map(|file| file.path.clone()));
+            owns.insert(one.unit.path.clone());
+        }
+
         let source = FootprintSource {
             cluster: input.cluster,
             catalog: input.catalog,
             host: host_spec,
         };
-        let services = source.desired_footprints(on.get(host).map_or(&[], Vec::as_slice))?;
+        let services = source.desired_footprints(&here)?;
+
         let mut record = HostRecord {
             format,
             cluster: input.cluster.name.to_string(),
@@ -260,9 +269,10 @@ pub(super) fn new_records(
             has_ledger: true,
             owns,
             data: services.values().flat_map(|one| one.data.clone()).collect(),
-            units: here().map(|d| d.member.unit.clone()).collect(),
-            ports: here()
-                .flat_map(|d| d.member.ports.values().copied())
+            units: here.iter().map(|one| one.member.unit.clone()).collect(),
+            ports: here
+                .iter()
+                .flat_map(|one| one.member.ports.values().copied())
                 .collect(),
             prefix: input.cluster.prefix.as_ref().map(ToString::to_string),
             hosts: Arc::clone(&hosts),
@@ -272,6 +282,7 @@ pub(super) fn new_records(
             topic_keys: topic_keys.clone(),
             services,
         };
+
         if let Some(old) = input.facts.get(host).and_then(|one| one.record.as_ref()) {
             for service in &removed {
                 carry_over(service, input.cluster, old, &mut record);
@@ -282,7 +293,6 @@ pub(super) fn new_records(
     Ok(records)
 }
 
-/// Returns how a host is reached, as records keep it.
 fn host_access(host: &Host) -> HostAccess {
     let (user, port, root) = match &host.connection {
         HostConnection::Ssh { user, port, .. } => (user.clone(), *port, None),

@@ -2,18 +2,23 @@
 
 use std::collections::BTreeMap;
 
+use tracing::debug;
+
 use sdtd_inventory::{Cluster, HostConnection};
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Step, Wave};
 
-/// The smallest package, in bytes, that is passed on. A smaller one is sent before hosts could agree on anything.
+/// The smallest package, in bytes, that is passed on. A smaller one is sent before hosts could
+/// agree on anything.
 const LEAST: u64 = 4 << 20;
-/// The least number of bytes that this machine must save by a relay chain, which takes about a second to begin.
+/// The least number of bytes that this machine must save by a relay chain, which takes about a
+/// second to begin.
 const WORTH: u64 = 32 << 20;
 /// The least number of hosts in a relay chain: two gain next to nothing.
 const FEWEST: usize = 3;
 
-/// Hosts that need the same package: this machine sends it to the first, and each passes it on to the next.
+/// Hosts that need the same package: this machine sends it to the first, and each passes it on to
+/// the next.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RelayChain {
     /// The SHA-256 of the package.
@@ -25,7 +30,6 @@ pub struct RelayChain {
 }
 
 impl RelayChain {
-    /// Whether the chain has at least three hosts and a package of 4 MiB or more, and saves at least 32 MiB of uploads.
     fn is_worthwhile(&self) -> bool {
         let other_hosts = self.hosts.len().saturating_sub(1) as u64;
         let saved = self.size.saturating_mul(other_hosts);
@@ -33,7 +37,7 @@ impl RelayChain {
     }
 }
 
-/// Groups the SSH hosts that get the same package in a wave into relay chains, and drops chains that save too little.
+/// Groups the SSH hosts that get the same package in a wave into chains, where that saves enough.
 #[must_use]
 pub fn plan_relay_chains(waves: &[Wave], cluster: &Cluster) -> Vec<RelayChain> {
     let mut chains = Vec::new();
@@ -54,11 +58,20 @@ pub fn plan_relay_chains(waves: &[Wave], cluster: &Cluster) -> Vec<RelayChain> {
         }
         chains.extend(found.into_values().map(|chain| sort_chain(chain, cluster)));
     }
+
     chains.retain(RelayChain::is_worthwhile);
+    for RelayChain {
+        sha256,
+        size,
+        hosts,
+    } in &chains
+    {
+        debug!(%sha256, size, hosts = hosts.len(), "hosts pass a package on to each other");
+    }
     chains
 }
 
-/// Returns the chain with its hosts behind SSH only, sorted by rack and then by the inventory's order.
+/// Drops the local hosts of a chain, and sorts the others by rack and by the inventory's order.
 fn sort_chain(mut chain: RelayChain, cluster: &Cluster) -> RelayChain {
     let rack_and_index = |name: &HostName| {
         let (at, _, host) = cluster.hosts.get_full(name)?;

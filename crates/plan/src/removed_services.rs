@@ -74,7 +74,8 @@ impl RemovedService {
         footprints.flat_map(|one| &one.needs).collect()
     }
 
-    /// Returns its data folders that sdtd created on a host, without those of [`Self::unused_data_on`].
+    /// Returns its data folders that sdtd created on a host, without those of
+    /// [`Self::unused_data_on`].
     pub(super) fn data_on<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
         let unused = self.unused_data_on(host, facts);
         let mut folders = self.own_data_folders(host, facts);
@@ -82,7 +83,8 @@ impl RemovedService {
         folders
     }
 
-    /// Returns the data folder of an app if the facts show that it is empty, as that of most apps is.
+    /// Returns the data folder of an app if the facts show that it is empty, as that of most apps
+    /// is.
     pub(super) fn unused_data_on<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
         let mut folders = self.own_data_folders(host, facts);
         folders.retain(|folder| {
@@ -129,7 +131,7 @@ impl RemovedService {
 
 /// Returns the services that have left the inventory, each before those that it needs.
 pub(super) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService> {
-    let (cluster, facts) = (input.cluster, input.facts);
+    let PlanInput { cluster, facts, .. } = input;
     let mut records = valid_records(cluster, facts);
     if records.all(|record| unlisted_names(cluster, record).is_empty()) {
         return Vec::new();
@@ -158,7 +160,9 @@ pub(super) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
             });
             service.footprints.insert(host.name.clone(), footprint);
             let instances = recorded_placement(cluster, record).into_keys();
-            (service.instances).extend(instances.filter(|id| id.service == name));
+            service
+                .instances
+                .extend(instances.filter(|id| id.service == name));
         }
     }
 
@@ -176,7 +180,10 @@ pub(super) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService>
         service.has_data = if service.has_data_folders() {
             let mut hosts = service.footprints.keys();
             hosts.any(|host| !service.data_on(host, facts).is_empty())
-                || (service.instances.iter()).any(|id| initialized_data.has_instance(id))
+                || service
+                    .instances
+                    .iter()
+                    .any(|id| initialized_data.has_instance(id))
         } else {
             let mut external = service.external_paths().into_iter();
             external.any(|one| one.is_data && store_exists(&one.store))

@@ -1,11 +1,14 @@
 //! Hosts that have a new name in the inventory.
 //!
-//! A host's own record says what it was called. If the inventory no longer has that name, and no other host has such a
-//! record, it is the same host under a new name. Everything that is recorded under the old name is then read under the
-//! new one, and the next deploy records that. Data, numbers and addresses stay.
+//! A host's own record says what it was called. If the inventory no longer has that name, and no
+//! other host has such a record, it is the same host under a new name. Everything that is recorded
+//! under the old name is then read under the new one, and the next deploy records that. Data,
+//! numbers and addresses stay.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+use tracing::debug;
 
 use sdtd_facts::{Facts, HostRecord};
 use sdtd_inventory::{Cluster, Host, HostConnection};
@@ -13,8 +16,8 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 
-/// Returns the hosts that were renamed in the inventory, now or earlier, as a map from old name to new name.
-/// If two hosts have the same record, one is a copy: neither counts as renamed.
+/// Returns the hosts that were renamed in the inventory, now or earlier, as a map from old name to
+/// new name. If two hosts have the same record, one is a copy: neither counts as renamed.
 #[must_use]
 pub fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<HostName, HostName> {
     let mut found = BTreeMap::new();
@@ -30,7 +33,9 @@ pub fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<HostName
         }
     }
     found.retain(|old, _| !copied.contains(old));
-    // What an earlier deploy wrote down: hosts that were out of reach then still know only the old names.
+
+    // Hosts that were unreachable during an earlier renaming still know only the old names. So the
+    // renamings that other records have count too.
     let records = facts.values().filter_map(|facts| facts.record.as_ref());
     let mut renamed = BTreeMap::new();
     for (old, new) in records.flat_map(|record| &record.renamed) {
@@ -45,7 +50,7 @@ pub fn find_renamed_hosts(cluster: &Cluster, facts: &Facts) -> BTreeMap<HostName
     renamed
 }
 
-/// Replaces old host names by the new ones in all records of the facts, and stores the new names in the cluster.
+/// Replaces the old names of hosts in all records of the facts, and notes them in the cluster.
 pub fn apply_new_names(
     cluster: &mut Cluster,
     facts: &mut Facts,
@@ -54,6 +59,8 @@ pub fn apply_new_names(
     if renamed.is_empty() {
         return;
     }
+
+    debug!(?renamed, "reading the records under the new names of hosts");
     for record in facts.values_mut().filter_map(|f| f.record.as_mut()) {
         rename_in_record(record, &renamed);
     }
@@ -84,7 +91,8 @@ pub fn describe_renamed_hosts(cluster: &Cluster, facts: &Facts) -> Vec<Problem> 
     fresh.map(rename_note).collect()
 }
 
-/// Refuses hosts that have the record of another host: addresses were mixed up, or a disk was copied.
+/// Refuses hosts that have the record of another host: addresses were mixed up, or a disk was
+/// copied.
 #[must_use]
 pub fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -93,6 +101,7 @@ pub fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> 
         if old == name || cluster.renamed.contains_key(old) {
             continue;
         }
+
         let cause = if cluster.is_listed(old) {
             format!(
                 "the record on {name} says that it is {old}, and the inventory has {old} at another address"
@@ -102,9 +111,11 @@ pub fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> 
                 "the record on {name} says that it is {old}, and so does the record on another host"
             )
         };
-        problems.push(Problem::new(ErrorCode::HostMixedUp, cause).with_help(format!(
-            "if their addresses were mixed up, correct them; if the disk of {name} is a copy of {old}'s, remove /var/lib/sdtd and the copied data from {name} first"
-        )));
+        let help = format!(
+            "if their addresses were mixed up, correct them; if the disk of {name} is a copy of \
+             {old}'s, remove /var/lib/sdtd and the copied data from {name} first"
+        );
+        problems.push(Problem::new(ErrorCode::HostMixedUp, cause).with_help(help));
     }
     problems
 }
@@ -129,7 +140,6 @@ fn own_records<'a>(
     records.filter(|(_, record)| record.cluster == cluster.name.as_str())
 }
 
-/// Whether a record lists instances on a host.
 fn has_instances(record: &HostRecord, host: &HostName) -> bool {
     record.placement.keys().any(|id| &id.host == host)
 }
@@ -138,17 +148,21 @@ fn has_instances(record: &HostRecord, host: &HostName) -> bool {
 fn rename_in_record(record: &mut HostRecord, renamed: &BTreeMap<HostName, HostName>) {
     let new_name = |host: &HostName| renamed.get(host).unwrap_or(host).clone();
     record.host = new_name(&record.host);
+
     let placement = record.placement.iter();
     let placement = placement.map(|(id, number)| (under_new_name(renamed, id), *number));
     record.placement = Arc::new(placement.collect());
+
     let hosts = record.hosts.iter();
     record.hosts = Arc::new(
         hosts
             .map(|(h, reach)| (new_name(h), reach.clone()))
             .collect(),
     );
+
     let replaced = std::mem::take(&mut record.replaced).into_iter();
     record.replaced = replaced.map(|(old, by)| (old, new_name(&by))).collect();
+
     // Some values belong to an instance: `service.role@host name`.
     let fixed = record.fixed.iter().map(|(key, value)| {
         let parts = key.split_once(' ');

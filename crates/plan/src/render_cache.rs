@@ -1,4 +1,5 @@
-//! Template values that all instances of a plan share. They are computed once, since every instance needs them.
+//! Template values that all instances of a plan share. They are computed once, since every instance
+//! needs them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -17,14 +18,15 @@ use crate::peer_addresses::PeerAddresses;
 pub(super) struct LazyMap<K, V>(Mutex<BTreeMap<K, V>>);
 
 impl<K, V> Default for LazyMap<K, V> {
-    /// Creates an empty map.
     fn default() -> Self {
         Self(Mutex::default())
     }
 }
 
 impl<K: Ord, V: Clone> LazyMap<K, V> {
-    /// Returns a copy of the value for a key, and creates the value on first use. Two threads may both create it.
+    /// Returns a copy of the value for a key, and creates it on first use.
+    ///
+    /// The map is not locked meanwhile, so two threads may both create it.
     pub(super) fn get_or_make<E>(
         &self,
         key: K,
@@ -40,8 +42,7 @@ impl<K: Ord, V: Clone> LazyMap<K, V> {
     }
 }
 
-/// Caches what all instances' templates share: numbers, views, members, endpoints, tool starters and dynamic keys.
-/// Each value is computed on first use.
+/// What the templates of all instances share. Each value is computed on first use.
 #[derive(Default)]
 pub struct RenderCache {
     pub(super) numbers: OnceLock<BTreeMap<InstanceId, Option<u32>>>,
@@ -60,14 +61,15 @@ pub struct RenderCache {
     pub(super) other_versions: LazyMap<RoleRef, Arc<OtherVersions>>,
 }
 
-/// A role's version-dependent path templates and the service's other versions, to find files that these left behind.
+/// What it takes to find the files that other versions of a service have left behind.
 pub(super) struct OtherVersions {
     /// The templates of the paths that may differ.
     pub(super) paths: Vec<String>,
-    /// The service with each such version, and its release values. Versions with the same values occur once.
+    /// The service with each such version, and its release values. Versions with the same values
+    /// occur once.
     pub(super) versions: Vec<(Service, Value)>,
     /// Whether a template uses more of a version than its release values.
-    pub(super) more: bool,
+    pub(super) needs_all_values: bool,
 }
 
 /// The scripts that start a package's command-line tools, by path in the package.

@@ -1,4 +1,5 @@
-//! Everything that is needed to render templates, and the view of an instance that probes, drivers and hooks get.
+//! What templates are rendered from, and the view of an instance that probes, drivers and hooks
+//! get.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,7 @@ use crate::parallel::parallel_map;
 use crate::placement::Placement;
 use crate::render_cache::RenderCache;
 
-/// Holds what templates are rendered from: cluster, catalog, facts, placement, package folders, heaps and a cache.
+/// What the templates of all instances are rendered from, for one placement.
 pub struct RenderContext<'a> {
     /// The cluster that the inventory describes.
     pub cluster: &'a Cluster,
@@ -41,7 +42,7 @@ pub struct RenderContext<'a> {
     pub shared: RenderCache,
 }
 
-/// A service's name, its folder in the catalog, its settings from the inventory, and the cluster's security phase.
+/// What the catalog and the inventory say of one service.
 #[derive(Clone, Copy)]
 pub(super) struct ServiceContext<'a> {
     pub(super) name: &'a ServiceName,
@@ -51,8 +52,10 @@ pub(super) struct ServiceContext<'a> {
 }
 
 impl<'a> ServiceContext<'a> {
-    /// Returns an instance's ports in this security phase by name; each further instance on a host gets the next port.
-    /// The first instance has the inventory's ports, or else the role's.
+    /// Returns an instance's ports in this security phase, by name.
+    ///
+    /// The first instance on a host has the inventory's ports, or else the role's. Each further one
+    /// gets the next port.
     pub(super) fn instance_ports(&self, id: &InstanceId, role: &RoleSpec) -> IndexMap<String, u16> {
         let mut ports = role.ports.clone();
         ports.retain(|name, _| role.has_port_in(name, self.phase));
@@ -71,7 +74,28 @@ impl<'a> ServiceContext<'a> {
 }
 
 impl<'a> RenderContext<'a> {
-    /// Returns a service's catalog folder, inventory settings and security phase; `None` for an unknown service.
+    /// Creates a context that knows no packages, upgrades or reduced heaps. It is enough to learn
+    /// the addresses and paths of instances, but not the texts of their files.
+    pub(super) fn without_packages(
+        cluster: &'a Cluster,
+        catalog: &'a Catalog,
+        facts: &'a BTreeMap<HostName, HostFacts>,
+        placement: &'a Placement,
+    ) -> Self {
+        Self {
+            cluster,
+            catalog,
+            facts,
+            placement,
+            homes: BTreeMap::new(),
+            unfinalized: BTreeMap::new(),
+            heaps: HeapSizes::default(),
+            renderer: TemplateRenderer::new(),
+            shared: RenderCache::default(),
+        }
+    }
+
+    /// Returns `None` for a service that the inventory or the catalog does not have.
     pub(super) fn service_context(&self, name: &'a ServiceName) -> Option<ServiceContext<'_>> {
         let folder = self.catalog.service_folder(name)?;
         let service = self.cluster.services.get(name)?;
@@ -83,36 +107,28 @@ impl<'a> RenderContext<'a> {
         })
     }
 
-    /// Whether the cluster has a role's service, and the service's settings meet the role's `when` condition.
+    /// Whether a role exists with the settings that its service has in the cluster.
     pub(super) fn has_role(&self, role: &RoleRef) -> bool {
         let role_spec = self.catalog.role_spec(&role.service, &role.role);
         let service = self.cluster.services.get(&role.service);
         role_spec
             .zip(service)
-            .is_some_and(|(w, s)| w.when.holds_with(&s.settings))
+            .is_some_and(|(role, service)| role.when.holds_with(&service.settings))
     }
 
-    /// Returns the system user that runs a service on a host; `None` on a local host, where sdtd's own user does.
+    /// Returns the user that runs a service on a host; `None` on a local host, where sdtd's own
+    /// does.
     #[must_use]
     pub fn system_user(&self, host: &Host, service: &ServiceName) -> Option<String> {
-        let own_user = |f: &ServiceFolder| {
-            f.descriptor
-                .user
-                .clone()
-                .unwrap_or_else(|| service.to_string())
-        };
-        match host.connection {
-            HostConnection::Local { .. } => None,
-            HostConnection::Ssh { .. } => {
-                let paths = HostPaths::new(self.cluster, host);
-                self.catalog
-                    .service_folder(service)
-                    .map(|folder| paths.system_user(&own_user(folder)))
-            }
+        if matches!(host.connection, HostConnection::Local { .. }) {
+            return None;
         }
+        let descriptor = &self.catalog.service_folder(service)?.descriptor;
+        let user = descriptor.user.as_deref().unwrap_or(service.as_str());
+        Some(HostPaths::new(self.cluster, host).system_user(user))
     }
 
-    /// Describes an instance for probes and drivers: addresses, ports, unit, and the environment of its hooks.
+    /// Describes an instance for probes and drivers.
     pub(super) fn instance_view(
         &self,
         id: &InstanceId,
@@ -122,6 +138,7 @@ impl<'a> RenderContext<'a> {
     ) -> InstanceView {
         let paths = HostPaths::new(self.cluster, host);
         let number = self.instance_number(id);
+
         let mut ports = service_context.instance_ports(id, role);
         let outside = outside_endpoint(host, role, &ports, id.copy);
         if let (None, Some(access)) = (&outside, &role.outside) {
@@ -132,6 +149,7 @@ impl<'a> RenderContext<'a> {
             let endpoints = endpoints.iter();
             ports.extend(endpoints.map(|endpoint| (endpoint.title(), endpoint.listen_port())));
         }
+
         let unit = paths.unit_name(id);
         let mut view = InstanceView {
             number,
@@ -155,7 +173,6 @@ impl<'a> RenderContext<'a> {
         view
     }
 
-    /// Returns the environment variables of an instance's hooks.
     fn hook_environment(
         &self,
         service_context: &ServiceContext<'_>,
@@ -180,6 +197,7 @@ impl<'a> RenderContext<'a> {
         ];
         let own_values = own_values.map(|(name, value)| (name.to_owned(), value));
         let mut env = BTreeMap::from(own_values);
+
         env.extend(self.member_variables(service_context));
         for (name, port) in &member.ports {
             env.insert(hook_environment::port_variable(name), port.to_string());
@@ -205,6 +223,7 @@ impl<'a> RenderContext<'a> {
         let Some(data) = role.and_then(|role| role.data.as_ref()) else {
             return Vec::new();
         };
+
         let host_folders = service_context
             .service
             .hosts
@@ -213,11 +232,8 @@ impl<'a> RenderContext<'a> {
             .filter(|d| !d.is_empty());
         let given = host_folders.unwrap_or(&service_context.service.data);
         if given.is_empty() {
-            let (folder, suffix) = (
-                paths.data_folder(service_context.host_folder_name()),
-                id.name_suffix(),
-            );
-            vec![format!("{folder}/{}{suffix}", id.role)]
+            let folder = paths.data_folder(service_context.host_folder_name());
+            vec![format!("{folder}/{}{}", id.role, id.name_suffix())]
         } else {
             let folders = data.instance_folders(given, &id.name_suffix());
             let folder_on_host = |path: &String| self.data_folder(id, paths, paths.on_host(path));
@@ -225,27 +241,29 @@ impl<'a> RenderContext<'a> {
         }
     }
 
-    /// Returns the given data folder, or `<given>/<unit>` if the given one existed before sdtd (a mounted disk).
+    /// Returns the given data folder, or `<given>/<unit>` if that existed before sdtd, as a mounted
+    /// disk does.
     fn data_folder(&self, id: &InstanceId, paths: &HostPaths, given: String) -> String {
         let inner = format!("{given}/{}", paths.unit_name(id));
         let Some(facts) = self.facts.get(&id.host) else {
             return given;
         };
-        let is_inner = facts.owns_path(&inner) && !facts.owns_path(&given);
-        match is_inner || facts.has_path(&given) && !facts.owns_path(&given) {
+        let is_foreign = !facts.owns_path(&given);
+        match is_foreign && (facts.has_path(&given) || facts.owns_path(&inner)) {
             true => inner,
             false => given,
         }
     }
 
-    /// Returns the reachable hosts that the inventory lists, in its order, each with its paths and its facts.
+    /// Returns the listed hosts that answered, in the inventory's order, with their paths and
+    /// facts.
     pub fn asked_hosts(&self) -> impl Iterator<Item = (&'a HostName, HostPaths, &'a HostFacts)> {
         let cluster = self.cluster;
         let hosts = self.listed_hosts_with_facts().into_iter();
         hosts.map(move |(host, facts)| (&host.name, HostPaths::new(cluster, host), facts))
     }
 
-    /// Returns the inventory's entry and the facts of each reachable host that it lists, in its order.
+    /// Returns the listed hosts that answered, in the inventory's order, with their facts.
     pub fn listed_hosts_with_facts(&self) -> Vec<(&'a Host, &'a HostFacts)> {
         self.cluster
             .listed_hosts()
@@ -259,7 +277,7 @@ impl<'a> RenderContext<'a> {
         placed.filter(|instance| self.cluster.is_listed(&instance.id.host))
     }
 
-    /// Returns the views of all placed instances, including those on hosts that the inventory no longer lists.
+    /// Returns the views of all placed instances, also on hosts that the inventory no longer lists.
     pub(super) fn placed_instances(&self) -> &[InstanceView] {
         self.shared.instances.get_or_init(|| {
             let views = parallel_map(&self.placement.instances, |(id, _)| self.view_of_id(id));
@@ -267,7 +285,7 @@ impl<'a> RenderContext<'a> {
         })
     }
 
-    /// Returns the views of all instances to be removed, including those on hosts that the inventory no longer lists.
+    /// Returns the views of all instances to be removed, also on hosts that are no longer listed.
     #[must_use]
     pub fn leaving_instances(&self) -> Vec<InstanceView> {
         let is_on_unlisted_host =
@@ -298,13 +316,13 @@ impl<'a> RenderContext<'a> {
         placed.or_else(|| self.heap_input().usual_heap(id))
     }
 
-    /// Returns the memory of a host in MiB: that of the inventory, else that of its facts, else 1024.
+    /// Returns the memory of a host in MiB: that of the inventory, else that of its facts, else
+    /// 1024.
     #[must_use]
     pub fn host_memory_mb(&self, host: &HostName) -> u64 {
         self.heap_input().host_memory_mb(host)
     }
 
-    /// Returns the input for computing heap sizes.
     fn heap_input(&self) -> HeapInput<'_> {
         HeapInput {
             cluster: self.cluster,
@@ -325,7 +343,8 @@ impl<'a> RenderContext<'a> {
     }
 }
 
-/// Returns the TLS ports among an instance's ports, by their own names and by those of the ports that they replace.
+/// Returns the TLS ports among an instance's ports, by their own names and by those of the ports
+/// that they replace.
 fn tls_ports(role: &RoleSpec, ports: &IndexMap<String, u16>) -> BTreeMap<String, u16> {
     let Some(tls) = &role.tls else {
         return BTreeMap::new();
@@ -340,7 +359,8 @@ fn tls_ports(role: &RoleSpec, ports: &IndexMap<String, u16>) -> BTreeMap<String,
         .collect()
 }
 
-/// Returns the `address:port` at which outside clients reach a host's `nth` instance of a role; `None` if they can't.
+/// Returns the `address:port` at which outside clients reach a host's `nth` instance of a role;
+/// `None` if they can't.
 fn outside_endpoint(
     host: &Host,
     role: &RoleSpec,
@@ -351,7 +371,8 @@ fn outside_endpoint(
     Some(host.outside.as_ref()?.endpoint_of_instance(*own_port, nth))
 }
 
-/// Returns the address on which services listen: 0.0.0.0 on an SSH host, and the inventory's address on a local one.
+/// Returns the address on which services listen. Local hosts share one machine, so each has its
+/// own.
 pub(super) fn bind_address(host: &Host) -> String {
     match &host.connection {
         HostConnection::Local { .. } => host.address.clone(),
@@ -359,7 +380,7 @@ pub(super) fn bind_address(host: &Host) -> String {
     }
 }
 
-/// Returns the address at which a host reaches itself: 127.0.0.1 on an SSH host, the inventory's on a local one.
+/// Returns the address at which a host reaches its own services.
 pub(super) fn own_address(host: &Host) -> String {
     match &host.connection {
         HostConnection::Local { .. } => host.address.clone(),

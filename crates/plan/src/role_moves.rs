@@ -11,7 +11,7 @@ use sdtd_plan_model::{ResourceChange, RoleRef};
 use crate::current_instances;
 use crate::host_paths::HostPaths;
 
-/// What an interrupted run had begun for a role: data moves, members that start empty, and changes that refill them.
+/// What an interrupted run had begun for a role.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InterruptedMoves {
     /// The moves in order.
@@ -22,7 +22,8 @@ pub struct InterruptedMoves {
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
 }
 
-/// Returns the text of a host's moves file (`now`) if it has the same moves as `wanted` in any format, else `wanted`.
+/// Returns the text to write: that of the host's file `now` if it has the same moves in another
+/// format, else `wanted`.
 pub(super) fn keep_earlier_move_records(wanted: &str, now: Option<&FileFact>) -> String {
     let now = now.map_or("", |file| &file.text);
     let text = if parse_move_records(now) == parse_move_records(wanted) {
@@ -33,7 +34,7 @@ pub(super) fn keep_earlier_move_records(wanted: &str, now: Option<&FileFact>) ->
     text.to_owned()
 }
 
-/// Merges the unfinished data moves and reinitializations that hosts have recorded, by role; ignores replaced hosts.
+/// Merges the unfinished moves that hosts have recorded, by role. Replaced hosts don't count.
 #[must_use]
 pub fn interrupted_moves(
     cluster: &Cluster,
@@ -44,10 +45,11 @@ pub fn interrupted_moves(
     for (name, host) in hosts.filter(|(name, _)| !cluster.replaced.contains_key(*name)) {
         let path = HostPaths::new(cluster, host).moves_file();
         let file = facts.get(name).and_then(|facts| facts.files.get(&path));
-        for line in file
-            .into_iter()
-            .flat_map(|file| parse_move_records(&file.text))
-        {
+        let Some(file) = file else {
+            continue;
+        };
+
+        for line in parse_move_records(&file.text) {
             if !cluster.services.contains_key(&line.role.service) {
                 continue;
             }
@@ -64,7 +66,6 @@ pub fn interrupted_moves(
     moves_by_role
 }
 
-/// Adds the changes that are not in the list yet.
 fn add_missing(known: &mut Vec<ResourceChange>, more: Vec<ResourceChange>) {
     for change in more {
         if !known.contains(&change) {

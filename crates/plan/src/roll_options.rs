@@ -10,14 +10,14 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_plan_model::{Plan, RoleRef};
 
-/// The user's options for rolling restarts: how many members may be down at once, and `--min-isr-only`.
+/// The user's options for rolling restarts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct RollOptions {
     /// How many members of any role may be down at once; `None`: one.
     pub width: Option<u16>,
     /// How many members of certain roles may be down at once, by `service.role`.
     pub widths: BTreeMap<String, u16>,
-    /// Whether restarts go on as soon as all writes are accepted, even if replicas are not in sync (`--min-isr-only`).
+    /// `--min-isr-only`: restarts go on once all writes are accepted, even if replicas lag behind.
     pub min_isr_only: bool,
 }
 
@@ -29,7 +29,8 @@ impl RollOptions {
         own_width.or(self.width).unwrap_or(1).max(1)
     }
 
-    /// Returns the probes that must hold before a restart; with `--min-isr-only` the role's weaker ones, if it has any.
+    /// Returns the probes that must hold before a restart. With `--min-isr-only` they are the
+    /// role's weaker ones, if it has any.
     #[must_use]
     pub fn probes_before_restart<'a>(&self, role_spec: &'a RoleSpec) -> &'a [Probe] {
         let if_writable = role_spec.lifecycle.before_if_writable();
@@ -38,42 +39,46 @@ impl RollOptions {
     }
 }
 
-/// Refuses `--max-unavailable` for unknown roles, and values above one with which a quorum would lose its majority.
+/// Refuses `--max-unavailable` for unknown roles, and where a quorum would lose its majority.
 #[must_use]
 pub fn refusals(plan: &Plan, catalog: &Catalog, roll_options: &RollOptions) -> Vec<Problem> {
-    let is_known_role =
-        |name: &&String| plan.view.roles.iter().any(|r| r.role.to_string() == **name);
-    let unknown = roll_options
-        .widths
-        .keys()
-        .filter(|name| !is_known_role(name));
-    let mut refused: Vec<Problem> = unknown
-        .map(|name| {
-            Problem::new(
-                ErrorCode::UnknownInstance,
-                format!("--max-unavailable {name}: there is no such role"),
-            )
-            .with_help("roles are named `service.role`, as `sdtd status` shows them")
-        })
-        .collect();
-    let said = roll_options.width.is_some() || !roll_options.widths.is_empty();
-    for wave in plan.waves.iter().filter(|_| said) {
+    if roll_options.width.is_none() && roll_options.widths.is_empty() {
+        return Vec::new();
+    }
+
+    let mut refused = Vec::new();
+    for name in roll_options.widths.keys() {
+        if !plan
+            .view
+            .roles
+            .iter()
+            .any(|one| one.role.to_string() == *name)
+        {
+            let cause = format!("--max-unavailable {name}: there is no such role");
+            let help = "roles are named `service.role`, as `sdtd status` shows them";
+            refused.push(Problem::new(ErrorCode::UnknownInstance, cause).with_help(help));
+        }
+    }
+
+    for wave in &plan.waves {
         let (Some(role), Some(width)) = (&wave.role, wave.width) else {
             continue;
         };
-        let role_spec = catalog.role_spec(&role.service, &role.role);
-        let odd =
-            role_spec.is_some_and(|spec| matches!(spec.count, CountRule::Key { odd: true, .. }));
+
+        // A role that needs an odd number of members is a quorum.
+        let is_quorum = catalog
+            .role_spec(&role.service, &role.role)
+            .is_some_and(|spec| matches!(spec.count, CountRule::Key { odd: true, .. }));
         let members = plan.view.members_of_role(role).count();
-        let most = members.saturating_sub(1) / 2;
-        if odd && usize::from(width) > most.max(1) {
+        let most = (members.saturating_sub(1) / 2).max(1);
+        if is_quorum && usize::from(width) > most {
             let cause = format!(
-                "{role} would have no majority with {width} of {members} members down; at most {} may be down at once",
-                most.max(1)
+                "{role} would have no majority with {width} of {members} members down; at most \
+                 {most} may be down at once"
             );
             let help = format!(
-                "use `--max-unavailable {role}={}`, or leave out the option to restart one at a time",
-                most.max(1)
+                "use `--max-unavailable {role}={most}`, or leave out the option to restart one at \
+                 a time"
             );
             refused.push(Problem::new(ErrorCode::MajorityAtRisk, cause).with_help(help));
         }

@@ -1,5 +1,11 @@
-//! The stages in which the members of roles change.
-//! Members that are in each other's files join and leave one at a time; each change is complete before the next.
+//! Cuts a change of members into stages, each of which is complete before the next.
+//!
+//! 1. Members that are listed in each other's files join and leave one at a time, in a stage each.
+//! 2. Members of a voter list join in a stage each. They leave in the last stage.
+//! 3. Members whose leaving other roles must know of get a stage for that, after those that use
+//!    them.
+//! 4. There is always a last stage, for everything that may change at once. Usually it is the only
+//!    one.
 
 use std::collections::BTreeSet;
 
@@ -10,14 +16,16 @@ use sdtd_plan_model::RoleRef;
 
 use crate::placement::Placement;
 
-/// A part of a plan that adds or removes members of one role, or the last part, which makes all other changes.
+/// A part of a plan that changes the members of one role, or the last part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ScalingStage {
     /// The instances at the end of the stage.
     pub placement: Placement,
-    /// The only role that the stage changes; `None` in the last stage, which changes everything else.
+    /// The only role that the stage changes; `None` in the last stage, which changes everything
+    /// else.
     pub only: Option<RoleRef>,
-    /// Roles that learn in this stage which members leave; in the last stage, those that drop them from their files.
+    /// Roles that learn in this stage which members leave; in the last stage, those that drop them
+    /// from their files.
     pub announced_to: BTreeSet<RoleRef>,
 }
 
@@ -28,13 +36,14 @@ impl ScalingStage {
         self.only.as_ref().is_none_or(|only| only == role) || self.announced_to.contains(role)
     }
 
-    /// Whether this is the last stage, which is not limited to one role and makes all remaining changes.
+    /// Whether this is the last stage, which makes all remaining changes.
     #[must_use]
     pub fn is_final(&self) -> bool {
         self.only.is_none()
     }
 
-    /// Returns the members of the stage's role at its end; `None` unless members join and leave one at a time.
+    /// Returns the members of the stage's role at its end; `None` unless members join and leave one
+    /// at a time.
     #[must_use]
     pub fn members_after(&self) -> Option<BTreeSet<InstanceId>> {
         let only = self
@@ -44,7 +53,6 @@ impl ScalingStage {
         Some(self.placement.members_of(only).cloned().collect())
     }
 
-    /// Returns a copy of the stage's placement with its lists of joining and leaving members cleared.
     fn placement_after(&self) -> Placement {
         Placement {
             joining: BTreeSet::new(),
@@ -53,26 +61,26 @@ impl ScalingStage {
         }
     }
 
-    /// Whether other roles are told in this stage that the instance leaves, or that it joins in place of a leaving one.
+    /// Whether other roles are told in this stage that the instance leaves, or that it joins in
+    /// place of a leaving one.
     fn announces_change_of(&self, id: &InstanceId) -> bool {
         let leaves = self.placement.leaving.iter().any(|(other, _)| other == id);
         !self.announced_to.is_empty() && (leaves || self.placement.joining.contains(id))
     }
 }
 
-/// Whether each majority of the old members overlaps each majority of the new ones, so both lists can be in use.
-/// With `q` for the size of a majority: `q(old) + q(new) > |old ∪ new|`.
+/// Whether each majority of the old members overlaps each majority of the new ones, so that both
+/// lists can be in use. With `q` for the size of a majority: `q(old) + q(new) > |old ∪ new|`.
 ///
-/// Source: the proof sketch of "Dynamic Reconfiguration of Primary/Backup Clusters" (Shraer et al., USENIX ATC
-/// 2012) for the change of one member, enumerated by the test below.
+/// Source: the proof sketch of "Dynamic Reconfiguration of Primary/Backup Clusters" (Shraer et al.,
+/// USENIX ATC 2012) for the change of one member, enumerated by the test below.
 #[must_use]
 pub fn is_safe_member_change<T: Ord>(old: &BTreeSet<T>, new: &BTreeSet<T>) -> bool {
     let majority_of = |of: &BTreeSet<T>| of.len() / 2 + 1;
     majority_of(old) + majority_of(new) > old.union(new).count()
 }
 
-/// Splits a change of members into stages; members of quorums join or leave one at a time, in stages of their own.
-/// There is always a last stage, for everything that may change at once.
+/// Returns the stages that lead to a placement, in order.
 #[must_use]
 pub fn scaling_stages(
     wanted_placement: &Placement,
@@ -89,6 +97,7 @@ pub fn scaling_stages(
         if !changes_one_by_one(catalog, &role) && !has_voter_list(catalog, &role) {
             continue;
         }
+
         let joins = wanted_placement.instances.iter();
         let joins =
             joins.filter(|(id, _)| role.includes(id) && wanted_placement.joining.contains(id));
@@ -96,6 +105,7 @@ pub fn scaling_stages(
             .leaving
             .iter()
             .filter(|(id, _)| role.includes(id));
+
         for one in joins {
             let mut next = now.clone();
             let place = end_of_role(&next, &role);
@@ -105,7 +115,9 @@ pub fn scaling_stages(
             *highest = (*highest).max(one.1.unwrap_or_default());
             now = push_stage(&mut stages, &now, next, &role);
         }
-        // Voters leave one at a time too, but in the last stage, once all others have their new files.
+
+        // Voters leave one at a time too, but in the last stage, once all others have their new
+        // files.
         for one in leaves.filter(|_| changes_one_by_one(catalog, &role)) {
             let mut next = now.clone();
             next.instances.retain(|other| other != one);
@@ -113,18 +125,19 @@ pub fn scaling_stages(
             now = push_stage(&mut stages, &now, next, &role);
         }
     }
-    let is_changed_singly =
-        |id: &InstanceId| changes_one_by_one(catalog, &RoleRef::of_instance(id));
-    let is_in_voter_list = |id: &InstanceId| has_voter_list(catalog, &RoleRef::of_instance(id));
+
+    // The last stage leaves out the instances that joined or left in an earlier one.
     let mut placement = wanted_placement.clone();
-    // Leave out the instances that joined or left in an earlier stage.
-    let has_left = |id: &InstanceId| stages.iter().any(|stage| stage.announces_change_of(id));
-    placement
-        .joining
-        .retain(|id| !is_changed_singly(id) && !is_in_voter_list(id) && !has_left(id));
-    placement
-        .leaving
-        .retain(|(id, _)| !is_changed_singly(id) && !has_left(id));
+    placement.joining.retain(|id| {
+        let role = RoleRef::of_instance(id);
+        !changes_one_by_one(catalog, &role)
+            && !has_voter_list(catalog, &role)
+            && !stages.iter().any(|stage| stage.announces_change_of(id))
+    });
+    placement.leaving.retain(|(id, _)| {
+        !changes_one_by_one(catalog, &RoleRef::of_instance(id))
+            && !stages.iter().any(|stage| stage.announces_change_of(id))
+    });
     let announced = stages.iter().flat_map(|stage| &stage.announced_to).cloned();
     stages.push(ScalingStage {
         placement,
@@ -134,9 +147,10 @@ pub fn scaling_stages(
     stages
 }
 
-/// Returns the stages that remove a role's leaving members if other roles must be told first; else none.
-/// A stage for each service that needs this one comes before: its open data would keep the members from handing theirs
-/// over.
+/// Returns the stages that remove a role's leaving members, if other roles must be told first.
+///
+/// A stage for each service that needs this one comes before: its open data would keep the members
+/// from handing theirs over.
 fn announced_leave_stages(
     wanted_placement: &Placement,
     current_placement: &Placement,
@@ -154,6 +168,7 @@ fn announced_leave_stages(
     {
         return Vec::new();
     }
+
     let of_service = |other: &RoleName| RoleRef {
         service: role.service.clone(),
         role: other.clone(),
@@ -163,7 +178,9 @@ fn announced_leave_stages(
     all.retain(|user| !changes_one_by_one(catalog, user) && !has_voter_list(catalog, user));
     let users = all.iter().rev().map(|user| (user, [user.clone()].into()));
     let own_stage = (role, announced_roles.iter().map(of_service).collect());
-    let (mut stages, mut now) = (Vec::new(), current_placement.clone());
+
+    let mut stages = Vec::new();
+    let mut now = current_placement.clone();
     for (leaving_role, announced_to) in users.chain([own_stage]) {
         if let Some(stage) =
             leave_and_join_stage(wanted_placement, &now, leaving_role, announced_to)
@@ -182,8 +199,8 @@ fn depends_on(cluster: &Cluster, service: &ServiceName, other: &ServiceName) -> 
     needed.any(|need| need == other || depends_on(cluster, need, other))
 }
 
-/// Returns one stage in which a role's leaving members leave and its new ones join; `None` if none leaves.
-/// Members that take over their data join first.
+/// Returns one stage in which a role's leaving members leave, and its new ones join to take over
+/// their data; `None` if none leaves.
 fn leave_and_join_stage(
     wanted_placement: &Placement,
     current_placement: &Placement,
@@ -198,6 +215,7 @@ fn leave_and_join_stage(
         return None;
     }
     next.instances.retain(|one| !next.leaving.contains(one));
+
     next.joining = wanted_placement.joining.clone();
     next.joining.retain(|id| role.includes(id));
     let is_joining = |(id, _): &&(InstanceId, _)| next.joining.contains(id);
@@ -209,6 +227,7 @@ fn leave_and_join_stage(
         .collect();
     let place = end_of_role(&next, role);
     next.instances.splice(place..place, joining);
+
     Some(ScalingStage {
         placement: next,
         only: Some(role.clone()),
@@ -216,7 +235,7 @@ fn leave_and_join_stage(
     })
 }
 
-/// Appends a stage that changes one role to the placement `next`; returns that placement without joins and leaves.
+/// Appends a stage that leads to the placement `next`; returns the placement after it.
 fn push_stage(
     stages: &mut Vec<ScalingStage>,
     current_placement: &Placement,
@@ -255,14 +274,15 @@ fn placement_before(wanted_placement: &Placement) -> Placement {
         let place = end_of_role(&now, &RoleRef::of_instance(&one.0));
         now.instances.insert(place, one.clone());
     }
-    // An instance's number is only recorded in its own stage, so a run that resumes before it assigns the same one.
+
+    // An instance's number is only recorded in its own stage, so a run that resumes before it
+    // assigns the same one.
     now.numbers.clone_from(&wanted_placement.numbers_before);
     now.joining.clear();
     now.leaving.clear();
     now
 }
 
-/// Returns the roles that have instances in a placement, in its order.
 fn roles_in_order(placement: &Placement) -> Vec<RoleRef> {
     let mut roles: Vec<RoleRef> = placement
         .instances
@@ -273,13 +293,13 @@ fn roles_in_order(placement: &Placement) -> Vec<RoleRef> {
     roles
 }
 
-/// Whether the members of a role join and leave one at a time, since they are listed in each other's files.
+/// Whether the members of a role are listed in each other's files.
 fn changes_one_by_one(catalog: &Catalog, role: &RoleRef) -> bool {
     let role_spec = catalog.role_spec(&role.service, &role.role);
     role_spec.is_some_and(|spec| spec.scalable_static_quorum().is_some())
 }
 
-/// Whether the members of a role join and leave with a vote in a list that the service itself keeps.
+/// Whether the members of a role have their votes in a list that the service itself keeps.
 fn has_voter_list(catalog: &Catalog, role: &RoleRef) -> bool {
     let role_spec = catalog.role_spec(&role.service, &role.role);
     role_spec.is_some_and(|spec| spec.scalable_dynamic_quorum().is_some())

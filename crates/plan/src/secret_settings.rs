@@ -1,13 +1,19 @@
-//! Settings of the type `secret`, such as passwords: where their values come from, and how hosts keep them.
+//! Settings of the type `secret`, such as passwords: where their values come from, and how hosts
+//! keep them.
 //!
-//! 1. The inventory's value counts. Without one, it is the value that most hosts keep, or else a generated one.
-//! 2. All hosts keep all secrets, in a file that only root can read. It is written before anything uses them.
-//! 3. The file also keeps the last few values, so that a rollback can restore them, and its plan masks them.
-//! 4. A fixed secret never changes. Records say that it exists, so that a lost one is not generated again.
+//! 1. The inventory's value counts. Without one, it is the value that most hosts keep, or else a
+//!    generated one.
+//! 2. All hosts keep all secrets, in a file that only root can read. It is written before anything
+//!    uses them.
+//! 3. The file also keeps the last few values, so that a rollback can restore them, and its plan
+//!    masks them.
+//! 4. A fixed secret never changes. Records say that it exists, so that a lost one is not generated
+//!    again.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value as Json;
+use tracing::debug;
 
 use sdtd_catalog::Catalog;
 use sdtd_catalog::descriptor::{SettingKind, SettingSpec};
@@ -25,10 +31,11 @@ use crate::plan_input::PlanInput;
 /// How many values of a secret a host keeps, the present one included.
 const KEPT_VALUES: usize = 4;
 
-/// The content of a host's `secrets.json`: the values of each secret by `<service>.<setting>`, the present one first.
+/// The content of a host's `secrets.json`: the values of each secret by `<service>.<setting>`, the
+/// present one first.
 type StoredSecrets = BTreeMap<String, Vec<String>>;
 
-/// A secret setting of a service in the cluster, with the value that the cluster's settings have for it.
+/// A secret setting of a service, with the value that the cluster's settings have for it.
 pub struct SecretSetting<'a> {
     /// The service.
     pub service: &'a ServiceName,
@@ -64,7 +71,8 @@ impl SecretSetting<'_> {
         most_frequent.map(|(value, _)| value)
     }
 
-    /// Returns the value to deploy: the inventory's, else the stored one, else one derived from the random `seed`.
+    /// Returns the value to deploy: the inventory's, else the stored one, else one derived from the
+    /// random `seed`.
     #[must_use]
     pub fn effective_value(&self, cluster: &Cluster, facts: &Facts, seed: &str) -> String {
         let known = self
@@ -77,7 +85,8 @@ impl SecretSetting<'_> {
     }
 }
 
-/// Lists the secret settings of all services in a cluster, without those that other settings switch off (`when`).
+/// Lists the secret settings of all services in a cluster, without those that other settings switch
+/// off (`when`).
 #[must_use]
 pub fn secret_settings<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<SecretSetting<'a>> {
     let mut secrets = Vec::new();
@@ -101,7 +110,8 @@ pub fn secret_settings<'a>(cluster: &'a Cluster, catalog: &'a Catalog) -> Vec<Se
     secrets
 }
 
-/// Returns all values of secret settings that output must mask: those to deploy, and all that hosts keep.
+/// Returns all values of secret settings that output must mask: those to deploy, and all that hosts
+/// keep.
 #[must_use]
 pub fn secrets_to_mask(input: PlanInput<'_>) -> Vec<String> {
     let stored = secrets_of_hosts(input.cluster, input.facts);
@@ -117,7 +127,8 @@ pub fn secrets_to_mask(input: PlanInput<'_>) -> Vec<String> {
     values
 }
 
-/// Returns a host's `secrets.json` with each secret's value first and up to 3 earlier ones; `None` without secrets.
+/// Returns a host's `secrets.json` with the present value of each secret first; `None` without
+/// secrets.
 pub(super) fn secrets_file_text(
     secrets: &[SecretSetting<'_>],
     paths: &HostPaths,
@@ -126,6 +137,7 @@ pub(super) fn secrets_file_text(
     if secrets.is_empty() {
         return None;
     }
+
     let mut stored = read_stored_secrets(paths, facts);
     for secret in secrets {
         let Some(value) = secret.value else { continue };
@@ -137,7 +149,8 @@ pub(super) fn secrets_file_text(
     Some(serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
 }
 
-/// Returns a host's `secrets.json` without the keys that `is_dropped` selects; `None` if none stays.
+/// Returns a host's `secrets.json` without the keys that `is_dropped` selects; `None` if none
+/// stays.
 pub(super) fn secrets_file_text_without(
     paths: &HostPaths,
     facts: &HostFacts,
@@ -148,7 +161,7 @@ pub(super) fn secrets_file_text_without(
     (!stored.is_empty()).then(|| serde_json::to_string_pretty(&stored).unwrap_or_default() + "\n")
 }
 
-/// Sets each secret to its latest stored value that occurs in the restored files' `texts`, or to `None` if none does.
+/// Gives each secret its latest stored value that occurs in the `texts` of a rollback, if any does.
 pub(super) fn restore_secret_values<'a>(
     secrets: &mut [SecretSetting<'a>],
     stored: &'a [StoredSecrets],
@@ -166,7 +179,7 @@ pub(super) fn restore_secret_values<'a>(
     }
 }
 
-/// Returns a record entry `<service>.<setting>.exists` = `true` for each fixed secret, without the secret's value.
+/// Returns the record entries which say that fixed secrets exist. They don't have their values.
 pub(super) fn fixed_secret_entries(
     cluster: &Cluster,
     catalog: &Catalog,
@@ -178,21 +191,19 @@ pub(super) fn fixed_secret_entries(
         .collect()
 }
 
-/// Refuses a new value for a fixed secret: one in the inventory, or a generated one after all hosts have lost theirs.
+/// Refuses a new value for a fixed secret: from the inventory, or generated after all hosts have
+/// lost theirs.
 pub(super) fn fixed_secret_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     let mut problems = Vec::new();
     let secrets = secret_settings(input.cluster, input.catalog);
     for secret in secrets.iter().filter(|secret| secret.spec.fixed) {
         let key = secret.storage_key();
-        let mut records = input
-            .facts
-            .values()
-            .filter_map(|facts| facts.record.as_ref());
-        let is_recorded = records.any(|record| record.fixed.contains_key(&secret.record_key()));
-        match (
-            secret.value,
-            secret.stored_value(input.cluster, input.facts),
-        ) {
+        let is_recorded = input
+            .records()
+            .any(|record| record.fixed.contains_key(&secret.record_key()));
+        let stored = secret.stored_value(input.cluster, input.facts);
+
+        match (secret.value, stored) {
             (Some(given), Some(stored)) if given != stored => {
                 let cause = format!("`{key}` can't change after the first deployment");
                 let help = format!(
@@ -212,7 +223,7 @@ pub(super) fn fixed_secret_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     problems
 }
 
-/// Parses the stored secrets of each reachable host; those of a host with a missing or damaged file are empty.
+/// Returns the stored secrets of each reachable host.
 pub(super) fn secrets_of_hosts<'a>(
     cluster: &'a Cluster,
     facts: &'a Facts,
@@ -227,7 +238,12 @@ pub(super) fn secrets_of_hosts<'a>(
 
 /// Parses the secrets that a host keeps; empty if its file is missing or damaged.
 fn read_stored_secrets(paths: &HostPaths, facts: &HostFacts) -> StoredSecrets {
-    let file = facts.files.get(&paths.secrets_file());
-    file.and_then(|file| serde_json::from_str(&file.text).ok())
-        .unwrap_or_default()
+    let Some(file) = facts.files.get(&paths.secrets_file()) else {
+        return StoredSecrets::new();
+    };
+    serde_json::from_str(&file.text).unwrap_or_else(|error: serde_json::Error| {
+        // The error's text may quote a secret.
+        debug!(host = %facts.hostname, line = error.line(), "the file of secrets is damaged");
+        StoredSecrets::new()
+    })
 }

@@ -13,7 +13,7 @@ use crate::plan_input::{PlanError, PlanInput};
 use crate::planning_context::{planned_placement, with_render_context};
 use crate::render_context::RenderContext;
 
-/// An instance's port once security is fully on (`closed`), with what anyone can still do there without credentials.
+/// An instance's port in the security phase `closed`, with what anyone can still do there.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct PortExposure {
     /// The instance.
@@ -26,34 +26,32 @@ pub struct PortExposure {
     pub stays_open: Option<String>,
 }
 
-/// Lists all ports that the cluster would have with security fully on (`closed`), each with what stays open there.
+/// Lists all ports that the cluster would have in the security phase `closed`.
 ///
 /// # Errors
-/// When a template can't be rendered.
+/// [`PlanError::Render`] if a text under `tls.stays_open` can't be rendered.
 pub fn port_exposures(input: PlanInput<'_>) -> Result<Vec<PortExposure>, PlanError> {
     let mut cluster = input.cluster.clone();
     cluster.security.state.phase = SecurityPhase::Closed;
     let placement = planned_placement(&cluster, input.catalog, input.facts);
-    let mut ports = with_render_context(
-        PlanInput {
-            cluster: &cluster,
-            ..input
-        },
-        &placement,
-        |_, context, _| declared_exposures(context),
-    )?;
+    let closed = PlanInput {
+        cluster: &cluster,
+        ..input
+    };
+    let mut ports = with_render_context(closed, &placement, |_, context, _| {
+        declared_exposures(context)
+    })?;
+
     // A port of the load balancer is as open as the port behind it.
     for endpoint in cluster.balanced_endpoints(input.catalog) {
         let service = &endpoint.service.name;
-        if ports.iter().any(|port| {
+        let is_open_behind = ports.iter().any(|port| {
             &port.instance.service == service
                 && port.name == endpoint.spec.port
                 && port.stays_open.is_some()
-        }) {
-            for port in ports
-                .iter_mut()
-                .filter(|port| port.name == endpoint.title())
-            {
+        });
+        for port in &mut ports {
+            if is_open_behind && port.name == endpoint.title() {
                 port.stays_open = Some(format!("it forwards everyone to {service}"));
             }
         }
@@ -61,7 +59,7 @@ pub fn port_exposures(input: PlanInput<'_>) -> Result<Vec<PortExposure>, PlanErr
     Ok(ports)
 }
 
-/// Lists the ports of all planned instances, each with what stays open there; all stay open for a role without TLS.
+/// Lists the ports of all planned instances. Those of a role without TLS all stay open.
 fn declared_exposures(context: &RenderContext<'_>) -> Result<Vec<PortExposure>, PlanError> {
     let mut ports = Vec::new();
     for member in context.planned_instances() {
@@ -71,6 +69,7 @@ fn declared_exposures(context: &RenderContext<'_>) -> Result<Vec<PortExposure>, 
         else {
             continue;
         };
+
         let values = context.template_values(&service, &context.cluster.hosts[&id.host], member);
         for (name, port) in &member.ports {
             let template = role
@@ -120,7 +119,8 @@ pub fn describe_exposures(ports: &[PortExposure]) -> Vec<String> {
         .collect()
 }
 
-/// Warns of the ports that stay open with `security: on`; `None` without security, or if there are none.
+/// Warns of the ports that stay open with `security: on`; `None` without security, or if there are
+/// none.
 pub(super) fn open_port_warning(input: PlanInput<'_>) -> Result<Option<Problem>, PlanError> {
     if input.cluster.security.switch != SecuritySwitch::On {
         return Ok(None);
@@ -164,6 +164,7 @@ pub fn pending_security_notes(security: &ClusterSecurity) -> Vec<Problem> {
         )
         .with_help(help)
     }));
+
     if let [old, new] = security.state.authorities.as_slice() {
         let cause = format!(
             "the certificate authority {} has not replaced {} yet",

@@ -1,9 +1,11 @@
 //! The security states through which a plan leads a cluster. See `docs/design/security.md`.
 //!
 //! 1. Each step changes one thing by one: the phase, the trusted authorities, or the issuer.
-//! 2. All hosts record a step before any instance gets it, and all instances have it before the next one.
+//! 2. All hosts record a step before any instance gets it, and all instances have it before the
+//!    next one.
 //! 3. An interrupted step is completed first. One between two phases can also be taken back.
-//! 4. A step that locks out programs needs a [`SecurityAction`]; once it has begun, any deploy completes it.
+//! 4. A step that locks out programs needs a [`SecurityAction`]; once it has begun, any deploy
+//!    completes it.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,7 +22,8 @@ use crate::plan_input::PlanInput;
 use crate::plan_options::SecurityAction;
 
 /// Returns the security record that most hosts have; `None` for a cluster that is not deployed.
-/// Records differ only while no instance changes, so each of them is true, except one from an old disk.
+/// Records differ only while no instance changes, so each of them is true, except one from an old
+/// disk.
 #[must_use]
 pub fn recorded_security<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Option<&'a SecurityRecord> {
     let mut counts: BTreeMap<&SecurityRecord, usize> = BTreeMap::new();
@@ -34,13 +37,16 @@ pub fn recorded_security<'a>(cluster: &'a Cluster, facts: &'a Facts) -> Option<&
         .map(|(record, _)| record)
 }
 
-/// Returns a plan's security steps as host records; a rollback or reinitialization gets only an interrupted step.
-/// The steps are in order; each is the record that hosts have meanwhile. Empty for a cluster that is not deployed.
+/// Returns the steps of a plan in order, each as the record that hosts have meanwhile. A cluster
+/// that is not deployed needs none.
 fn security_steps(input: PlanInput<'_>) -> Vec<SecurityRecord> {
-    let (cluster, options) = (input.cluster, input.options);
+    let PlanInput {
+        cluster, options, ..
+    } = input;
     let Some(recorded) = recorded_security(cluster, input.facts) else {
         return Vec::new();
     };
+
     // A repair must be possible at any time, and must not wait for further steps.
     if options.is_rollback || !options.instances_to_reinitialize.is_empty() {
         return Vec::from_iter(recorded.previous.is_some().then(|| recorded.clone()));
@@ -48,8 +54,7 @@ fn security_steps(input: PlanInput<'_>) -> Vec<SecurityRecord> {
     steps_from(recorded, &cluster.security, options.security)
 }
 
-/// Returns the steps from a recorded state to the wanted one; an interrupted step is first completed or taken back.
-/// The inventory and the action say which state is wanted.
+/// Returns the steps from a recorded state to the one that the inventory and the action want.
 fn steps_from(
     recorded: &SecurityRecord,
     wanted: &ClusterSecurity,
@@ -63,14 +68,18 @@ fn steps_from(
             .into_iter()
             .filter(|state| !state.is_plain())
         {
-            (state.authorities, state.issuer) = (Vec::from_iter(wanted.new_authority.clone()), 0);
+            state.authorities = Vec::from_iter(wanted.new_authority.clone());
+            state.issuer = 0;
         }
     }
+
+    // An interrupted step that leads away from the goal is taken back.
     if let Some(previous) = &mut first.previous
         && first.state.phase.step_towards(goal) == Some(previous.phase)
     {
         std::mem::swap(previous, &mut first.state);
     }
+
     let mut state = first.state.clone();
     let mut steps = Vec::from_iter(first.previous.is_some().then_some(first));
     while let Some(next) = state_after_authority_step(&state, wanted, action)
@@ -85,7 +94,8 @@ fn steps_from(
     steps
 }
 
-/// Returns the security phase at which a plan ends; it stops before locking programs out, unless `action` finalizes.
+/// Returns the phase at which a plan ends. It stops before it locks out programs, unless `action`
+/// finalizes.
 fn goal_phase(
     recorded: &SecurityRecord,
     switch: SecuritySwitch,
@@ -127,7 +137,8 @@ fn state_after_phase_step(
     })
 }
 
-/// Returns the state after the next step of a CA replacement (trust new, issue with new, drop old); else `None`.
+/// Returns the state after the next step of a replacement of the authority, if one is due: trust
+/// the new one, issue with it, drop the old one.
 fn state_after_authority_step(
     state: &SecurityState,
     wanted: &ClusterSecurity,
@@ -160,10 +171,11 @@ pub fn final_security_state(input: PlanInput<'_>) -> SecurityState {
         .map_or_else(|| input.cluster.security.state.clone(), |step| step.state)
 }
 
-/// Replaces the phases with one for each security step, if there are any; refuses steps that are not safe now.
+/// Replaces the phases with one for each security step, if there are any.
 ///
 /// # Errors
-/// When there are steps, but a host is unreachable, a setting is being migrated, or the plan is a rollback.
+/// When there are steps, but a host is unreachable, a setting is being migrated, or the plan is a
+/// rollback.
 pub(super) fn with_security_steps<'a>(
     input: PlanInput<'a>,
     phases: Vec<MigrationPhase<'a>>,
@@ -172,6 +184,7 @@ pub(super) fn with_security_steps<'a>(
     if steps.is_empty() {
         return Ok(phases);
     }
+
     let [
         MigrationPhase {
             cluster,
@@ -199,17 +212,18 @@ pub(super) fn with_security_steps<'a>(
             "`sdtd deploy` completes it; `sdtd security on` and `off` choose the direction",
         ));
     }
-    Ok(steps
-        .into_iter()
-        .map(|step| {
-            let mut cluster = Cluster::clone(cluster);
-            (cluster.security.state, cluster.security.previous) = (step.state, step.previous);
-            MigrationPhase {
-                cluster: Cow::Owned(cluster),
-                transition: None,
-            }
-        })
-        .collect())
+
+    let mut phases_of_steps = Vec::new();
+    for step in steps {
+        let mut cluster = Cluster::clone(cluster);
+        cluster.security.state = step.state;
+        cluster.security.previous = step.previous;
+        phases_of_steps.push(MigrationPhase {
+            cluster: Cow::Owned(cluster),
+            transition: None,
+        });
+    }
+    Ok(phases_of_steps)
 }
 
 /// Returns the problem that security can't change for this reason.
@@ -222,7 +236,7 @@ pub fn security_change_refusal(reason: &str, help: &str) -> Problem {
     .with_help(help)
 }
 
-/// Builds the security record for hosts from the cluster's security state and, during a step, its previous state.
+/// Returns the security record that hosts have during a phase of a plan.
 pub(super) fn security_record_during(security: &ClusterSecurity) -> SecurityRecord {
     SecurityRecord {
         state: security.state.clone(),
@@ -230,9 +244,11 @@ pub(super) fn security_record_during(security: &ClusterSecurity) -> SecurityReco
     }
 }
 
-/// Names the security step of a phase of a plan in a few words, such as `security moved`; `None` if it has none.
+/// Names the security step of a phase of a plan in a few words, such as `security moved`; `None` if
+/// it has none.
 pub(super) fn step_title(security: &ClusterSecurity) -> Option<String> {
-    let (previous, state) = (security.previous.as_ref()?, &security.state);
+    let previous = security.previous.as_ref()?;
+    let state = &security.state;
     Some(
         match (
             previous.authorities.as_slice(),

@@ -2,14 +2,16 @@
 //!
 //! 1. Before all other changes, the services stop, each before those that it needs, and lose their
 //!    units and files. This frees memory and ports, and works whatever else fails.
-//! 2. The usual stages follow. They take the services out of the files of others, such as the routes
-//!    of a load balancer, and delete the packages that nothing uses.
+//! 2. The usual stages follow. They take the services out of the files of others, such as the
+//!    routes of a load balancer, and delete the packages that nothing uses.
 //! 3. After them, when all stores run, the services' state in these is deleted, then the data that
 //!    the user named, and last what the records say.
 //!
 //! Each step can be repeated, and only what a host's ledger lists is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
 
 use sdtd_catalog::hook_environment;
 use sdtd_facts::{Facts, HostFacts, PathClaim, ServiceFootprint};
@@ -45,10 +47,12 @@ const DELETE_WITHIN: u64 = 600;
 /// The files in a unit's state folder that only a unit which exists needs.
 pub(super) const UNIT_STATE_FILES: [&str; 4] = ["ctl", "wanted", "running", "pid"];
 
-/// Returns the services that this plan removes or whose data it deletes, in the order of their stop.
+/// Returns the services that this plan removes or whose data it deletes, in the order of their
+/// stop.
 ///
 /// # Errors
-/// When a rollback finds a service that has left the inventory and that the last change did not add.
+/// When a rollback finds a service that has left the inventory and that the last change did not
+/// add.
 pub(super) fn services_to_remove(input: PlanInput<'_>) -> Result<Vec<RemovedService>, PlanError> {
     let mut removed = find_removed_services(input);
     removed.retain(|service| service.is_installed() || service.deletes_data);
@@ -71,7 +75,8 @@ pub(super) fn services_to_remove(input: PlanInput<'_>) -> Result<Vec<RemovedServ
     Ok(removed)
 }
 
-/// Refuses a returning service without a member that has data: only running members can hand theirs over.
+/// Refuses a returning service without a member that has data: only running members can hand theirs
+/// over.
 pub(super) fn missing_member_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     let returning = returning_services(input);
     if returning.is_empty() {
@@ -119,9 +124,15 @@ fn stop_batch(input: PlanInput<'_>, id: &InstanceId, within: u64) -> Option<Batc
     let facts = input.facts.get(&id.host)?;
     let paths = HostPaths::new(input.cluster, input.cluster.hosts.get(&id.host)?);
     let unit = paths.unit_name(id);
-    let is_own = (facts.record.iter()).any(|record| record.units.contains(&unit))
-        || facts.owns_path(&paths.systemd_unit_file(&unit));
-    let is_taken = (facts.neighbours.values()).any(|other| other.units.contains(&unit));
+    let is_recorded = facts
+        .record
+        .iter()
+        .any(|record| record.units.contains(&unit));
+    let is_own = is_recorded || facts.owns_path(&paths.systemd_unit_file(&unit));
+    let is_taken = facts
+        .neighbours
+        .values()
+        .any(|other| other.units.contains(&unit));
 
     let steps = [UnitChange::Stop, UnitChange::Disable].map(|to| Step::Unit {
         unit: unit.clone(),
@@ -146,6 +157,15 @@ fn describe_reason(input: PlanInput<'_>, service: &ServiceName) -> String {
 /// Returns the waves that stop these services and remove all of them but their data, to run in
 /// sequence, and the facts after them.
 pub(super) fn first_waves(input: PlanInput<'_>, services: &[RemovedService]) -> (Vec<Wave>, Facts) {
+    for service in services {
+        debug!(
+        service = %service.name,
+        has_data = service.has_data,
+        deletes_data = service.deletes_data,
+        "removing a service that the records have and the inventory does not"
+        );
+    }
+
     let mut waves = stop_waves(input, services);
     // Instances that stay may run from a package until they restart.
     for service in services.iter().filter(|service| !service.is_package()) {
@@ -158,10 +178,12 @@ pub(super) fn first_waves(input: PlanInput<'_>, services: &[RemovedService]) -> 
     let mut facts = facts_after_waves(input.facts, &waves, &[]);
     // A new service may take their ports. Facts don't tell for which unit a process listens.
     for batch in waves.iter().flat_map(|wave| &wave.batches) {
-        if let (Some(_), Some(host)) = (&batch.instance, facts.get_mut(&batch.host))
+        if batch.instance.is_some()
+            && let Some(host) = facts.get_mut(&batch.host)
             && let Some(record) = &host.record
         {
-            (host.listening).retain(|listener| !record.ports.contains(&listener.port));
+            host.listening
+                .retain(|listener| !record.ports.contains(&listener.port));
         }
     }
     (waves, facts)
@@ -211,7 +233,7 @@ pub(super) fn rollback_end_wave(input: PlanInput<'_>) -> Option<Wave> {
     wave_on_hosts(input, "remove the saved state", |host| {
         let path = host.paths.previous_state_file();
         let exists = host.facts.files.contains_key(&path);
-        Vec::from_iter((is_due && exists).then(|| remove_step(path)))
+        Vec::from_iter((is_due && exists).then(|| Step::remove(path)))
     })
 }
 
@@ -272,7 +294,7 @@ fn deletion_batch(
     let hook_path = format!("{}/{hook}", member.hooks);
 
     // An interrupted run may have left them.
-    let leftovers = [hook_path.clone(), marker.clone()].map(remove_step);
+    let leftovers = [hook_path.clone(), marker.clone()].map(Step::remove);
     let mut steps = Vec::from(leftovers.clone());
     steps.push(Step::File {
         path: hook_path.clone(),
@@ -308,7 +330,7 @@ fn deletion_batch(
         env,
         within: DELETE_WITHIN,
     });
-    steps.extend(certificate.map(|_| remove_step(key_path)));
+    steps.extend(certificate.map(|_| Step::remove(key_path)));
     steps.extend(leftovers);
 
     Some(Batch {
@@ -353,10 +375,6 @@ fn wave_on_hosts(
     })
 }
 
-fn remove_step(path: String) -> Step {
-    Step::Remove { path, data: false }
-}
-
 /// Finds the steps of a removal on one host.
 struct HostCleaner<'a> {
     input: PlanInput<'a>,
@@ -384,10 +402,10 @@ impl HostCleaner<'_> {
             let state = self.paths.unit_state_folder(&unit);
             let mut roles = footprint.roles.iter();
             if !data.is_empty() && roles.any(|role| role.name == id.role && role.has_data) {
-                let files = UNIT_STATE_FILES.map(|name| remove_step(format!("{state}/{name}")));
+                let files = UNIT_STATE_FILES.map(|name| Step::remove(format!("{state}/{name}")));
                 state_steps.extend(files);
             } else {
-                state_steps.push(remove_step(state));
+                state_steps.push(Step::remove(state));
             }
         }
 
@@ -405,12 +423,12 @@ impl HostCleaner<'_> {
         let mut steps: Vec<Step> = guards.collect();
         steps.extend(self.removal_steps(&places, &kept));
         steps.extend(state_steps);
-        steps.push(remove_step(self.paths.hooks_folder(&service.name)));
+        steps.push(Step::remove(self.paths.hooks_folder(&service.name)));
         steps
     }
 
-    /// Returns the steps that remove the data that are not kept, and the links and users of all that
-    /// the host no longer needs. `needed` are the services whose packages it still needs.
+    /// Returns the steps that remove the data that are not kept, and the links and users of all
+    /// that the host no longer needs. `needed` are the services whose packages it still needs.
     fn leftover_steps(&self, all: &[RemovedService], needed: &BTreeSet<ServiceName>) -> Vec<Step> {
         let mut steps = Vec::new();
         let mut places = Vec::new();
@@ -431,7 +449,7 @@ impl HostCleaner<'_> {
                 data.extend(data_here);
                 let units = self.instances_here(service);
                 let units = units.map(|id| self.paths.unit_name(id));
-                steps.extend(units.map(|unit| remove_step(self.paths.unit_state_folder(&unit))));
+                steps.extend(units.map(|unit| Step::remove(self.paths.unit_state_folder(&unit))));
             }
 
             // A package may stay in the cluster, and have been on this host only for the service.
@@ -466,7 +484,10 @@ impl HostCleaner<'_> {
             }
         }
         users.retain(|user| {
-            (self.facts.ledger.iter()).any(|ledger| ledger.users.contains(*user))
+            self.facts
+                .ledger
+                .iter()
+                .any(|ledger| ledger.users.contains(*user))
                 && !staying
                     .iter()
                     .any(|(_, other)| other.user.as_ref() == Some(*user))
@@ -509,7 +530,12 @@ impl HostCleaner<'_> {
         }
 
         // An app may have encrypted data in other services with its secrets.
-        let is_app = |name| (self.facts.record.iter()).any(|record| is_recorded_app(record, name));
+        let is_app = |name| {
+            self.facts
+                .record
+                .iter()
+                .any(|record| is_recorded_app(record, name))
+        };
         let names: Vec<_> = forgotten.map(|service| &service.name).collect();
         let text = secrets_file_text_without(&self.paths, self.facts, |key| {
             names
@@ -525,7 +551,7 @@ impl HostCleaner<'_> {
                 };
                 steps.add_file(self.facts, &file, owner.as_ref());
             }
-            None if self.facts.files.contains_key(&path) => steps.steps.push(remove_step(path)),
+            None if self.facts.files.contains_key(&path) => steps.steps.push(Step::remove(path)),
             None => {}
         }
         steps.steps
@@ -586,8 +612,14 @@ impl HostCleaner<'_> {
         };
         let is_taken = |path: &str| {
             places.iter().any(|place| is_within(path, place))
-                && !(kept.iter()).any(|data| is_within(path, data) || is_within(data, path))
-                && !(self.facts.neighbours.values()).any(|other| other.ledger.owns_path(path))
+                && !kept
+                    .iter()
+                    .any(|data| is_within(path, data) || is_within(data, path))
+                && !self
+                    .facts
+                    .neighbours
+                    .values()
+                    .any(|other| other.ledger.owns_path(path))
         };
         let is_emptied = |folder: &str| {
             let mut below = ledger

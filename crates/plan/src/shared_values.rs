@@ -42,39 +42,44 @@ impl RenderContext<'_> {
         addresses.peers_of(id)
     }
 
-    /// Returns a hook variable for each role of a service, which lists its members as blank-separated `address:port`.
+    /// Returns a hook variable for each role of a service, with its members as `address:port`,
+    /// separated by blanks.
     pub(super) fn member_variables(
         &self,
         service_context: &ServiceContext<'_>,
     ) -> BTreeMap<String, String> {
-        let Ok(variables) =
-            self.shared
-                .member_variables
-                .get_or_make(service_context.name.clone(), || {
-                    let mut variables: BTreeMap<String, String> = BTreeMap::new();
-                    for (id, _) in &self.placement.instances {
-                        let role_spec = service_context.folder.descriptor.roles.get(&id.role);
-                        let role_spec = role_spec.filter(|_| &id.service == service_context.name);
-                        let Some((role_spec, host)) =
-                            role_spec.zip(self.cluster.hosts.get(&id.host))
-                        else {
-                            continue;
-                        };
-                        let members = variables
-                            .entry(members_variable(id.role.as_str()))
-                            .or_default();
-                        if !members.is_empty() {
-                            members.push(' ');
-                        }
-                        members.push_str(&host.address);
-                        if let Some((_, port)) =
-                            service_context.instance_ports(id, role_spec).first()
-                        {
-                            members.push_str(&format!(":{port}"));
-                        }
-                    }
-                    Ok::<_, Infallible>(variables)
-                });
+        let key = service_context.name.clone();
+        let Ok(variables) = self.shared.member_variables.get_or_make(key, || {
+            Ok::<_, Infallible>(self.list_member_variables(service_context))
+        });
+        variables
+    }
+
+    fn list_member_variables(
+        &self,
+        service_context: &ServiceContext<'_>,
+    ) -> BTreeMap<String, String> {
+        let mut variables: BTreeMap<String, String> = BTreeMap::new();
+        for (id, _) in &self.placement.instances {
+            if &id.service != service_context.name {
+                continue;
+            }
+            let role_spec = service_context.folder.descriptor.roles.get(&id.role);
+            let Some((role_spec, host)) = role_spec.zip(self.cluster.hosts.get(&id.host)) else {
+                continue;
+            };
+
+            let members = variables
+                .entry(members_variable(id.role.as_str()))
+                .or_default();
+            if !members.is_empty() {
+                members.push(' ');
+            }
+            members.push_str(&host.address);
+            if let Some((_, port)) = service_context.instance_ports(id, role_spec).first() {
+                members.push_str(&format!(":{port}"));
+            }
+        }
         variables
     }
 
@@ -85,13 +90,14 @@ impl RenderContext<'_> {
         members.cloned().unwrap_or_default()
     }
 
-    /// Returns a service's leaving members by role for templates, only for roles whose removal others must know of.
+    /// Returns the leaving members of those roles whose removal others must know of (`leaving`).
     pub(super) fn leaving_members(
         &self,
         service_context: &ServiceContext<'_>,
     ) -> BTreeMap<String, MemberList> {
         let make = || self.group_by_role(&self.leaving_instances());
         let leaving = self.shared.leaving.get_or_init(make);
+
         let roles = service_context.folder.descriptor.roles.iter();
         let announced_roles = roles.filter(|(_, role)| !role.roles_listing_leavers().is_empty());
         let members = announced_roles.map(|(name, _)| {
@@ -105,7 +111,6 @@ impl RenderContext<'_> {
         members.collect()
     }
 
-    /// Groups instances by role, as lists that templates read.
     fn group_by_role(&self, members: &[InstanceView]) -> BTreeMap<RoleRef, MemberList> {
         let mut all: BTreeMap<RoleRef, Vec<MemberValues>> = BTreeMap::new();
         for member in members {
@@ -119,7 +124,7 @@ impl RenderContext<'_> {
         all.into_iter().map(share).collect()
     }
 
-    /// Returns an instance as the templates of other instances read it: number, names, address, rack and ports.
+    /// Returns an instance as the templates of other instances read it.
     fn member_values(&self, m: &InstanceView) -> MemberValues {
         let host = self.cluster.hosts.get(&m.id.host);
         let rack = host.and_then(|h| h.rack.clone());
@@ -143,7 +148,7 @@ impl RenderContext<'_> {
         }
     }
 
-    /// Returns the load-balanced endpoints of all services, with their instances, as templates read them (`endpoints`).
+    /// Returns the load-balanced endpoints of all services as templates read them (`endpoints`).
     pub(super) fn balanced_endpoints(&self) -> SharedValue<Vec<EndpointValues>> {
         let make = || SharedValue::new(&self.endpoint_list());
         self.shared.endpoints.get_or_init(make).clone()
@@ -164,7 +169,8 @@ impl RenderContext<'_> {
         values.collect()
     }
 
-    /// Returns the template values of all services by name (`services`), including the own one, as a service sees them on a host.
+    /// Returns all services by name, also the own one, as a service sees them on a host
+    /// (`services`).
     pub(super) fn other_services(
         &self,
         seen_by: &Service,
@@ -180,7 +186,6 @@ impl RenderContext<'_> {
         services
     }
 
-    /// Returns a service's template values on a host: version, settings, package, user, members; `None` if unknown.
     fn other_service(&self, name: &ServiceName, host: &Host) -> Option<OtherServiceValues> {
         let folder = self.catalog.service_folder(name)?;
         let service = self.cluster.services.get(name)?;

@@ -1,4 +1,5 @@
-//! What the users of a host get: variables and paths in login shells, and starters for command-line tools.
+//! What the users of a host get: variables and paths in login shells, and starters for command-line
+//! tools.
 
 use minijinja::value::{Serde, Value};
 
@@ -15,7 +16,7 @@ use crate::render_cache::ToolStarters;
 use crate::render_context::RenderContext;
 
 impl RenderContext<'_> {
-    /// Renders a service's `export` and `PATH` lines for the login shell's profile; `None` if it declares no profile.
+    /// Renders a service's `export` and `PATH` lines for login shells; `None` if it declares none.
     ///
     /// # Errors
     /// When a template can't be rendered.
@@ -31,6 +32,7 @@ impl RenderContext<'_> {
         else {
             return Ok(None);
         };
+
         let paths = HostPaths::new(self.cluster, host);
         let link = packages::package_link(self.catalog, name, &paths).unwrap_or_default();
         let folders = self.catalog.host_folder_name(name);
@@ -41,6 +43,7 @@ impl RenderContext<'_> {
                 logs: paths.log_folder(folders),
             },
         }));
+
         let place = format!("{name}/service.yaml (profile)");
         let mut lines = Vec::new();
         for (key, text) in &profile.env {
@@ -57,8 +60,9 @@ impl RenderContext<'_> {
         Ok(Some(lines.join("\n")))
     }
 
-    /// Returns the cached scripts that start a package's command-line tools, by their path `bin/<tool>`.
-    /// They are the same on all hosts with the same root, and are rendered only once for these.
+    /// Returns the cached scripts that start a package's command-line tools, by their path
+    /// `bin/<tool>`. They are the same on all hosts with the same root, and are rendered only once
+    /// for these.
     ///
     /// # Errors
     /// When a template can't be rendered.
@@ -73,7 +77,8 @@ impl RenderContext<'_> {
         self.shared.tools.get_or_make(key, render_starters)
     }
 
-    /// Renders a starter script `bin/<tool>` for each tool of a package; skips tools whose command renders empty.
+    /// Renders a starter script `bin/<tool>` for each tool of a package; skips tools whose command
+    /// renders empty.
     fn render_tool_starters(
         &self,
         paths: &HostPaths,
@@ -83,6 +88,7 @@ impl RenderContext<'_> {
         let Some(folder) = self.catalog.service_folder(name) else {
             return Ok(tools);
         };
+
         let link_of_service = |service: &ServiceName| {
             packages::package_link(self.catalog, service, paths).unwrap_or_default()
         };
@@ -104,6 +110,7 @@ impl RenderContext<'_> {
             release: release.unwrap_or_default(),
             services: installed.collect(),
         }));
+
         for tool in &folder.descriptor.tools {
             let place = format!("{name}/service.yaml (tools)");
             let command = self.renderer.render(&place, &tool.command, &values)?;

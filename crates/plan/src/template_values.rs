@@ -1,4 +1,8 @@
-//! Collects the values that the templates of an instance can read. [`TemplateValues`] describes them.
+//! Collects the values that the templates of an instance can read. [`TemplateValues`] describes
+//! them.
+//!
+//! This belongs to rendering, but a monitor's values have the view of the cluster, which is made
+//! here.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +25,7 @@ use crate::packages;
 use crate::render_context::{RenderContext, ServiceContext, bind_address, own_address};
 
 impl RenderContext<'_> {
-    /// Builds an instance's template values: cluster, host, service, instance, paths, security, members and more.
+    /// Builds all values that the templates of an instance can read.
     pub(super) fn template_values(
         &self,
         service_context: &ServiceContext<'_>,
@@ -57,7 +61,8 @@ impl RenderContext<'_> {
         context! { held, fronts => self.earlier_endpoints_value(), ..present }
     }
 
-    /// Returns the description of the cluster as JSON if an instance is a monitor; else an empty text.
+    /// Returns the description of the cluster as JSON if an instance is a monitor; else an empty
+    /// text.
     fn description_for(&self, member: &InstanceView) -> String {
         let role_spec = self.catalog.role_spec(&member.id.service, &member.id.role);
         if role_spec.is_none_or(|role_spec| role_spec.monitor.is_none()) {
@@ -66,7 +71,6 @@ impl RenderContext<'_> {
         serde_json::to_string_pretty(&describe_cluster(self, &member.id.host)).unwrap_or_default()
     }
 
-    /// Returns the security phase and the files of an instance's certificate as templates read them (`security`).
     fn security_values(&self, member: &InstanceView) -> SecurityValues {
         let state = &self.cluster.security.state;
         let paths = certificate_paths(self.cluster, member);
@@ -104,7 +108,6 @@ impl RenderContext<'_> {
         dependents
     }
 
-    /// Returns the template values `host`: name, addresses, rack, architecture, memory and number of CPUs.
     fn host_values(&self, host: &Host) -> HostValues {
         let facts = self.facts.get(&host.name);
         HostValues {
@@ -119,7 +122,6 @@ impl RenderContext<'_> {
         }
     }
 
-    /// Returns the template values `service`: name, version, user, settings, and `config:` with the host's overrides.
     fn service_values(
         &self,
         service_context: &ServiceContext<'_>,
@@ -133,10 +135,13 @@ impl RenderContext<'_> {
         if let Some(keys) = &service_context.folder.descriptor.config {
             keys.add_required_values(&mut config);
         }
+
+        // A value may name an added file as `{NAME}`.
         let extra = self.extra_files(service_context, host);
         for value in config.values_mut().filter(|value| value.contains('{')) {
             *value = extra.insert_paths(value);
         }
+
         ServiceValues {
             settings: service.settings.clone(),
             name: service_context.name.to_string(),
@@ -146,7 +151,6 @@ impl RenderContext<'_> {
         }
     }
 
-    /// Returns an instance as its own templates read it (`instance`): names, ports, data folders, heap or cache size.
     fn instance_values(
         &self,
         service_context: &ServiceContext<'_>,
@@ -170,14 +174,14 @@ impl RenderContext<'_> {
         }
     }
 
-    /// Returns the files and folders of an instance's service as templates read them (`paths`).
     fn path_values(
         &self,
         service_context: &ServiceContext<'_>,
         paths: &HostPaths,
         member: &InstanceView,
     ) -> PathValues {
-        let (name, folder) = (service_context.name, service_context.host_folder_name());
+        let name = service_context.name;
+        let folder = service_context.host_folder_name();
         let home = self.homes.get(&(member.id.host.clone(), name.clone()));
         let data = paths.data_folder(folder);
         let extra_files = self.extra_files(service_context, &self.cluster.hosts[&member.id.host]);

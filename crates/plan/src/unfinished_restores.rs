@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -32,13 +33,19 @@ pub fn find_unfinished_restores(input: PlanInput<'_>) -> UnfinishedRestores {
     let mut all = UnfinishedRestores::new();
     for (name, host) in input.cluster.listed_hosts() {
         let path = HostPaths::new(input.cluster, host).unfinished_restores_file();
-        if let Some(file) = input
+        let Some(file) = input
             .facts
             .get(name)
             .and_then(|facts| facts.files.get(&path))
-        {
+        else {
+            continue;
+        };
+        match serde_json::from_str::<UnfinishedRestores>(&file.text) {
+            Ok(restores) => all.extend(restores),
             // The file is replaced as a whole, so only a person can have damaged it.
-            all.extend(serde_json::from_str::<UnfinishedRestores>(&file.text).unwrap_or_default());
+            Err(error) => {
+                debug!(host = %name, %path, %error, "ignoring a damaged list of restores")
+            }
         }
     }
     all.retain(|service, _| input.cluster.services.contains_key(service));

@@ -1,7 +1,8 @@
 //! Notices topics, and settings of topics, that have left the inventory.
 //!
 //! sdtd never deletes such a topic, and says so once. Such a setting is reset. The service can't
-//! tell either from what a program made, so the hosts' records keep the names that the inventory had.
+//! tell either from what a program made, so the hosts' records keep the names that the inventory
+//! had.
 
 use std::collections::BTreeSet;
 
@@ -37,8 +38,8 @@ pub(super) fn unlisted_topic_warnings(input: PlanInput<'_>) -> Vec<Problem> {
 
 /// Returns the topics that the hosts' records name after the plan.
 ///
-/// The list only follows the inventory when a topic changes or leaves. Otherwise `sdtd topics apply`,
-/// which writes no records, would leave a plan that is not empty.
+/// The list only follows the inventory when a topic changes or leaves. Otherwise
+/// `sdtd topics apply`, which writes no records, would leave a plan that is not empty.
 pub(super) fn topics_to_record(input: PlanInput<'_>) -> BTreeSet<String> {
     let recorded = recorded_topics(input);
     let listed: BTreeSet<String> = input.cluster.topics.keys().cloned().collect();

@@ -63,7 +63,8 @@ pub fn support_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     warnings
 }
 
-/// Returns for each deployed service the newest patch of its line, and the newest line that it can reach.
+/// Returns for each deployed service the newest patch of its line, and the newest line that it can
+/// reach.
 ///
 /// Left out are packages without processes, whose versions depend on the services that use them,
 /// and services in the middle of an upgrade.

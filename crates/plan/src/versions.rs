@@ -1,4 +1,9 @@
-//! Upgrades of a running cluster: which version may follow which, and what stays pinned until finalization.
+//! Upgrades of a running cluster: which version may follow which, and what users are told.
+//!
+//! 1. A patch of the same line can follow unless the descriptor forbids it. Another line must be
+//!    listed there.
+//! 2. Until an upgrade is finalized, the only other version allowed is the one before.
+//! 3. Versions don't change together with members. Finalizing, and going back, need all hosts.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,8 +23,9 @@ use crate::kept_versions::kept_version_refusals;
 use crate::placement::Placement;
 use crate::plan_input::PlanInput;
 
-/// Returns a service's rule for raising feature levels and the target level; `None` until its version is finalized.
-/// Also `None` if there is nothing to raise. `not_finalized` has the services whose version is not finalized.
+/// Returns a service's rule for raising feature levels, and the level to reach.
+///
+/// `None` if there is nothing to raise, or if the service is among the `not_finalized`.
 #[must_use]
 pub fn feature_raise_after_finalization<'a>(
     input: PlanInput<'a>,
@@ -34,8 +40,7 @@ pub fn feature_raise_after_finalization<'a>(
     (!not_finalized.contains_key(service)).then_some((raises, to.as_str()))
 }
 
-/// Refuses unsafe version changes, those made while members change, and finalizing or going back with a host down.
-/// Each refusal has its reason and the way out.
+/// Refuses the changes of versions that break the rules at the top of this file.
 #[must_use]
 pub fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
     let mut refused: Vec<Problem> = Vec::new();
@@ -48,8 +53,10 @@ pub fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Prob
         let mut problems: Vec<Problem> = changed
             .filter_map(|one| version_change_refusal(&folder.descriptor, service, one))
             .collect();
+
         if let Some(old_version) = known.iter().find(|one| one.runs != service.version)
-            && let (true, Some(role)) = (problems.is_empty(), placement.resized.first())
+            && let Some(role) = placement.resized.first()
+            && problems.is_empty()
         {
             let cause = format!(
                 "{name} changes from {} to {}, and the members of {role} can't change at the same time",
@@ -60,33 +67,38 @@ pub fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Prob
                     .with_help("undo one of the two changes in the inventory first"),
             );
         }
+
         problems.dedup();
         refused.extend(problems);
     }
+
     refused.extend(unreachable_during_finalization(input));
     refused.extend(kept_version_refusals(input));
     refused
 }
 
-/// Refuses a version change that is not a listed upgrade, can't be pinned, or follows an unfinalized one; else `None`.
-/// Going back to the finalized version is allowed.
 fn version_change_refusal(
     descriptor: &ServiceDescriptor,
     service: &Service,
     now: &RecordedVersions<'_>,
 ) -> Option<Problem> {
-    let (name, new) = (&service.name, service.version.as_str());
+    let name = &service.name;
+    let new = service.version.as_str();
     let RecordedVersions { runs, finalized } = now;
     if runs != finalized {
-        return (new != *finalized).then(|| {
-            Problem::new(ErrorCode::VersionChangeRefused, format!(
-                "{name} can't change to {new} before its change from {finalized} to {runs} is finalized"
-            ))
-            .with_help(format!(
-                "finalize it with `sdtd upgrade {name} --finalize`, or go back with `sdtd upgrade {name} {finalized}`; then change to {new}"
-            ))
-        });
+        if new == *finalized {
+            return None;
+        }
+        let cause = format!(
+            "{name} can't change to {new} before its change from {finalized} to {runs} is finalized"
+        );
+        let help = format!(
+            "finalize it with `sdtd upgrade {name} --finalize`, or go back with \
+             `sdtd upgrade {name} {finalized}`; then change to {new}"
+        );
+        return Some(Problem::new(ErrorCode::VersionChangeRefused, cause).with_help(help));
     }
+
     let reason = obstacle_to_change(descriptor, service, runs, new)?;
     let possible_versions = possible_upgrades(descriptor, service, runs);
     let ways = match possible_versions[..] {
@@ -163,52 +175,52 @@ pub(super) fn possible_upgrades<'a>(
     possible
 }
 
-/// Refuses to finalize an upgrade, or to go back to the version before, while a host is unreachable.
+/// Refuses to finalize an upgrade, or to go back from one, while a host is unreachable.
 fn unreachable_during_finalization(input: PlanInput<'_>) -> Vec<Problem> {
-    let hosts = input.cluster.listed_hosts().map(|(name, _)| name);
-    let away = hosts.filter(|host| !input.facts.contains_key(*host));
-    let away: Vec<&str> = away.map(|host| host.as_str()).collect();
-    let going_back = |name: &ServiceName| {
-        let wanted = &input.cluster.services[name].version;
-        let mut known = recorded_versions(input, name).into_iter();
-        known.any(|one| one.runs != wanted && one.runs != one.finalized)
-    };
-    let needs_all_hosts = |name: &&ServiceName| {
-        input.options.upgrades_to_finalize.contains(*name) || going_back(name)
-    };
-    let services = input.cluster.services.keys().filter(|_| !away.is_empty());
-    let unreachable_problem = |name: &ServiceName| {
-        Problem::new(
-            ErrorCode::AllHostsNeeded,
-            format!(
+    let away: Vec<&str> = input
+        .unreachable_hosts()
+        .map(|host| host.as_str())
+        .collect();
+    if away.is_empty() {
+        return Vec::new();
+    }
+
+    let mut problems = Vec::new();
+    for (name, service) in &input.cluster.services {
+        let goes_back = recorded_versions(input, name)
+            .iter()
+            .any(|one| one.runs != service.version && one.runs != one.finalized);
+        if goes_back || input.options.upgrades_to_finalize.contains(name) {
+            let cause = format!(
                 "{name} can't be finalized or go back: {} unreachable",
                 away.join(", ")
-            ),
-        )
-        .with_help(
-            "bring all hosts back first: members that miss the change could lose contact with the others",
-        )
-    };
-    services
-        .filter(needs_all_hosts)
-        .map(unreachable_problem)
-        .collect()
+            );
+            let help = "bring all hosts back first: members that miss the change could lose \
+                        contact with the others";
+            problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
+        }
+    }
+    problems
 }
 
 /// Describes the upgrades that are not finalized when the plan is done.
 #[must_use]
 pub fn finalization_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
-    let describe_version = |(name, old): (&ServiceName, &String)| {
-        let service = &input.cluster.services[name];
-        finalization_note(input.catalog, service, &service.version, old)
-    };
-    versions_not_finalized(input)
-        .iter()
-        .map(describe_version)
-        .collect()
+    let mut notes = Vec::new();
+    for (name, old) in versions_not_finalized(input) {
+        let service = &input.cluster.services[&name];
+        notes.push(finalization_note(
+            input.catalog,
+            service,
+            &service.version,
+            &old,
+        ));
+    }
+    notes
 }
 
-/// Describes the upgrades that are not finalized according to the hosts' records, whatever the inventory wants.
+/// Describes the upgrades that are not finalized according to the hosts' records, whatever the
+/// inventory wants.
 #[must_use]
 pub fn recorded_finalization_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = Vec::new();
@@ -230,21 +242,25 @@ fn finalization_note(
     new_version: &str,
     old_version: &str,
 ) -> Problem {
+    let mut staying = Vec::new();
+    for (key, value) in pinned_settings(catalog, service, Some(&old_version.to_owned())) {
+        staying.push(format!("{key} stays at {value}"));
+    }
+    if let Some(raises) = finalization_spec(catalog, service).and_then(|spec| spec.raises.as_ref())
+    {
+        staying.push(format!("{} stay at those of {old_version}", raises.text));
+    }
+
     let name = &service.name;
-    let pinned = pinned_settings(catalog, service, Some(&old_version.to_owned()));
-    let pinned: Vec<String> = (pinned.iter())
-        .map(|(key, value)| format!("{key} stays at {value}"))
-        .collect();
-    let raises = finalization_spec(catalog, service).and_then(|spec| spec.raises.as_ref());
-    let stays = raises.map(|raises| format!("{} stay at those of {old_version}", raises.text));
-    let pinned: Vec<String> = pinned.into_iter().chain(stays).collect();
-    Problem::new(ErrorCode::VersionNotFinalized, format!(
+    let cause = format!(
         "{name} {new_version} is not finalized: {}",
-        pinned.join(", ")
-    ))
-    .with_help(format!(
-        "once the cluster is healthy, make it permanent with `sdtd upgrade {name} --finalize`; `sdtd upgrade {name} {old_version}` goes back"
-    ))
+        staying.join(", ")
+    );
+    let help = format!(
+        "once the cluster is healthy, make it permanent with `sdtd upgrade {name} --finalize`; \
+         `sdtd upgrade {name} {old_version}` goes back"
+    );
+    Problem::new(ErrorCode::VersionNotFinalized, cause).with_help(help)
 }
 
 /// Returns the warnings about the versions that a plan changes or finalizes.
@@ -255,43 +271,37 @@ pub fn version_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     all
 }
 
-/// Returns a notice for each service whose recorded version differs from the wanted one, with how to keep the old one.
 fn version_change_notes(input: PlanInput<'_>) -> Vec<Problem> {
-    let mut all = Vec::new();
+    let mut notes = Vec::new();
     for (name, service) in &input.cluster.services {
         let known = recorded_versions(input, name);
-        let old_version = known.iter().find(|one| one.runs != service.version);
-        all.extend(old_version.map(|one| {
-            let (from, to) = (one.runs, &service.version);
-            Problem::new(
-                ErrorCode::VersionChanged,
-                format!("{name} changes from {from} to {to}"),
-            )
-            .with_help(format!(
-                "to keep the old version, write `{name}: {{ version: {from} }}`"
-            ))
-        }));
+        if let Some(old) = known.iter().find(|one| one.runs != service.version) {
+            let from = old.runs;
+            let cause = format!("{name} changes from {from} to {}", service.version);
+            let help = format!("to keep the old version, write `{name}: {{ version: {from} }}`");
+            notes.push(Problem::new(ErrorCode::VersionChanged, cause).with_help(help));
+        }
     }
-    all
+    notes
 }
 
 /// Warns of upgrades that a plan finalizes, since they can't go back afterwards.
 fn finalization_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     let options = input.options.without_upgrade_finalization();
-    let waits = versions_not_finalized(PlanInput {
+    let not_finalized = versions_not_finalized(PlanInput {
         options: &options,
         ..input
     });
-    let ends = waits
-        .into_iter()
-        .filter(|(name, _)| input.options.upgrades_to_finalize.contains(name));
-    let describe_version = |(name, old): (ServiceName, String)| {
-        let version = &input.cluster.services[&name].version;
-        Problem::new(
-            ErrorCode::FinalizeIsPermanent,
-            format!("{name} {version} becomes permanent: it can't go back to {old} afterwards"),
-        )
-        .with_help("watch the cluster under its usual load first")
-    };
-    ends.map(describe_version).collect()
+
+    let mut warnings = Vec::new();
+    for (name, old) in not_finalized {
+        if input.options.upgrades_to_finalize.contains(&name) {
+            let version = &input.cluster.services[&name].version;
+            let cause =
+                format!("{name} {version} becomes permanent: it can't go back to {old} afterwards");
+            let help = "watch the cluster under its usual load first";
+            warnings.push(Problem::new(ErrorCode::FinalizeIsPermanent, cause).with_help(help));
+        }
+    }
+    warnings
 }

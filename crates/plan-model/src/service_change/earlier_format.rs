@@ -1,7 +1,8 @@
 //! Reads changes that a version up to 0.1.0 wrote on hosts, in the list of unfinished moves.
 //!
-//! Up to 0.1.0 a change had no tag: drivers tried one type after another. Hosts only ever kept changes of replicas,
-//! under the key `spread`. Their content has the same format today; only the names of the changes differ.
+//! Up to 0.1.0 a change had no tag: drivers tried one type after another. Hosts only ever kept
+//! changes of replicas, under the key `spread`. Their content has the same format today; only the
+//! names of the changes differ.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,6 @@ pub(crate) fn decode_earlier_change(change: &Json) -> Option<ServiceChange> {
     Some(ServiceChange::Replicas(change.into()))
 }
 
-/// A replica change of sdtd up to 0.1.0: a move, min ISR, leaders, a throttle, a cancellation or an unregistration.
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum EarlierReplicaChange {
@@ -40,7 +40,6 @@ enum EarlierReplicaChange {
 }
 
 impl From<EarlierReplicaChange> for ReplicaChange {
-    /// Converts an earlier change into the present form.
     fn from(change: EarlierReplicaChange) -> Self {
         match change {
             EarlierReplicaChange::Move(batch) => Self::Move(batch),

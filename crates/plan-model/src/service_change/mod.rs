@@ -1,9 +1,10 @@
-//! Changes that drivers make in running services: topics, replicas, voters, feature levels, settings and leaders.
+//! Changes that drivers make in running services: topics, replicas, voters, feature levels,
+//! settings and leaders.
 //!
-//! A change is complete by itself, so that it can be shown, saved, repeated and continued. The planner creates some
-//! changes and drivers propose the others; the driver that a [`ResourceChange`](crate::ResourceChange) names makes
-//! them. Hosts keep the changes of an unfinished move as JSON: if that format changes, `earlier_format.rs` has to read
-//! the old one.
+//! A change is complete by itself, so that it can be shown, saved, repeated and continued. The
+//! planner creates some changes and drivers propose the others; the driver that a
+//! [`ResourceChange`](crate::ResourceChange) names makes them. Hosts keep the changes of an
+//! unfinished move as JSON: if that format changes, `earlier_format.rs` has to read the old one.
 
 pub(crate) mod earlier_format;
 mod replica_change;
@@ -24,7 +25,7 @@ pub use replica_change::{
 };
 pub use topic_change::{TopicChange, TopicSpec};
 
-/// A change that a driver makes in a running service: topics, logins, replicas, leaders, voters, features or settings.
+/// A change that a driver makes in a running service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ServiceChange {
@@ -48,7 +49,8 @@ pub enum ServiceChange {
     ClusterSetting(ClusterSettingChange),
 }
 
-/// What a service that watches the cluster may read: only metadata, or messages too. It may change nothing.
+/// What a service that watches the cluster may read: only metadata, or messages too. It may change
+/// nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum MonitorAccess {
@@ -58,11 +60,12 @@ pub enum MonitorAccess {
     Messages,
 }
 
-/// An election of partition leaders: preferred for all partitions, or unclean for some that have no leader.
+/// An election of the leaders of partitions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LeaderElection {
-    /// Every partition is led by its preferred replica again, as soon as all its replicas are in sync.
+    /// Every partition is led by its preferred replica again, as soon as all its replicas are in
+    /// sync.
     Preferred,
     /// Partitions without a leader continue with a replica that may lack messages.
     Unclean {
@@ -71,7 +74,7 @@ pub enum LeaderElection {
     },
 }
 
-/// A change of a quorum's voters: a member gets its vote, gets a new address in the list, or gives up its vote.
+/// A change of a quorum's voters.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum VoterChange {
@@ -81,7 +84,7 @@ pub enum VoterChange {
     Remove(InstanceId),
 }
 
-/// The dynamic settings of an instance: the values in its new and present files, and which the inventory sets.
+/// The dynamic settings of an instance, in its new and in its present files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DynamicConfig {
     /// The instance.
@@ -90,14 +93,15 @@ pub struct DynamicConfig {
     pub keys: Vec<DynamicKey>,
     /// The values in its new files, by key.
     pub wanted: BTreeMap<String, String>,
-    /// The values in its present files, by key. If the running instance has such a value, sdtd set it.
+    /// The values in its present files, by key. If the running instance has such a value, sdtd set
+    /// it.
     pub before: BTreeMap<String, String>,
     /// The keys that the inventory sets. For any other key, a value that somebody else set is left alone.
     #[serde(rename = "said")]
     pub set_by_inventory: BTreeSet<String>,
 }
 
-/// A change of a setting that the cluster stores for all brokers: its key, its present value and the wanted one.
+/// A change of a setting that the cluster stores for all brokers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSettingChange {
     /// The setting.
@@ -109,7 +113,6 @@ pub struct ClusterSettingChange {
 }
 
 impl fmt::Display for ClusterSettingChange {
-    /// Writes the change for people, with the present and the wanted value.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { key, from, to } = self;
         write!(f, "all brokers: {key} {from} -> {to}")

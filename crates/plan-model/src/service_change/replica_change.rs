@@ -10,7 +10,7 @@ use sdtd_model::text_for_people::{count_noun, join_first};
 /// The number of partitions that are named in one line.
 const NAMED: usize = 3;
 
-/// A step that moves replicas, cancels moves, sets min ISR, restores leaders, (un)throttles, or unregisters a broker.
+/// A step of a move of replicas, or of what belongs to one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ReplicaChange {
@@ -23,12 +23,14 @@ pub enum ReplicaChange {
         /// How many replicas must have a message before it is acknowledged.
         to: u16,
     },
-    /// Waits until all replicas of these partitions are in sync, then elects their preferred leaders.
+    /// Waits until all replicas of these partitions are in sync, then elects their preferred
+    /// leaders.
     RestoreLeaders {
         /// The partitions, by topic.
         partitions: BTreeMap<String, Vec<i32>>,
     },
-    /// Limits the speed of replication to a broker that starts empty, which else fetches all its data at once.
+    /// Limits the speed of replication to a broker that starts empty, which else fetches all its
+    /// data at once.
     SetThrottle(ReplicationThrottle),
     /// Removes the throttles that an interrupted run left behind.
     RemoveThrottle(ReplicationThrottle),
@@ -74,7 +76,7 @@ pub struct MovedPartition {
 /// Replicas by topic, written `partition:broker`.
 pub type ThrottledReplicas = BTreeMap<String, BTreeSet<String>>;
 
-/// A speed limit for copying replicas (KIP-73): the rate, earlier rates, and the replicas and brokers that it limits.
+/// A speed limit for copying replicas (KIP-73).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicationThrottle {
     /// The limit in bytes per second.
@@ -125,7 +127,8 @@ impl ReplicationThrottle {
         self.sending.keys().chain(self.fetching.keys()).collect()
     }
 
-    /// Adds the replicas and brokers of a later throttle, and takes over its rate. `earlier` keeps the old one.
+    /// Adds the replicas and brokers of a later throttle, and takes over its rate. `earlier` keeps
+    /// the old one.
     pub fn merge(&mut self, other: Self) {
         if !self.is_empty() && self.rate != other.rate {
             self.earlier.insert(self.rate);
@@ -143,7 +146,6 @@ impl ReplicationThrottle {
 }
 
 impl fmt::Display for ReplicaChange {
-    /// Writes the change in one line for people.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Move(batch) => batch.fmt(f),
@@ -177,7 +179,6 @@ impl fmt::Display for ReplicaChange {
 }
 
 impl fmt::Display for MoveBatch {
-    /// Writes the number of partitions, the bytes to copy, the throttle and the first few moves, for people.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = format_partition_count(self.moves.len());
         if self.moves.iter().any(|m| m.added_brokers().count() > 0) {
@@ -198,7 +199,8 @@ impl fmt::Display for MoveBatch {
 impl fmt::Display for MovedPartition {
     /// Writes the move as `topic-0 [1,2] -> [2,3]`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (from, to) = (format_replicas(&self.from), format_replicas(&self.to));
+        let from = format_replicas(&self.from);
+        let to = format_replicas(&self.to);
         write!(f, "{}-{} {from} -> {to}", self.topic, self.index)
     }
 }

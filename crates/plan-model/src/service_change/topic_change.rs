@@ -19,14 +19,14 @@ pub struct TopicSpec {
     pub config: BTreeMap<String, String>,
 }
 
-/// A change that creates or ensures a topic, adds partitions, changes its replication, or sets or removes a setting.
+/// A change that creates a topic, or corrects one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum TopicChange {
     /// Creates the topic.
     Create(TopicSpec),
-    /// Compares the topic once the brokers answer, then creates or corrects it. They did not answer when this was
-    /// planned.
+    /// Compares the topic once the brokers answer, then creates or corrects it. They did not answer
+    /// when this was planned.
     Ensure(TopicSpec),
     /// Adds partitions.
     AddPartitions {

@@ -1,4 +1,5 @@
-//! Checks that certificates are valid now and for some time, by the clocks of the hosts and of the operator.
+//! Checks that certificates are valid now and for some time, by the clocks of the hosts and of the
+//! operator.
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Cluster;
@@ -13,11 +14,13 @@ use super::HostCheck;
 
 /// How many seconds before its end a certificate gives a warning.
 const WARNING_TIME: u64 = 180 * DAY;
-/// By how many seconds a host's clock may differ from the operator's. Certificates are backdated by twice as much.
+/// By how many seconds a host's clock may differ from the operator's. Certificates are backdated by
+/// twice as much.
 const CLOCK_TOLERANCE: u64 = DAY / 2;
 
-/// Checks each host's clock against `now` and, if it is within 12 hours, when its certificates and their issuer expire.
-/// It is for a cluster with `security:`; `now` is the operator's time.
+/// Checks each host's clock, and when its certificates and their issuer expire.
+///
+/// It is for a cluster with `security:`. `now` is the operator's time, in seconds since 1970.
 #[must_use]
 pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) -> Vec<HostCheck> {
     let mut checks = Vec::new();
@@ -32,9 +35,11 @@ pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) ->
             checks.push(HostCheck::pass("clock", host, found).fail(ErrorCode::ClockSkewed, help));
             continue;
         }
+
         for member in view.members.iter().filter(|member| &member.id.host == host) {
             checks.extend(expiry_check(input.cluster, member, facts, now));
         }
+
         if let Some(authority) = view.security.authorities.get(view.security.issuer)
             && authority.expires_at < now + WARNING_TIME
         {
@@ -50,7 +55,7 @@ pub fn certificate_checks(input: PlanInput<'_>, view: &ClusterView, now: u64) ->
     checks
 }
 
-/// Warns if an instance's certificate expires soon, and fails if it runs with an expired one; `None` if it has none.
+/// Warns of a certificate that expires soon, and fails if an instance runs with an expired one.
 fn expiry_check(
     cluster: &Cluster,
     member: &InstanceView,
@@ -67,6 +72,7 @@ fn expiry_check(
         "the certificate of {} {state}",
         RoleRef::of_instance(&member.id)
     );
+
     let check = HostCheck::pass("certificate", &member.id.host, found);
     Some(if left == 0 && facts.is_unit_running(&member.unit) {
         let help = "others refuse it, so it can't be restarted safely: \

@@ -11,11 +11,12 @@ use crate::render_context::RenderContext;
 
 use super::HostCheck;
 
-/// Seconds by which a clock may differ from the median of all before the check fails, and before it warns.
-/// Hosts answer at different moments, so a few seconds mean nothing.
-const SKEW_S: (u64, u64) = (60, 10);
+/// The seconds by which a clock may differ from the median of all before the check fails.
+const FAILING_SKEW: u64 = 60;
+/// The same before it warns. Hosts answer at different moments, so a few seconds mean nothing.
+const WARNING_SKEW: u64 = 10;
 
-/// Compares the hosts that sdtd reaches over SSH: checks their clocks, and looks for copies of one system image.
+/// Compares the hosts that sdtd reaches over SSH. Local hosts are all the same machine.
 pub(super) fn cluster_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
     let is_listed_ssh_host = |host: &HostName| {
         let host = context.cluster.hosts.get(host);
@@ -31,29 +32,27 @@ pub(super) fn cluster_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
     all
 }
 
-/// Compares each host's clock with the median of all: warns above 10 seconds of difference, and fails above 60.
 fn clock_checks(hosts: &[(&HostName, &HostFacts)]) -> Vec<HostCheck> {
     let mut times: Vec<i64> = hosts.iter().map(|(_, facts)| facts.time).collect();
     times.sort_unstable();
     let Some(median) = times.get(times.len() / 2).copied() else {
         return Vec::new();
     };
-    let check_clock = |(name, facts): &(&HostName, &HostFacts)| {
+
+    let help = "synchronize its clock with the network: `timedatectl set-ntp true`";
+    let mut checks = Vec::new();
+    for (name, facts) in hosts {
         let skew = facts.time - median;
-        let (most, much) = SKEW_S;
-        let help = "synchronize its clock with the network: `timedatectl set-ntp true`";
         let found = format!("its clock differs from the other hosts' by {skew:+} s");
-        match skew.unsigned_abs() {
-            s if s > most => {
-                HostCheck::pass("clock", name, found).fail(ErrorCode::ClockSkewed, help)
-            }
-            s if s > much => {
-                HostCheck::pass("clock", name, found).warn(ErrorCode::ClockSkewed, help)
-            }
-            _ => HostCheck::pass("clock", name, "same as the other hosts'"),
-        }
-    };
-    hosts.iter().map(check_clock).collect()
+        checks.push(if skew.unsigned_abs() > FAILING_SKEW {
+            HostCheck::pass("clock", name, found).fail(ErrorCode::ClockSkewed, help)
+        } else if skew.unsigned_abs() > WARNING_SKEW {
+            HostCheck::pass("clock", name, found).warn(ErrorCode::ClockSkewed, help)
+        } else {
+            HostCheck::pass("clock", name, "same as the other hosts'")
+        });
+    }
+    checks
 }
 
 /// Warns of hosts with the same host name or machine ID, as copies of one system image have.
@@ -70,6 +69,7 @@ fn copied_image_checks(hosts: &[(&HostName, &HostFacts)]) -> Vec<HostCheck> {
                 "give it its own name: `hostnamectl set-hostname …`",
             ));
         }
+
         let id = facts.machine_id.as_str();
         if let Some(other) = ids.insert(id, name).filter(|_| !id.is_empty()) {
             let found = format!("it has the same machine id as {other}: its disk is a copy");

@@ -1,7 +1,9 @@
-//! Connections between hosts: which ones the services need, and what it means that some can't be made.
+//! Connections between hosts: which ones the services need, and what it means that some can't be
+//! made.
 //!
-//! An instance connects to the addresses that its configuration files name, to its peers if it keeps data with them,
-//! and to the services that its own needs. Only these connections are tested, so a firewall may refuse all others.
+//! An instance connects to the addresses that its configuration files name, to its peers if it
+//! keeps data with them, and to the services that its own needs. Only these connections are tested,
+//! so a firewall may refuse all others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +23,7 @@ use super::HostCheck;
 /// The greatest number of hosts from which one port is tested.
 const SOURCES: usize = 8;
 
-/// A needed connection between two hosts: the host that connects, and the listening host, address, port and instance.
+/// A connection that an instance needs to one on another host.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RequiredConnection {
     /// The host that listens.
@@ -45,7 +47,8 @@ pub enum ConnectionFailure {
     Refused,
 }
 
-/// Returns the connections to test between reachable SSH hosts: those that instances use, at most eight to each port.
+/// Returns the connections to test between reachable SSH hosts, at most eight to each port.
+///
 /// `concerns` selects the instances; one end of a connection is enough.
 #[must_use]
 pub fn required_connections(
@@ -62,6 +65,7 @@ pub fn required_connections(
     };
     let members: Vec<&InstanceView> = view.members.iter().filter(is_remote).collect();
     let named = AddressIndex::new(&members);
+
     let mut all = BTreeSet::new();
     for client in &members {
         let mut servers = named.find_in_files(&client.id, files);
@@ -71,6 +75,7 @@ pub fn required_connections(
             servers.extend(peers.filter_map(|peer| Some((*peer, peer.client_port()?))));
         }
         servers.extend(needed_servers(cluster, &members, client));
+
         for (server, port) in servers {
             if server.id.host != client.id.host && (concerns(client) || concerns(server)) {
                 all.insert(RequiredConnection {
@@ -86,19 +91,18 @@ pub fn required_connections(
     sample_sources(cluster, all)
 }
 
-/// Whether two instances are different members of one role.
 fn are_peers(a: &InstanceView, other: &InstanceView) -> bool {
     a.id != other.id && (&a.id.service, &a.id.role) == (&other.id.service, &other.id.role)
 }
 
-/// Whether an instance's role stores data.
 fn stores_data(catalog: &Catalog, member: &InstanceView) -> bool {
     let role = catalog.role_spec(&member.id.service, &member.id.role);
     role.is_some_and(|role| role.data.is_some())
 }
 
-/// Returns the instances, with their client ports, of the single-role services on which a client's service depends.
-/// If a service has several roles, only the client's files tell which one it connects to.
+/// Returns the instances, with their client ports, of the single-role services on which a client's
+/// service depends. If a service has several roles, only the client's files tell which one it
+/// connects to.
 fn needed_servers<'a>(
     cluster: &'a Cluster,
     members: &'a [&'a InstanceView],
@@ -127,7 +131,6 @@ struct AddressIndex<'a> {
 }
 
 impl<'a> AddressIndex<'a> {
-    /// Indexes instances by their addresses and ports.
     fn new(members: &[&'a InstanceView]) -> Self {
         let endpoints_of = |member: &&'a InstanceView| {
             let member = *member;
@@ -166,7 +169,8 @@ impl<'a> AddressIndex<'a> {
     }
 }
 
-/// Keeps at most eight connections to each port: those from the hosts that follow the port's host in the inventory.
+/// Keeps [`SOURCES`] connections to each port: those from the hosts that follow its host in the
+/// inventory. So the tests spread over all hosts.
 fn sample_sources(cluster: &Cluster, all: BTreeSet<RequiredConnection>) -> Vec<RequiredConnection> {
     let host_index = |host: &HostName| cluster.hosts.get_index_of(host).unwrap_or_default();
     let hosts = cluster.hosts.len();
@@ -175,6 +179,7 @@ fn sample_sources(cluster: &Cluster, all: BTreeSet<RequiredConnection>) -> Vec<R
         let key = (connection.to.clone(), connection.port);
         by_port.entry(key).or_default().push(connection);
     }
+
     let mut sample = Vec::new();
     for (_, mut connections) in by_port {
         connections.sort_by_key(|connection| {
@@ -186,8 +191,8 @@ fn sample_sources(cluster: &Cluster, all: BTreeSet<RequiredConnection>) -> Vec<R
     sample
 }
 
-/// Turns the results of connection tests into checks of the listening hosts; they fail where hosts are blocked.
-/// There is one failed check for each group of blocked hosts.
+/// Turns the results of connection tests into checks of the listening hosts. There is one failed
+/// check for each group of hosts that are blocked.
 #[must_use]
 pub fn connection_checks(
     cluster: &Cluster,
@@ -198,6 +203,7 @@ pub fn connection_checks(
         let ports = by_host.entry(&connection.to).or_default();
         ports.entry(connection.port).or_default().push(connection);
     }
+
     let mut checks = Vec::new();
     for (host, ports) in by_host {
         let mut groups: BTreeMap<String, Vec<&RequiredConnection>> = BTreeMap::new();
@@ -215,6 +221,7 @@ pub fn connection_checks(
                 groups.entry(who).or_default().extend(blocked);
             }
         }
+
         if groups.is_empty() {
             let found = format!(
                 "other hosts reach {}",
@@ -230,7 +237,8 @@ pub fn connection_checks(
     checks
 }
 
-/// Returns the failed check of connections that `who` can't make to a host, with the firewall rule to add.
+/// Returns the failed check of connections that `who` can't make to a host, with the firewall rule
+/// to add.
 fn blocked_connections_check(
     cluster: &Cluster,
     host: &HostName,
@@ -273,7 +281,7 @@ fn describe_ports<'a>(connections: impl Iterator<Item = &'a &'a RequiredConnecti
     described.collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the /24 network of all hosts for a firewall hint; the placeholder text `ADDRESS` if they share none.
+/// Returns the /24 network of all hosts, or the placeholder `ADDRESS` if they share none.
 fn common_network(cluster: &Cluster) -> String {
     let mut prefixes = BTreeSet::new();
     for (_, host) in cluster.listed_hosts() {

@@ -8,7 +8,6 @@ use crate::render_context::RenderContext;
 
 use super::HostCheck;
 
-/// Warns of each instance on a host whose unit file, which all users can read, contains a value from the secrets.
 pub(super) fn exposed_secret_checks(
     context: &RenderContext<'_>,
     host: &HostName,

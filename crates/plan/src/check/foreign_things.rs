@@ -1,5 +1,5 @@
-//! Looks for files, units and ports of others where this cluster needs its own.
-//! sdtd overwrites nothing, so each of them stops the plan.
+//! Looks for files, units and ports of others where this cluster needs its own. sdtd overwrites
+//! nothing, so each of them stops the plan.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub const OWNERSHIP: &str = "ownership";
 /// How many things are named before the others are only counted.
 const NAMED: usize = 4;
 
-/// Checks that a host belongs to no other cluster, and that no files, units or ports of others are in the way.
+/// Checks that a host belongs to no other cluster, and that nothing of others is in the way.
 pub(super) fn ownership_check(
     context: &RenderContext<'_>,
     host: &Host,
@@ -34,6 +34,7 @@ pub(super) fn ownership_check(
         return HostCheck::pass(OWNERSHIP, &host.name, cause)
             .fail(ErrorCode::HostTaken, help_for_taken_host(other));
     }
+
     let found = ForeignThingFinder {
         paths: HostPaths::new(context.cluster, host),
         facts,
@@ -45,6 +46,7 @@ pub(super) fn ownership_check(
     if let Some(check) = claimed_ports_check(host, facts, instances_on_host()) {
         return check;
     }
+
     let mut things: Vec<ForeignObstacle> = instances_on_host()
         .flat_map(|one| found.obstacles_of_instance(one))
         .collect();
@@ -55,6 +57,7 @@ pub(super) fn ownership_check(
     let Some(first) = things.first() else {
         return HostCheck::pass(OWNERSHIP, &host.name, "nothing is in the way");
     };
+
     let (verb, them) = match things.len() {
         1 => ("is", "it"),
         _ => ("are", "them"),
@@ -90,7 +93,7 @@ fn doubly_owned_units_check<'a>(
     })
 }
 
-/// Returns a failed check if these instances need ports of another cluster, even if nothing listens there now.
+/// Fails if these instances need ports of another cluster, even if nothing listens there now.
 fn claimed_ports_check<'a>(
     host: &Host,
     facts: &HostFacts,
@@ -98,12 +101,14 @@ fn claimed_ports_check<'a>(
 ) -> Option<HostCheck> {
     let ports = instances.flat_map(|one| one.member.ports.iter().map(move |port| (one, port)));
     let ports: Vec<_> = ports.collect();
+
     let check_neighbor_ports = |cluster: &str, other: &NeighborCluster| {
         let taken: Vec<_> = ports
             .iter()
             .filter(|(_, (_, port))| other.ports.contains(*port))
             .collect();
         let (one, (name, port)) = taken.first()?;
+
         let service = &one.member.id.service;
         let free = if **port < 50_000 {
             **port + 10_000
@@ -124,7 +129,7 @@ fn claimed_ports_check<'a>(
         .find_map(|(cluster, other)| check_neighbor_ports(cluster, other))
 }
 
-/// A file, folder, unit or marked block at a place that this cluster needs, but that somebody else created.
+/// A file, folder, unit or marked block of somebody else, at a place that this cluster needs.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct ForeignObstacle {
     name: String,
@@ -133,26 +138,27 @@ struct ForeignObstacle {
     is_path: bool,
 }
 
-/// Finds files, units and marked blocks of others on one host, at places that this cluster needs.
 struct ForeignThingFinder<'a> {
     paths: HostPaths,
     facts: &'a HostFacts,
 }
 
 impl ForeignThingFinder<'_> {
-    /// Describes a file or folder of others at a path, with its cluster if known; `None` if the path is free or ours.
-    /// Ours is what this cluster or sdtd itself created, except a folder in place of one of its files.
+    /// Describes what others have at a path; `None` if it is free or ours.
     fn foreign_path(&self, path: &str) -> Option<ForeignObstacle> {
         let facts = self.facts;
         let claim = facts
             .ledger
             .as_ref()
             .and_then(|ledger| ledger.paths.get(path));
+
+        // A folder in place of one of our files is not ours.
         let was_replaced = claim == Some(&PathClaim::File) && facts.dirs.contains_key(path);
         let is_ours = facts.owns_path(path) && !was_replaced;
         if !facts.has_path(path) || is_ours || self.paths.is_sdtd_path(path) {
             return None;
         }
+
         let mut neighbours = facts.neighbours.iter();
         let owner = neighbours.find(|(_, other)| other.ledger.owns_path(path));
         let whose = owner.map(|(name, _)| format!("cluster {name}'s"));
@@ -169,8 +175,8 @@ impl ForeignThingFinder<'_> {
         })
     }
 
-    /// Returns the files, folders and running unit of others that are in the way of an instance's own.
-    /// Empty folders don't count.
+    /// Returns what others have in place of an instance's files, folders and unit. Empty folders
+    /// don't count.
     fn obstacles_of_instance(&self, desired: &DesiredInstance) -> Vec<ForeignObstacle> {
         let facts = self.facts;
         let full = desired
@@ -187,6 +193,7 @@ impl ForeignThingFinder<'_> {
             .chain(files)
             .filter_map(|path| self.foreign_path(path))
             .collect();
+
         // Another program's unit may lie elsewhere than sdtd's.
         let unit = &desired.member.unit;
         let recorded = facts
@@ -203,7 +210,6 @@ impl ForeignThingFinder<'_> {
         found
     }
 
-    /// Returns the files or folders of others at the paths where a host needs the links to its packages.
     fn obstacles_of_packages(
         &self,
         context: &RenderContext<'_>,
@@ -221,7 +227,7 @@ impl ForeignThingFinder<'_> {
         links.filter_map(|link| self.foreign_path(&link)).collect()
     }
 
-    /// Returns the login profile's marked block with this cluster's name, if the host's ledger does not list it.
+    /// Returns the block with this cluster's name in the login profile, unless the ledger lists it.
     fn foreign_block(&self) -> Option<ForeignObstacle> {
         let path = self.paths.profile_file();
         let ledger = self.facts.ledger.as_ref();

@@ -3,8 +3,8 @@
 //! 1. A job whose processes can't all be placed on idle workers fails the check.
 //! 2. Jobs that together take more than all workers offer only get a warning: one of them may end
 //!    before the next one starts.
-//! 3. What is not known is left to the engine: a worker on a host that does not answer, or an amount
-//!    that is no number.
+//! 3. What is not known is left to the engine: a worker on a host that does not answer, or an
+//!    amount that is no number.
 
 use minijinja::context;
 use minijinja::value::{Serde, Value};

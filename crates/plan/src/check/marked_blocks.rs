@@ -13,8 +13,8 @@ use crate::preflight_fixes::PreflightFix;
 
 use super::HostCheck;
 
-/// Returns a failed check or a warning for each marked block of sdtd that lacks its begin or end mark.
-/// It is a warning for blocks that only `sdtd check --apply` writes.
+/// Returns a failed check for each marked block of sdtd that lacks its begin or its end mark. For
+/// blocks that only `sdtd check --apply` writes, it is a warning.
 #[must_use]
 pub fn damaged_block_checks(
     cluster: &Cluster,
@@ -27,7 +27,6 @@ pub fn damaged_block_checks(
         .collect()
 }
 
-/// Returns the failed checks and warnings for damaged marked blocks on one host.
 fn damaged_blocks_on_host(cluster: &Cluster, host: &Host, facts: &HostFacts) -> Vec<HostCheck> {
     let profile = HostPaths::new(cluster, host).profile_file();
     let mut checks = Vec::new();
@@ -37,6 +36,7 @@ fn damaged_blocks_on_host(cluster: &Cluster, host: &Host, facts: &HostFacts) -> 
                 .fail(ErrorCode::MarkedBlockDamaged, help_for_damaged_block(&lone)),
         );
     }
+
     if matches!(host.connection, HostConnection::Ssh { .. }) {
         for (path, name) in PreflightFix::block_locations() {
             let lone = find_unpaired_mark(facts, &path, name);
@@ -49,12 +49,14 @@ fn damaged_blocks_on_host(cluster: &Cluster, host: &Host, facts: &HostFacts) -> 
     checks
 }
 
-/// Returns the mark in a file that lacks its counterpart; `None` if the block is complete or missing.
+/// Returns the mark in a file that lacks its counterpart; `None` if the block is complete or
+/// missing.
 fn find_unpaired_mark(facts: &HostFacts, path: &str, name: &str) -> Option<UnpairedBlockMark> {
     read_marked_block(&facts.files.get(path)?.text, name).err()
 }
 
-/// Creates a check that describes a block's missing mark; it is `Pass` until the caller makes it fail or warn.
+/// Creates a check that describes a block's missing mark; it is `Pass` until the caller makes it
+/// fail or warn.
 fn damaged_block_check(host: &Host, path: &str, lone: &UnpairedBlockMark) -> HostCheck {
     let UnpairedBlockMark {
         line,
@@ -66,7 +68,6 @@ fn damaged_block_check(host: &Host, path: &str, lone: &UnpairedBlockMark) -> Hos
     HostCheck::pass("marked lines", &host.name, found)
 }
 
-/// Describes how the user can repair a damaged block.
 fn help_for_damaged_block(lone: &UnpairedBlockMark) -> String {
     format!(
         "sdtd's lines are between these two: put `{}` back where they {}, or delete `{}` and sdtd's lines, and nothing else",

@@ -1,6 +1,12 @@
-//! Preflight checks: whether the hosts can run what is placed on them. All of them are made before anything changes.
+//! Preflight checks: whether the hosts can run what is placed on them.
 //!
-//! A failed check stops `deploy` before it begins; a warning is only shown. Pure: the checks judge the facts.
+//! All are made before anything changes. A failed check stops `deploy`; a warning is only shown.
+//! The checks judge the facts, and ask no host themselves.
+//!
+//! A new check is a function that returns a [`HostCheck`], in the file of its subject. Call it from
+//! `host_checks` if it needs the facts of one host, or from [`all_checks`] if it compares hosts. If
+//! it needs another fact, `operations/facts_requests.rs` asks for it. Its test goes into the same
+//! file, or into a scenario in `tests/scenarios/cases/` if it needs a whole cluster.
 
 pub mod certificate_validity;
 mod clocks_and_copies;
@@ -24,8 +30,9 @@ pub use distribution_packages::{MissingAptPackages, apt_package_check, missing_a
 pub use foreign_things::OWNERSHIP;
 pub use job_capacity::{JOBS, job_capacity_checks};
 pub use marked_blocks::damaged_block_checks;
-use serde::Serialize;
 pub use system::{SUDO, sudo_password_check};
+
+use serde::Serialize;
 
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
@@ -50,7 +57,7 @@ pub enum CheckVerdict {
     Fail,
 }
 
-/// A preflight check of one host: its name, verdict and finding, and any error code, help and automatic fix.
+/// The result of one preflight check on one host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct HostCheck {
     /// The name of the check, such as `memory`.
@@ -73,7 +80,7 @@ pub struct HostCheck {
 }
 
 impl HostCheck {
-    /// Creates a passed check; `found` describes what was found.
+    /// Creates a passed check. [`Self::warn`] and [`Self::fail`] change its verdict.
     fn pass(what: &'static str, host: &HostName, found: impl Into<String>) -> Self {
         Self {
             what,
@@ -86,7 +93,7 @@ impl HostCheck {
         }
     }
 
-    /// Adds the fix that `sdtd check --apply` can make, and mentions the command in the help. Does nothing for `None`.
+    /// Adds the fix that `sdtd check --apply` can make, if any, and mentions that in the help.
     fn with_fix(self, fix: Option<PreflightFix>) -> Self {
         let hint = "; `sdtd check --apply` does this";
         let help = self.help.map(|help| match fix {
@@ -102,7 +109,6 @@ impl HostCheck {
             == (other.what, other.verdict, &other.found, &other.help)
     }
 
-    /// Turns the check into a warning with an error code and help.
     fn warn(self, code: ErrorCode, help: impl Into<String>) -> Self {
         Self {
             verdict: CheckVerdict::Warn,
@@ -112,7 +118,6 @@ impl HostCheck {
         }
     }
 
-    /// Turns the check into a failure with an error code and help.
     fn fail(self, code: ErrorCode, help: impl Into<String>) -> Self {
         Self {
             verdict: CheckVerdict::Fail,
@@ -123,8 +128,7 @@ impl HostCheck {
     }
 }
 
-/// Returns all checks that follow from hosts' facts: ownership, system, names, ports, memory, secrets, clocks and more.
-/// Connections between hosts are tested separately.
+/// Returns all checks that follow from the facts. Connections between hosts are tested separately.
 #[must_use]
 pub fn all_checks(context: &RenderContext<'_>, desired: &[DesiredInstance]) -> Vec<HostCheck> {
     let hosts = context.listed_hosts_with_facts();
@@ -139,7 +143,6 @@ pub fn all_checks(context: &RenderContext<'_>, desired: &[DesiredInstance]) -> V
     all
 }
 
-/// Checks one host's facts: things in the way, the system, name resolution, ports, memory and exposed secrets.
 fn host_checks(
     context: &RenderContext<'_>,
     host: &Host,
@@ -161,7 +164,8 @@ fn host_checks(
     all
 }
 
-/// Groups checks that differ only in their hosts; returns each group's host names, with commas, and its first check.
+/// Groups checks that differ only in their hosts. Returns for each group the names of its hosts,
+/// with commas, and its first check.
 #[must_use]
 pub fn group_equal_checks<'a>(
     checks: impl Iterator<Item = &'a HostCheck>,
@@ -182,7 +186,7 @@ pub fn group_equal_checks<'a>(
     groups
 }
 
-/// Returns the failed ownership checks as problems: hosts of other clusters, and things of others that are in the way.
+/// Returns the failed ownership checks as problems.
 #[must_use]
 pub fn foreign_thing_problems(checks: &[HostCheck]) -> Vec<Problem> {
     let failed = checks

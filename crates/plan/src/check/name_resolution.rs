@@ -12,8 +12,8 @@ use super::HostCheck;
 /// What the user can do about a name that a host can't resolve.
 const HELP: &str = "add the name to your DNS or to /etc/hosts on this host, or write IP addresses in the inventory";
 
-/// Checks that a host resolves the DNS names of all hosts: fails for one that its services need, and warns of others.
-/// Returns nothing for a local host, or if no host has a DNS name.
+/// Checks that a host resolves the DNS names of all hosts. It fails for a name that its services
+/// need, and warns of others.
 pub(super) fn name_resolution_checks(
     context: &RenderContext<'_>,
     host: &Host,
@@ -24,6 +24,7 @@ pub(super) fn name_resolution_checks(
     if !facts.looks_up || !matches!(host.connection, HostConnection::Ssh { .. }) {
         return Vec::new();
     }
+
     let other_hosts = context.cluster.listed_hosts().map(|(_, other)| other);
     let named: Vec<&Host> = other_hosts.filter(|other| other.has_dns_name()).collect();
     let mut all: Vec<HostCheck> = named
@@ -38,6 +39,7 @@ pub(super) fn name_resolution_checks(
             })
         })
         .collect();
+
     if all.is_empty() && !named.is_empty() {
         all.push(HostCheck::pass(
             "names",
@@ -48,9 +50,10 @@ pub(super) fn name_resolution_checks(
     all
 }
 
-/// Describes that a host can't resolve another host's name, or resolves it to its own loopback; else `None`.
+/// Says that a host can't resolve another one's name, or resolves it to its own loopback.
 fn wrong_resolution(host: &Host, facts: &HostFacts, other: &Host) -> Option<String> {
-    let (name, of) = (&other.address, &other.name);
+    let name = &other.address;
+    let of = &other.name;
     match facts.resolves.get(name) {
         None => Some(format!("it can't resolve the name `{name}` of {of}")),
         Some(at) if at.starts_with("127.") && of != &host.name => Some(format!(
@@ -60,7 +63,8 @@ fn wrong_resolution(host: &Host, facts: &HostFacts, other: &Host) -> Option<Stri
     }
 }
 
-/// Whether instances on a host need another host's name: their files, or those of servers that they use, contain it.
+/// Whether the files of a host's instances name another host, or those of servers there that they
+/// use.
 fn needs_name_of(
     context: &RenderContext<'_>,
     host: &Host,
@@ -74,6 +78,7 @@ fn needs_name_of(
     };
     let affected = instances_on(&other.name).filter(|one| names_host(one, &other.address));
     let affected: Vec<_> = affected.map(|one| &one.member.id.service).collect();
+
     instances_on(&host.name).any(|one| {
         let service = &one.member.id.service;
         let wanted = context.cluster.services.get(service);
@@ -96,8 +101,8 @@ fn contains_name(text: &str, name: &str) -> bool {
     let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '-';
     let mut found = text.match_indices(name);
     found.any(|(at, _)| {
-        let (before, after) = (&text[..at], &text[at + name.len()..]);
-        let mut after = after.chars();
+        let before = &text[..at];
+        let mut after = text[at + name.len()..].chars();
         let longer = match after.next() {
             Some('.') => after.next().is_some_and(is_name_char),
             next => next.is_some_and(is_name_char),

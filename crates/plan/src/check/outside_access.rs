@@ -1,4 +1,4 @@
-//! Checks access from outside the cluster's network: which services are exposed, and which instances are unreachable.
+//! Checks the access from outside the cluster's network.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use super::HostCheck;
 /// How many addresses are named in one line.
 const NAMED: usize = 3;
 
-/// Warns of services that are open to clients outside the cluster's network, and of instances that those can't reach.
+/// Warns of services that are open to outside clients, and of instances that those can't reach.
 pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
     let mut checks = Vec::new();
     for (name, service) in &context.cluster.services {
@@ -25,6 +25,7 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
             let Some(access) = &spec.outside else {
                 continue;
             };
+
             let of_role = |m: &&InstanceView| &m.id.service == name && &m.id.role == role;
             let (open, closed): (Vec<&InstanceView>, Vec<&InstanceView>) = context
                 .planned_instances()
@@ -33,6 +34,7 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
             if open.is_empty() {
                 continue;
             }
+
             let is_protected =
                 spec.tls.is_some() && context.cluster.security.state.phase == SecurityPhase::Closed;
             if let Some(risk) = access.risk.as_ref().filter(|_| !is_protected) {
@@ -41,12 +43,12 @@ pub(super) fn outside_access_checks(context: &RenderContext<'_>) -> Vec<HostChec
                 let found = format!("{name} is open to clients at {endpoints}: {risk}");
                 let help = "allow only addresses that you trust (in the firewall of the router or host), or use a VPN instead of `outside`";
                 let hosts: BTreeSet<&HostName> = open.iter().map(|m| &m.id.host).collect();
-                let warn_host = |host| {
-                    HostCheck::pass("outside", host, found.clone())
-                        .warn(ErrorCode::OutsideAccess, help)
-                };
-                checks.extend(hosts.into_iter().map(warn_host));
+                for host in hosts {
+                    let check = HostCheck::pass("outside", host, found.clone());
+                    checks.push(check.warn(ErrorCode::OutsideAccess, help));
+                }
             }
+
             let hosts: BTreeSet<&HostName> = closed.iter().map(|m| &m.id.host).collect();
             for host in hosts {
                 let found = format!(

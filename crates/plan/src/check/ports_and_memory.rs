@@ -4,7 +4,6 @@ use sdtd_facts::{HostFacts, ListeningPort};
 use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
-use sdtd_plan_model::MemoryDemand;
 
 use crate::desired::DesiredInstance;
 use crate::memory_budget::memory_budget;
@@ -12,28 +11,29 @@ use crate::render_context::RenderContext;
 
 use super::HostCheck;
 
-/// Returns a failed check for each taken port of a host's stopped instances, else one pass; none without instances.
+/// Checks the ports of a host's stopped instances. A host without instances gets no check.
 pub(super) fn port_checks(
     context: &RenderContext<'_>,
     host: &Host,
     facts: &HostFacts,
     desired: &[DesiredInstance],
 ) -> Vec<HostCheck> {
-    let here = desired.iter().filter(|d| d.member.id.host == host.name);
-    let taken = here
-        .filter(|one| !may_hold_ports(facts, &one.member.unit))
-        .flat_map(|one| taken_port_checks(context, host, facts, one));
-    let taken: Vec<HostCheck> = taken.collect();
-    if taken.is_empty() && !context.placement.instances_on(&host.name).any(|_| true) {
-        return Vec::new();
+    let mut taken = Vec::new();
+    for one in desired.iter().filter(|one| one.member.id.host == host.name) {
+        if !may_hold_ports(facts, &one.member.unit) {
+            taken.extend(taken_port_checks(context, host, facts, one));
+        }
     }
-    if taken.is_empty() {
+
+    let has_instances = context.placement.instances_on(&host.name).next().is_some();
+    if taken.is_empty() && has_instances {
         return vec![HostCheck::pass("ports", &host.name, "free")];
     }
     taken
 }
 
-/// Whether a unit may hold its ports: it runs or is still stopping, as right after an interrupted restart.
+/// Whether a unit may hold its ports: it runs or is still stopping, as right after an interrupted
+/// restart.
 fn may_hold_ports(facts: &HostFacts, unit: &str) -> bool {
     let unit = facts.units.get(unit);
     unit.is_some_and(|unit| unit.active || unit.state == "deactivating")
@@ -47,14 +47,15 @@ fn taken_port_checks(
     desired: &DesiredInstance,
 ) -> Vec<HostCheck> {
     let endpoints = context.cluster.balanced_endpoints(context.catalog);
-    let local = matches!(host.connection, HostConnection::Local { .. });
-    let is_clashing = |listener: &&ListeningPort, port: u16| {
-        let address = listener.address.trim_start_matches("::ffff:");
-        let all = matches!(address, "0.0.0.0" | "::" | "*");
-        listener.port == port && (all || !local || address == host.address)
-    };
-    let check_port = |(name, port): (&String, &u16)| {
-        let listener = facts.listening.iter().find(|l| is_clashing(l, *port))?;
+    let mut checks = Vec::new();
+    for (name, port) in &desired.member.ports {
+        let Some(listener) = facts
+            .listening
+            .iter()
+            .find(|one| takes_port(one, host, *port))
+        else {
+            continue;
+        };
         let who = match (&listener.process, listener.pid) {
             (Some(name), Some(pid)) => format!("`{name}` (process {pid})"),
             _ => "another program".to_owned(),
@@ -63,18 +64,27 @@ fn taken_port_checks(
             "port {port} ({name} of {}) is taken by {who} on {}",
             desired.member.id, listener.address
         );
+
         // The inventory sets the port of an endpoint under the endpoint's own service.
-        let mut endpoints = endpoints.iter();
-        let endpoint = endpoints.find(|endpoint| endpoint.title() == *name);
-        let (service, name) = match endpoint {
+        let (service, name) = match endpoints.iter().find(|endpoint| endpoint.title() == *name) {
             Some(endpoint) => (&endpoint.service.name, endpoint.name),
             None => (&desired.member.id.service, name.as_str()),
         };
-        Some(HostCheck::pass("ports", &host.name, found).fail(ErrorCode::PortTaken, format!(
-            "stop that program, or give {service} another port: `services: {{ {service}: {{ ports: {{ {name}: … }} }} }}`"
-        )))
-    };
-    desired.member.ports.iter().filter_map(check_port).collect()
+        let help = format!(
+            "stop that program, or give {service} another port: \
+             `services: {{ {service}: {{ ports: {{ {name}: … }} }} }}`"
+        );
+        checks.push(HostCheck::pass("ports", &host.name, found).fail(ErrorCode::PortTaken, help));
+    }
+    checks
+}
+
+/// Services listen on all addresses of a real host, and only on its own on a local one.
+fn takes_port(listener: &ListeningPort, host: &Host, port: u16) -> bool {
+    let address = listener.address.trim_start_matches("::ffff:");
+    let is_on_all = matches!(address, "0.0.0.0" | "::" | "*");
+    let is_local = matches!(host.connection, HostConnection::Local { .. });
+    listener.port == port && (is_on_all || !is_local || address == host.address)
 }
 
 /// Checks that the instances placed on a host fit into its memory, heaps included.
@@ -85,17 +95,24 @@ pub(super) fn memory_check(
 ) -> HostCheck {
     let here = desired.iter().map(|one| &one.member.id);
     let budget = memory_budget(context, host, here.filter(|id| &id.host == host));
-    let part = |part: &MemoryDemand| {
-        let (id, heap, more) = (&part.instance, part.heap_mb, part.overhead_mb);
+
+    let mut parts = Vec::new();
+    for part in &budget.parts {
+        let id = &part.instance;
         let key = context.catalog.memory_key(&id.service);
-        format!("{}.{}: {key} {heap}M + {more}M", id.service, id.role)
-    };
-    let parts: Vec<String> = budget.parts.iter().map(part).collect();
+        parts.push(format!(
+            "{}.{}: {key} {}M + {}M",
+            id.service, id.role, part.heap_mb, part.overhead_mb
+        ));
+    }
     let list = match parts.is_empty() {
         true => String::new(),
         false => format!(" ({})", parts.join(", ")),
     };
-    let (sum, room, total) = (budget.planned_mb, budget.usable_mb, budget.total_mb);
+
+    let sum = budget.planned_mb;
+    let room = budget.usable_mb;
+    let total = budget.total_mb;
     let has_shrunk = budget.parts.iter().any(|part| part.usual_heap_mb.is_some());
     let least = match has_shrunk && sum > room {
         true => "at least ",
@@ -103,6 +120,7 @@ pub(super) fn memory_check(
     };
     let found =
         format!("its instances need {least}{sum}M, and {room}M of its {total}M may be used{list}");
+
     let check = HostCheck::pass("memory", host, found);
     if sum > room {
         return check.fail(

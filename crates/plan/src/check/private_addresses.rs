@@ -12,11 +12,12 @@ use crate::render_context::RenderContext;
 
 use super::HostCheck;
 
-/// Warns before the first deploy if members will store private IP addresses of each other, which may change later.
+/// Warns before the first deploy if members will store each other's private IP addresses.
 pub(super) fn private_address_checks(context: &RenderContext<'_>) -> Vec<HostCheck> {
     if context.facts.values().any(|facts| facts.record.is_some()) {
         return Vec::new();
     }
+
     let is_private = |text: &str| text.parse::<Ipv4Addr>().is_ok_and(|ip| ip.is_private());
     let mut fixed_roles: BTreeMap<HostName, RoleRef> = BTreeMap::new();
     for member in context.planned_instances() {
@@ -30,13 +31,16 @@ pub(super) fn private_address_checks(context: &RenderContext<'_>) -> Vec<HostChe
             fixed_roles.insert(member.id.host.clone(), role);
         }
     }
-    let warn_host = |(host, role): (HostName, RoleRef)| {
+
+    let help = "use names that all hosts know (`address: pi1.local`), or make the addresses fixed \
+                leases in the router";
+    let mut checks = Vec::new();
+    for (host, role) in fixed_roles {
         let found = format!(
             "the members of {role} store its IP address in their data: they can't find each other if a router gives all hosts new addresses"
         );
-        HostCheck::pass("addresses", &host, found).warn(ErrorCode::PrivateAddressKept, 
-            "use names that all hosts know (`address: pi1.local`), or make the addresses fixed leases in the router",
-        )
-    };
-    fixed_roles.into_iter().map(warn_host).collect()
+        let check = HostCheck::pass("addresses", &host, found);
+        checks.push(check.warn(ErrorCode::PrivateAddressKept, help));
+    }
+    checks
 }

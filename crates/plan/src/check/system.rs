@@ -14,14 +14,19 @@ use super::HostCheck;
 
 /// The name of the check for sudo's password.
 pub const SUDO: &str = "sudo";
-/// The free space in MiB below which the disk check fails, and below which it warns.
-const DISK_MB: (u64, u64) = (500, 2048);
-/// The free space in MiB below which a disk is full. An instance that keeps crashing there may crash because of that.
+/// The free space in MiB that a host needs before its first instance starts.
+const NEEDED_MB: u64 = 500;
+/// The free space in MiB below which the disk check warns.
+const LITTLE_MB: u64 = 2048;
+/// The free space in MiB below which a disk is full. An instance that keeps crashing there may
+/// crash because of that.
 const FULL_MB: u64 = 16;
-/// The highest `vm.swappiness` without a warning. Above it JVMs are swapped out, which makes their pauses long.
+/// The highest `vm.swappiness` without a warning. Above it JVMs are swapped out, which makes their
+/// pauses long.
 const SWAPPINESS: u32 = 10;
 
-/// Reports a host's system, and checks its disks if it has instances; on SSH hosts also systemd, names and swappiness.
+/// Reports a host's system, and checks its disks. On SSH hosts it also checks systemd, names and
+/// swappiness.
 pub(super) fn system_checks(
     context: &RenderContext<'_>,
     host: &Host,
@@ -39,6 +44,7 @@ pub(super) fn system_checks(
         all.extend(advertised_name_check(host, facts));
         all.extend(swappiness_check(host, facts));
     }
+
     let here = desired.iter().filter(|d| d.member.id.host == host.name);
     let units = here.filter_map(|d| facts.units.get(&d.member.unit));
     if context.placement.instances_on(&host.name).any(|_| true) {
@@ -47,7 +53,8 @@ pub(super) fn system_checks(
     all
 }
 
-/// Returns the warning that sudo asks for a password that is not stored, so that no timer can run sdtd.
+/// Returns the warning that sudo asks for a password which is not stored, so that no timer can run
+/// sdtd.
 #[must_use]
 pub fn sudo_password_check(host: &HostName, user: &str) -> HostCheck {
     let mut help =
@@ -59,7 +66,6 @@ pub fn sudo_password_check(host: &HostName, user: &str) -> HostCheck {
     HostCheck::pass(SUDO, host, found).warn(ErrorCode::SudoNeedsPassword, help)
 }
 
-/// Checks that systemd runs on a host; fails if it does not.
 fn service_manager_check(host: &Host, facts: &HostFacts) -> HostCheck {
     if facts.systemd {
         return HostCheck::pass("supervisor", &host.name, "systemd");
@@ -70,8 +76,8 @@ fn service_manager_check(host: &Host, facts: &HostFacts) -> HostCheck {
     )
 }
 
-/// Checks that a host resolves its own name, which each `sudo` looks up; else it warns, with a fix where that is safe.
-/// `None` if the host has no tool to look up names.
+/// Checks that a host resolves its own name, which each `sudo` looks up; `None` if it has no tool
+/// to look up names.
 fn own_name_check(
     context: &RenderContext<'_>,
     host: &Host,
@@ -85,6 +91,7 @@ fn own_name_check(
     if !facts.looks_up {
         return None;
     }
+
     let fix = PreflightFix::for_own_name(context.cluster, name);
     let fix = fix.filter(|fix| fix.can_write(facts));
     // Where others reach a host by that name, it must not be its loopback.
@@ -98,7 +105,7 @@ fn own_name_check(
     Some(check.warn(ErrorCode::NameNotResolved, help).with_fix(fix))
 }
 
-/// Fails if a host resolves the name by which others reach it to its own loopback; `None` if it can't resolve it.
+/// Fails if a host resolves the name by which others reach it to its own loopback.
 fn advertised_name_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
     let address = facts.resolves.get(&host.address)?;
     let check = HostCheck::pass(
@@ -115,38 +122,40 @@ fn advertised_name_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
     Some(check)
 }
 
-/// Checks that the kernel does not swap too readily; else it warns, with a fix. `None` if the setting is unknown.
+/// Warns if the kernel swaps too readily; `None` if the setting is unknown.
 fn swappiness_check(host: &Host, facts: &HostFacts) -> Option<HostCheck> {
     let now = facts.swappiness?;
     let check = HostCheck::pass("swappiness", &host.name, format!("vm.swappiness is {now}"));
     if now <= SWAPPINESS {
         return Some(check);
     }
+
     let help = "set `vm.swappiness=1` in its /etc/sysctl.d, or Java processes pause when their memory was swapped out";
     let fix = Some(PreflightFix::Swappiness { now }).filter(|fix| fix.can_write(facts));
     Some(check.warn(ErrorCode::SwappinessHigh, help).with_fix(fix))
 }
 
-/// Returns the free MiB below which the disk check fails: 16 if a unit keeps crashing, else 0 if one runs, else 500.
+/// Returns the free MiB below which the disk check fails. Where instances run already, little space
+/// must not stop a deploy, unless one of them keeps crashing on a full disk.
 fn least_free_mb<'a>(units: impl Iterator<Item = &'a UnitFact>) -> u64 {
     let of_one = |unit: &UnitFact| if unit.is_crash_looping() { FULL_MB } else { 0 };
     let running = units.filter(|unit| unit.active || unit.is_crash_looping());
-    running.map(of_one).max().unwrap_or(DISK_MB.0)
+    running.map(of_one).max().unwrap_or(NEEDED_MB)
 }
 
 /// Checks the free space of each file system: fails below `least` MiB, and warns below 2 GiB.
 fn disk_checks(host: &Host, facts: &HostFacts, least: u64) -> Vec<HostCheck> {
-    let (enough, little) = DISK_MB;
     let check_disk = |(path, disk): (&String, &sdtd_facts::DiskSpace)| {
-        let (free, total) = (disk.free_mb, disk.total_mb);
+        let free = disk.free_mb;
+        let total = disk.total_mb;
         let found = format!("{free} of {total} MiB are free below {path}");
         let check = HostCheck::pass("disk", &host.name, found);
         if free < least {
             check.fail(
                 ErrorCode::DiskTooFull,
-                format!("free at least {enough} MiB"),
+                format!("free at least {NEEDED_MB} MiB"),
             )
-        } else if free < little {
+        } else if free < LITTLE_MB {
             check.warn(
                 ErrorCode::DiskTooFull,
                 "free disk space, keep less data (`log.retention.bytes`), or put `data:` on a larger disk",
@@ -173,8 +182,8 @@ mod tests {
         };
         let (runs, dies) = (unit("active", 0), unit("active", 3));
         let least = |units: &[&UnitFact]| least_free_mb(units.iter().copied());
-        assert_eq!(least(&[]), DISK_MB.0);
-        assert_eq!(least(&[&unit("inactive", 0)]), DISK_MB.0);
+        assert_eq!(least(&[]), NEEDED_MB);
+        assert_eq!(least(&[&unit("inactive", 0)]), NEEDED_MB);
         assert_eq!(least(&[&runs, &unit("inactive", 0)]), 0);
         assert_eq!(least(&[&runs, &dies]), FULL_MB);
         assert_eq!(least(&[&unit("activating", 1)]), FULL_MB);

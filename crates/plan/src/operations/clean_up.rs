@@ -1,6 +1,9 @@
-//! Cleans up once everything runs: records of moves, of hosts and of members that left, and packages that nothing uses.
+//! Cleans up once everything runs: the records of moves, of hosts and members that left, and the
+//! packages that nothing uses.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
 
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Batch, Step};
@@ -15,7 +18,7 @@ use super::host_preparation::{RecordTexts, sdtd_file_step};
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds an operation with these batches, if there are any, that waits for all operations scheduled before it.
+/// Adds an operation that waits for all that are scheduled before it.
 pub fn push_final_operation(
     kind: OperationKind,
     title: &str,
@@ -26,24 +29,28 @@ pub fn push_final_operation(
     found.push(operation.after([Dependency::Everything]));
 }
 
-/// Adds the operation that removes the hosts' lists of unfinished moves, once all moves are complete.
+/// Adds the operation that removes the hosts' lists of unfinished moves.
 pub fn push_move_record_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let has_moves =
         !sdtd_plan_model::move_records::format_move_records(stage.input.moves).is_empty();
+
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
         let path = paths.moves_file();
         let mut steps = StepCollector::default();
+
+        // If this plan has moves, its preparation of the hosts writes the list.
         if facts.files.contains_key(&path) || has_moves {
-            steps.steps.push(Step::Remove { path, data: false });
+            steps.steps.push(Step::remove(path));
         }
         batches.extend(found.batch_on(name, steps));
     }
+
     let kind = OperationKind::ClearMoveRecords;
     push_final_operation(kind, "mark the data moves as finished", batches, found);
 }
 
-/// The hosts' records at the start and at the end of a stage, and the data folders, for the stage's last record update.
+/// What the records and the lists of data folders are at the end of a stage.
 #[derive(Clone, Copy)]
 pub struct FinalRecordUpdate<'a> {
     /// The title of the operation.
@@ -56,8 +63,7 @@ pub struct FinalRecordUpdate<'a> {
     pub initialized_data: &'a InitializedData,
 }
 
-/// Adds the operation that updates the records and the lists of data folders at the end of a stage, if they differ.
-/// The lists lose the folders of the instances that left.
+/// Adds the operation that updates the records and the lists of data folders, where they differ.
 pub fn push_final_records(
     stage: &StageContext<'_>,
     update: FinalRecordUpdate<'_>,
@@ -70,18 +76,22 @@ pub fn push_final_records(
         last_records,
         initialized_data,
     } = update;
-    let left = stage.leaving.iter().map(|one| &one.member.id);
-    let remaining = left
-        .fold(initialized_data.clone(), |data, id| {
-            data.without_instance(id)
-        })
-        .to_text();
+
+    let mut remaining = initialized_data.clone();
+    for one in stage.leaving {
+        remaining = remaining.without_instance(&one.member.id);
+    }
+    let remaining = remaining.to_text();
+
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
         let mut steps = StepCollector::default();
         lists.set_list(name, facts, &remaining, &mut steps);
-        let (before, after) = (first_records.get(name), last_records.get(name));
-        if let Some(after) = after.filter(|after| before != Some(after)) {
+
+        let before = first_records.get(name);
+        if let Some(after) = last_records.get(name)
+            && before != Some(after)
+        {
             let path = paths.record_file();
             let step = sdtd_file_step(&paths, path, before.cloned(), after.clone());
             steps.steps.push(step);
@@ -91,17 +101,21 @@ pub fn push_final_records(
     push_final_operation(OperationKind::UpdateLastRecords, title, batches, found);
 }
 
-/// Adds the operation that deletes packages which neither this cluster, nor a rollback, nor another cluster needs.
+/// Adds the operation that deletes the packages which neither this cluster, nor a rollback, nor
+/// another cluster needs.
 pub fn push_unused_package_removal(
     stage: &StageContext<'_>,
     previous: &BTreeMap<HostName, PreviousHostState>,
     found: &mut FoundOperations,
 ) {
-    let (cluster, catalog) = (stage.context.cluster, stage.context.catalog);
+    let cluster = stage.context.cluster;
+    let catalog = stage.context.catalog;
+
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
         let installed = stage.trees.iter().filter(|((host, _), _)| host == name);
         let installed: BTreeSet<&String> = installed.map(|(_, tree)| &tree.home).collect();
+
         let mut steps = StepCollector::default();
         for tree in packages::cluster_packages_in_store(cluster, catalog, facts) {
             let path = format!("{}/{tree}", paths.package_store());
@@ -110,19 +124,22 @@ pub fn push_unused_package_removal(
                 || state.is_some_and(|state| state.needs_package(&path))
                 || is_named_in_files(stage, name, &path);
             if !is_used {
-                steps.steps.push(Step::Remove { path, data: false });
+                debug!(host = %name, package = %tree, "nothing uses a package any more");
+                steps.steps.push(Step::remove(path));
             }
         }
         batches.extend(found.batch_on(name, steps));
     }
+
     let kind = OperationKind::RemoveUnusedPackages;
     push_final_operation(kind, "remove unused packages", batches, found);
 }
 
-/// Whether a path occurs in the text of a file that an instance on the host should have.
 fn is_named_in_files(stage: &StageContext<'_>, host: &HostName, path: &str) -> bool {
-    let desired = stage.desired.iter();
-    let here = desired.filter(|one| &one.member.id.host == host);
-    let mut files = here.flat_map(|one| one.files.iter().chain([&one.unit]));
-    files.any(|file| file.text.contains(path))
+    stage
+        .desired
+        .iter()
+        .filter(|one| &one.member.id.host == host)
+        .flat_map(|one| one.files.iter().chain([&one.unit]))
+        .any(|file| file.text.contains(path))
 }

@@ -1,5 +1,7 @@
-//! The lists of data folders that hold data. All hosts keep the same list, since a replaced host has lost its own.
-//! Several operations change them, each starting from what the one before it left.
+//! Keeps the hosts' lists of the folders that hold data.
+//!
+//! All hosts keep the same list, since a replaced host has lost its own. Several operations change
+//! it, each starting from what the one before it left.
 
 use std::collections::BTreeMap;
 
@@ -31,12 +33,12 @@ impl<'a> DataFolderLists<'a> {
         }
     }
 
-    /// Returns the text of a host's list of data folders after the steps planned so far; `None` if it has none yet.
+    /// Returns the text of a host's list after the steps planned so far; `None` if it has none yet.
     fn list_text(&self, host: &HostName, facts: &HostFacts) -> Option<String> {
         let cluster = self.context.cluster;
         let path = HostPaths::new(cluster, &cluster.hosts[host]).initialized_data_file();
-        let present_text = || facts.files.get(&path).map(|file| file.text.clone());
-        self.changed.get(host).cloned().or_else(present_text)
+        let present = facts.files.get(&path).map(|file| &file.text);
+        self.changed.get(host).or(present).cloned()
     }
 
     /// Adds the step that replaces a host's list of data folders, unless it is the same already.
@@ -49,13 +51,12 @@ impl<'a> DataFolderLists<'a> {
     ) {
         let before = self.list_text(host, facts);
         if before.as_deref() != Some(text) {
-            steps
-                .steps
-                .push(self.replace_text(host, before, text.to_owned()));
+            let step = self.replace_text(host, before, text.to_owned());
+            steps.steps.push(step);
         }
     }
 
-    /// Inserts a step that drops an instance from its host's list of data folders, before the last step (its start).
+    /// Drops an instance from its host's list, just before the last step, which is its start.
     /// Otherwise its unit would refuse to start without its data.
     pub(super) fn remove_before_start(
         &mut self,
@@ -94,6 +95,7 @@ pub fn push_data_folder_records(
         lists.set_list(name, facts, &text, &mut steps);
         batches.extend(found.batch_on(name, steps));
     }
+
     let wave = Wave {
         batches,
         ..Wave::default()

@@ -7,9 +7,7 @@ use super::stage_context::RoleContext;
 use super::{Dependency, FoundOperations, OperationKind};
 
 impl RoleContext<'_> {
-    /// Adds, in the last stage, the operation that moves data to joining or from leaving members, or restores data.
-    /// Joining members get theirs before the others restart, whose new settings may want more replicas; leaving members
-    /// hand theirs over afterwards, when the others want fewer.
+    /// Adds, in the last stage, the operation that moves data between members, or restores them.
     pub(super) fn push_data_moves(&self, found: &mut FoundOperations) {
         let Some(moves) = self.data_moves() else {
             return;
@@ -18,10 +16,14 @@ impl RoleContext<'_> {
             true => format!("restore data of {}", self.role),
             false => format!("move data of {}", self.role),
         };
+
+        // Joining members get their data before the others restart, whose new settings may want
+        // more replicas. Leaving members hand theirs over afterwards, when the others want fewer.
         let kind = match self.leaving_members().is_empty() {
             true => OperationKind::MoveDataToMembers,
             false => OperationKind::MoveDataFromMembers,
         };
+
         let wave = Wave {
             resources: moves.refill.iter().chain(&moves.changes).cloned().collect(),
             ..Wave::default()
@@ -30,7 +32,7 @@ impl RoleContext<'_> {
         found.push(operation.after([Dependency::AllServices]));
     }
 
-    /// Adds the operation in which a driver throttles replication before members start empty, if the role needs that.
+    /// Adds the operation in which a driver throttles replication before members start empty.
     pub(super) fn push_refill_limits(&self, found: &mut FoundOperations) {
         let moves = self.data_moves();
         let wave = Wave {

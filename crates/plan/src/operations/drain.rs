@@ -14,25 +14,25 @@ const DRAIN: &str = "drain";
 /// The name of the step that refills an instance.
 const FILL: &str = "fill";
 
-/// The name of the step that drains an instance before its removal. A drain for a restart must not count for it.
+/// The name of the step that drains an instance before its removal. A drain for a restart must not
+/// count for it.
 const HAND_OVER: &str = "hand-over";
 
-/// Returns the paths of the marker files which say that an instance was drained, or that its draining has begun.
-/// `state` is the folder of its unit's state.
+/// Returns the marker files which say that an instance was drained, or that this has begun. `state`
+/// is the folder of its unit's state.
 #[must_use]
 pub fn drain_markers(hooks: &DrainHooks, state: &str) -> Vec<String> {
-    let steps = hooks
-        .before_removal
-        .iter()
-        .map(|_| HAND_OVER)
-        .chain([DRAIN]);
-    let completed = steps.map(|step| init_marker_path(state, step));
-    completed
-        .flat_map(|marker| [format!("{marker}.begun"), marker])
-        .collect()
+    let hand_over = hooks.before_removal.as_ref().map(|_| HAND_OVER);
+    let mut markers = Vec::new();
+    for step in hand_over.into_iter().chain([DRAIN]) {
+        let marker = init_marker_path(state, step);
+        markers.push(format!("{marker}.begun"));
+        markers.push(marker);
+    }
+    markers
 }
 
-/// Builds the steps that run an instance's hooks to move its work away before it stops, and back after it starts.
+/// Builds the steps that move an instance's work away before it stops, and back after its start.
 pub struct InstanceDrain<'a> {
     hooks: &'a DrainHooks,
     member: &'a InstanceView,
@@ -40,7 +40,7 @@ pub struct InstanceDrain<'a> {
 }
 
 impl<'a> InstanceDrain<'a> {
-    /// Returns the drain hooks of an instance; `None` if its role has none, so that it can simply stop.
+    /// Returns `None` if the instance's role has no drain hooks, so that it can simply stop.
     #[must_use]
     pub fn for_instance(
         cluster: &Cluster,
@@ -57,7 +57,6 @@ impl<'a> InstanceDrain<'a> {
         })
     }
 
-    /// Returns the step that runs a drain hook once; the step and the marker file of its completion get this name.
     fn hook_step(&self, name: &str, hook: &str) -> Step {
         Step::Once {
             name: name.to_owned(),
@@ -69,7 +68,7 @@ impl<'a> InstanceDrain<'a> {
         }
     }
 
-    /// Returns the step that moves the instance's work to others before a restart; `None` without such a hook.
+    /// Returns the step that moves its work to others before a restart; `None` without such a hook.
     #[must_use]
     pub fn drain_for_restart(&self) -> Option<Step> {
         Some(self.hook_step(DRAIN, self.hooks.before_stop.as_ref()?))
@@ -84,28 +83,29 @@ impl<'a> InstanceDrain<'a> {
         steps
     }
 
-    /// Returns the step that moves the instance's work to others for good; `None` if its role has no such hook.
+    /// Returns the step that moves its work to others for good; `None` without such a hook.
     #[must_use]
     pub fn drain_for_removal(&self) -> Option<Step> {
         let hook = self.hooks.before_removal.as_ref()?;
         Some(self.hook_step(HAND_OVER, hook))
     }
 
-    /// Returns the steps that move work back to the instance after its start, and then remove its drain markers.
-    /// The marker of the refilling goes first: if the run is interrupted in between, the instance is refilled once
-    /// more.
+    /// Returns the steps that move work back to the instance, and then remove its drain markers.
     #[must_use]
     pub fn refill_steps(&self) -> Vec<Step> {
-        let markers = [init_marker_path(&self.state, FILL)]
-            .into_iter()
-            .chain(drain_markers(self.hooks, &self.state));
-        let forget = markers.map(|path| Step::Remove { path, data: false });
-        let fill = self
-            .hooks
-            .after_start
-            .iter()
-            .map(|hook| self.hook_step(FILL, hook));
-        fill.chain(forget).collect()
+        let mut steps = Vec::new();
+        if let Some(hook) = &self.hooks.after_start {
+            steps.push(self.hook_step(FILL, hook));
+        }
+
+        // This marker goes first: after an interruption in between, the instance is refilled again.
+        steps.push(Step::remove(init_marker_path(&self.state, FILL)));
+        steps.extend(
+            drain_markers(self.hooks, &self.state)
+                .into_iter()
+                .map(Step::remove),
+        );
+        steps
     }
 
     /// Whether the instance was drained, maybe only in part, and has not been refilled since.

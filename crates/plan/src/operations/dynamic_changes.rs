@@ -17,49 +17,59 @@ use super::{FoundOperations, Operation, OperationKind};
 /// Seconds in which changes of dynamic settings must take effect.
 const WITHIN: u64 = 60;
 
+/// Whether the settings with which an instance runs need a restart to change.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum RestartNeed {
+    No,
+    /// The changed files say why.
+    Yes,
+    /// The changed files alone would not explain it. The text is for people.
+    Because(String),
+}
+
 impl RoleContext<'_> {
-    /// Returns the dynamic configuration drift of an instance; `None` if it is unknown, or before the final stage.
-    /// While members join or leave, all are restarted anyway.
+    /// Returns how the running settings of an instance differ; `None` if that is unknown. Before
+    /// the last stage it does not count: while members join or leave, all are restarted anyway.
     fn dynamic_drift(&self, desired: &DesiredInstance) -> Option<&DynamicConfigDrift> {
         let drift = self.stage.input.live.get(&desired.member.id);
         drift.filter(|_| self.stage.stage.is_final())
     }
 
-    /// Decides whether changed settings need a restart: `None` if not, else `Some` with an optional explanation.
-    pub(super) fn restart_reason(
+    pub(super) fn restart_need(
         &self,
         desired: &DesiredInstance,
         difference: FingerprintDifference,
         unit: &UnitFact,
-    ) -> Option<Option<String>> {
+    ) -> RestartNeed {
         match difference {
-            FingerprintDifference::Nothing => None,
-            FingerprintDifference::OtherSettings => Some(None),
-            FingerprintDifference::DynamicKeys
-                if unit.is_crash_looping() || !self.stage.stage.is_final() =>
-            {
-                Some(None)
-            }
-            // Its role takes no settings while it runs: it takes them at its next start.
-            FingerprintDifference::DynamicKeys if self.spec.dynamic_config.is_none() => None,
-            FingerprintDifference::DynamicKeys => match self.dynamic_drift(desired) {
-                None => Some(Some("its present settings are unknown".to_owned())),
-                Some(drift) if drift.not.is_empty() => None,
-                Some(drift) => Some(Some(format!(
-                    "these changes need a restart: {}",
-                    drift.not.join(", ")
-                ))),
-            },
+            FingerprintDifference::Nothing => return RestartNeed::No,
+            FingerprintDifference::OtherSettings => return RestartNeed::Yes,
+            FingerprintDifference::DynamicKeys => {}
+        }
+        if unit.is_crash_looping() || !self.stage.stage.is_final() {
+            return RestartNeed::Yes;
+        }
+        // Its role takes no settings while it runs: it takes them at its next start.
+        if self.spec.dynamic_config.is_none() {
+            return RestartNeed::No;
+        }
+
+        match self.dynamic_drift(desired) {
+            None => RestartNeed::Because("its present settings are unknown".to_owned()),
+            Some(drift) if drift.not.is_empty() => RestartNeed::No,
+            Some(drift) => RestartNeed::Because(format!(
+                "these changes need a restart: {}",
+                drift.not.join(", ")
+            )),
         }
     }
 
-    /// Whether a driver has to change settings of a running instance; false if unknown, or before the last stage.
+    /// Whether a driver has to change settings of a running instance.
     pub(super) fn is_changed_while_running(&self, desired: &DesiredInstance) -> bool {
         let drift = self.dynamic_drift(desired);
         drift.is_some_and(|drift| !drift.change.is_empty())
     }
 
-    /// Says for people whether changed dynamic keys apply at once, or only from the next start of an instance.
     pub(super) fn describe_dynamic_change(&self) -> String {
         match self.spec.dynamic_config {
             Some(_) => "the change needs no restart".to_owned(),
@@ -67,8 +77,8 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Returns the change that sets a running instance's dynamic values, or removes them before it starts; else `None`.
-    /// After a start, they would override its file.
+    /// Returns the change that sets a running instance's dynamic values, or that removes them when
+    /// it starts: they would override its file.
     pub(super) fn dynamic_config_change(
         &self,
         desired: &DesiredInstance,
@@ -78,6 +88,7 @@ impl RoleContext<'_> {
         let action = self.spec.dynamic_config.as_ref()?;
         let has_run = facts.units.get(&desired.member.unit)?.running.is_some();
         let config = collect_dynamic_config(self.stage.context, desired, facts);
+
         match (change, self.dynamic_drift(desired)) {
             (InstanceChange::Adopt, Some(drift)) if !drift.change.is_empty() => {
                 Some(config.to_change(action, &drift.change.join(", ")))
@@ -95,8 +106,10 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Adds the operation in which drivers change settings of running instances, before their files are written.
-    /// An interrupted run finds the old files and goes on.
+    /// Adds the operation in which drivers change settings of running instances.
+    ///
+    /// It comes before their files are written, so an interrupted run finds the old files and goes
+    /// on.
     pub(super) fn push_running_changes(
         &self,
         changes: Vec<ResourceChange>,
@@ -107,8 +120,10 @@ impl RoleContext<'_> {
         found.push(self.dynamic_operation(kind, title, changes));
     }
 
-    /// Adds the operation that removes dynamic values before a restart, for instances whose running values are known.
-    /// They would override the new files, and an instance that starts with values too far apart may fail.
+    /// Adds the operation that removes dynamic values before a restart, where they are known.
+    ///
+    /// They would override the new files, and an instance that starts with values too far apart may
+    /// fail.
     pub(super) fn push_preparation_for_restart(
         &self,
         changes: &[ResourceChange],
@@ -121,12 +136,12 @@ impl RoleContext<'_> {
             _ => false,
         };
         let changes = changes.iter().filter(has_known_drift).cloned().collect();
+
         let title = format!("prepare {} for its new files", self.role);
         let kind = OperationKind::PrepareForRestart;
         found.push(self.dynamic_operation(kind, title, changes));
     }
 
-    /// Creates an operation in which drivers change the configuration of running instances.
     fn dynamic_operation(
         &self,
         kind: OperationKind,
@@ -143,7 +158,6 @@ impl RoleContext<'_> {
     }
 }
 
-/// Returns the driver change that removes an instance's dynamic settings, which would override its new file.
 fn dynamic_value_removal(config: &DynamicConfig, action: &DriverAction) -> ResourceChange {
     let text = "remove dynamic settings that would override its file";
     config.to_change(action, text)

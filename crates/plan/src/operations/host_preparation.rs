@@ -1,4 +1,4 @@
-//! Prepares hosts: users, folders, records, hooks and the profile of login shells, on all hosts at once.
+//! Prepares all hosts at once: users, folders, records, hooks and the profile of login shells.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,11 +26,10 @@ use super::{Dependency, FoundOperations, Operation, OperationKind};
 /// The text of each host's `record.json`, in which it keeps what the cluster consists of.
 pub type RecordTexts = BTreeMap<HostName, String>;
 
-/// Adds the operation that prepares hosts: users, folders, records, hooks and the login shell's profile.
-/// `records` are the records that the hosts get.
+/// Adds the operation that prepares the hosts, and gives them these records.
 ///
 /// # Errors
-/// When a template can't be rendered.
+/// [`PlanError::Render`] if a service's profile can't be rendered.
 pub fn push_host_preparation(
     stage: &StageContext<'_>,
     records: &RecordTexts,
@@ -38,6 +37,7 @@ pub fn push_host_preparation(
 ) -> Result<(), PlanError> {
     let cluster = stage.context.cluster;
     let moves = format_move_records(stage.input.moves);
+
     let stored: Vec<_> = secrets_of_hosts(cluster, stage.context.facts).collect();
     let mut secrets = secret_settings(cluster, stage.context.catalog);
     if stage.input.options.is_rollback {
@@ -45,6 +45,7 @@ pub fn push_host_preparation(
         let texts: Vec<&str> = files.map(|file| file.text.as_str()).collect();
         restore_secret_values(&mut secrets, &stored, &texts);
     }
+
     let files = StateFiles {
         records,
         secrets: &secrets,
@@ -54,6 +55,7 @@ pub fn push_host_preparation(
     let prepared = parallel::parallel_map(&hosts, |(host, facts)| {
         preparation_steps(stage, files, host, facts)
     });
+
     let mut batches = Vec::new();
     for ((host, _), steps) in hosts.iter().zip(prepared) {
         batches.extend(found.batch_on(&host.name, steps?));
@@ -64,7 +66,7 @@ pub fn push_host_preparation(
     Ok(())
 }
 
-/// The contents of the files in which hosts keep the cluster's state: records, secrets and unfinished data moves.
+/// The contents of the files in which hosts keep the cluster's state.
 #[derive(Clone, Copy)]
 struct StateFiles<'a> {
     records: &'a RecordTexts,
@@ -72,23 +74,24 @@ struct StateFiles<'a> {
     moves: &'a str,
 }
 
-/// Collects the steps that give one host its users, folders, state files, hooks and login profile.
 fn preparation_steps(
     stage: &StageContext<'_>,
     files: StateFiles<'_>,
     host: &Host,
     facts: &HostFacts,
 ) -> Result<StepCollector, PlanError> {
-    let (cluster, name) = (stage.context.cluster, &host.name);
+    let cluster = stage.context.cluster;
+    let name = &host.name;
     let paths = HostPaths::new(cluster, host);
     let root = system_file_owner(&paths);
     let mut steps = StepCollector::default();
+
     // Whoever takes the lock cleans this folder; the plan only shows it.
     let path = paths.relay_folder();
-    let is_left = facts.dirs.contains_key(&path);
-    steps
-        .steps
-        .extend(is_left.then_some(Step::RemoveEmpty { path }));
+    if facts.dirs.contains_key(&path) {
+        steps.steps.push(Step::RemoveEmpty { path });
+    }
+
     steps.add_folder(facts, &sdtd_folder(paths.state_folder()), root.as_ref());
     if let Some(ledger) = facts.ledger.as_ref().filter(|_| facts.is_ledger_derived) {
         let file = DesiredFile {
@@ -97,6 +100,7 @@ fn preparation_steps(
         };
         steps.add_file(facts, &file, root.as_ref());
     }
+
     // Before the record, which says that the secrets exist.
     if let Some(text) = secrets_file_text(files.secrets, &paths, facts) {
         let file = DesiredFile {
@@ -109,6 +113,7 @@ fn preparation_steps(
         let file = sdtd_file(paths.record_file(), text.clone());
         steps.add_file(facts, &file, root.as_ref());
     }
+
     let services = services_on(stage, name);
     for service in &services {
         let user = stage.context.system_user(host, service);
@@ -117,6 +122,7 @@ fn preparation_steps(
     for folder in [paths.package_store(), paths.incoming_folder()] {
         steps.add_folder(facts, &sdtd_folder(folder), root.as_ref());
     }
+
     if stage.stage.is_final() && !files.moves.is_empty() {
         let now = facts.files.get(&paths.moves_file());
         let text = role_moves::keep_earlier_move_records(files.moves, now);
@@ -124,18 +130,20 @@ fn preparation_steps(
         steps.add_file(facts, &file, root.as_ref());
     }
     push_hooks(stage, &services, &paths, facts, &mut steps);
+
     let mut block = Vec::new();
     for service in &services {
         block.extend(stage.context.profile_block(host, service)?);
     }
-    // The shell can only have one cluster's variables: a cluster that lives beside others sets none.
+
+    // The shell can only have one cluster's variables: a cluster that lives beside others sets
+    // none.
     let has_block = !block.is_empty() && cluster.prefix.is_none();
     let block = has_block.then(|| block.join("\n"));
     steps.add_block(facts, &paths.profile_file(), &paths.block_name(), block);
     Ok(steps)
 }
 
-/// Adds the steps that write the hook scripts which these services use to a host, where they are missing or differ.
 fn push_hooks(
     stage: &StageContext<'_>,
     services: &BTreeSet<ServiceName>,
@@ -147,11 +155,13 @@ fn push_hooks(
         let Some(folder) = stage.context.catalog.service_folder(service) else {
             continue;
         };
+
         let settings = &stage.context.cluster.services[service].settings;
         let mut unused = folder.descriptor.unused_hooks(settings);
         if stage.context.cluster.security.is_unset() {
             unused.extend(folder.descriptor.security_hooks());
         }
+
         let is_used = |path: &str| is_hook_path(path) && !unused.contains(path);
         for (path, text) in folder.text_files().filter(|(path, _)| is_used(path)) {
             let path = format!("{}/{path}", paths.hooks_folder(service));
@@ -165,7 +175,6 @@ fn push_hooks(
     }
 }
 
-/// Returns the services that will have packages or instances on a host.
 fn services_on(stage: &StageContext<'_>, host: &HostName) -> BTreeSet<ServiceName> {
     let packages = stage.trees.keys().filter(|(name, _)| name == host);
     let packages = packages.map(|(_, service)| service.clone());
@@ -215,12 +224,14 @@ pub(crate) fn sdtd_file(path: String, text: String) -> DesiredFile {
     }
 }
 
-/// Returns the owner of files that belong to no service: root on a real host, `None` (sdtd's own user) on a local one.
+/// Returns the owner of files that belong to no service: root on a real host, and `None` on a local
+/// one, where it is sdtd's own user.
 pub(crate) fn system_file_owner(paths: &HostPaths) -> Option<String> {
     paths.root.is_empty().then(|| "root".to_owned())
 }
 
-/// Returns the step that writes a file for sdtd itself; `before` is its text at that point of the plan.
+/// Returns the step that writes a file for sdtd itself. `before` is its text at that point of the
+/// plan.
 pub(super) fn sdtd_file_step(
     paths: &HostPaths,
     path: String,

@@ -9,7 +9,7 @@ use sdtd_plan_model::{Batch, Wave};
 use super::OperationKind;
 use super::stage_context::RoleContext;
 
-/// What an instance needs: only new files, a start, join, empty start, reload, restart, or a record of live changes.
+/// What happens to an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum InstanceChange {
     /// Only files change that it does not read while it runs.
@@ -29,7 +29,6 @@ pub(super) enum InstanceChange {
 }
 
 impl InstanceChange {
-    /// All changes.
     pub(super) const ALL: [Self; 7] = [
         Self::Tidy,
         Self::Start,
@@ -40,7 +39,6 @@ impl InstanceChange {
         Self::Restart,
     ];
 
-    /// Returns the kind of the operation that makes this change.
     pub(super) fn operation_kind(self) -> OperationKind {
         match self {
             Self::Tidy => OperationKind::TidyInstances,
@@ -53,7 +51,7 @@ impl InstanceChange {
         }
     }
 
-    /// Returns the verb phrase for this change in the title of a wave, such as `restart` or `add members to`.
+    /// Returns how the title of a wave begins.
     pub(super) fn title(self) -> &'static str {
         match self {
             Self::Tidy => "update files of",
@@ -68,7 +66,7 @@ impl InstanceChange {
 }
 
 impl RoleContext<'_> {
-    /// Creates the wave that changes instances in this way, with its gates, readiness conditions and driver changes.
+    /// Creates the wave that changes instances in this way, with its gates and readiness probes.
     pub(super) fn wave_for_change(&self, change: InstanceChange, batches: Vec<Batch>) -> Wave {
         let wave = Wave {
             batches,
@@ -89,7 +87,6 @@ impl RoleContext<'_> {
         self.with_vote_changes(change, wave)
     }
 
-    /// Returns the wave with its width, gates, readiness probes and time limit set for members that join.
     /// A single member that joins at least two others waits until these agree.
     fn with_join_rules(&self, wave: Wave) -> Wave {
         let is_alone = wave.batches.len() == 1;
@@ -107,7 +104,6 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Returns the wave with its width, gates, readiness probes and time limit set for members that start empty.
     fn with_reinitialization_rules(&self, wave: Wave) -> Wave {
         let before = self.spec.data.as_ref().map(|data| &data.may_reinitialize);
         let ready = self.probes_before_refill();
@@ -120,10 +116,13 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Returns the role's members while a change is made; `None` unless the stage adds or removes a single member.
+    /// Returns the role's members while a change is made; `None` unless the stage adds or removes a
+    /// single member.
     pub(super) fn members_during(&self, change: InstanceChange) -> Option<BTreeSet<InstanceId>> {
         let mut members = self.stage.stage.members_after()?;
-        // A leaving member stays a follower until all others have restarted, unless only one member remains.
+
+        // A leaving member stays a follower until all others have restarted, unless only one member
+        // remains.
         if change == InstanceChange::Restart && members.len() > 1 {
             let leaving = self.leaving_members().into_iter();
             members.extend(leaving.map(|one| one.member.id.clone()));

@@ -1,4 +1,14 @@
-//! Compares an instance with its host, to find the steps that it needs and whether it must restart for them.
+//! Compares an instance with its host: which steps it needs, and whether it must restart for them.
+//!
+//! The first of these that applies decides:
+//!
+//! 1. An instance that does not run is started.
+//! 2. One that runs with other files than it should is restarted. That is judged by the fingerprint
+//!    with which it started, not by the files on disk: an interrupted run may have written them.
+//! 3. One that keeps crashing is restarted, without gates.
+//! 4. It reloads its files, or takes new settings while it runs, where that is enough.
+
+use tracing::debug;
 
 use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_catalog::hook_environment;
@@ -13,13 +23,15 @@ use crate::desired::{DesiredFile, DesiredInitStep, DesiredInstance, knows_too_fe
 use crate::finalization::pinned_keys;
 use crate::host_paths::HostPaths;
 
+use super::command_plan::unit_step;
 use super::drain::InstanceDrain;
+use super::dynamic_changes::RestartNeed;
 use super::host_preparation::{sdtd_file, sdtd_folder, system_file_owner};
 use super::instance_changes::InstanceChange;
 use super::security_changes::certificate_step;
 use super::stage_context::{RoleContext, StageContext};
 
-/// The result of comparing an instance with its host: the kind of change (such as a restart), steps and reasons.
+/// What an instance needs.
 pub(super) struct InstanceComparison {
     /// What happens to the instance.
     pub(super) change: InstanceChange,
@@ -30,7 +42,6 @@ pub(super) struct InstanceComparison {
 }
 
 impl RoleContext<'_> {
-    /// Compares an instance with its host, and returns the steps that it needs, the reasons, and the kind of change.
     pub(super) fn compare_instance(
         &self,
         desired: &DesiredInstance,
@@ -45,39 +56,39 @@ impl RoleContext<'_> {
             steps: StepCollector::default(),
             because: Vec::new(),
         };
-        let state = paths.unit_state_folder(&desired.member.unit);
-        found
-            .steps
-            .add_folder(facts, &sdtd_folder(state), root.as_ref());
+
+        let state = sdtd_folder(paths.unit_state_folder(&desired.member.unit));
+        found.steps.add_folder(facts, &state, root.as_ref());
         for folder in &desired.dirs {
             found.steps.add_folder(facts, folder, user);
         }
-        found
-            .steps
-            .steps
-            .extend(certificate_step(cluster, desired, facts));
-        // A file that loses a pinned setting is written after the unit's, which names the new version.
-        let (last, first): (Vec<_>, Vec<_>) = desired
+        let certificate = certificate_step(cluster, desired, facts);
+        found.steps.steps.extend(certificate);
+
+        // A file that loses a pinned setting is written after the unit, which names the new
+        // version.
+        let (after_unit, before_unit): (Vec<_>, Vec<_>) = desired
             .files
             .iter()
             .partition(|file| self.drops_pinned_setting(desired, file, facts));
-        for file in first {
+        for file in before_unit {
             found.add_file(facts, file, user);
         }
-        let is_run_changed = found.steps.add_file(facts, &desired.unit, root.as_ref());
-        for file in last {
+        let is_unit_changed = found.steps.add_file(facts, &desired.unit, root.as_ref());
+        for file in after_unit {
             found.add_file(facts, file, user);
         }
-        if is_run_changed {
+        if is_unit_changed {
             found.because.push("its unit file".to_owned());
         }
+
         let (path, text) = desired.fingerprint_file.clone();
         let text = keep_earlier_fingerprint(text, facts.files.get(&path));
-        found
-            .steps
-            .add_file(facts, &sdtd_file(path, text), root.as_ref());
+        let fingerprint = sdtd_file(path, text);
+        found.steps.add_file(facts, &fingerprint, root.as_ref());
         push_obsolete_file_removal(self.stage, desired, facts, &mut found.steps);
         self.push_init_steps(desired, facts, &mut found.steps);
+
         found.change = self.plan_unit_change(desired, facts, &mut found);
         if self.stage.is_reinitialized(&desired.member.id) {
             let reason = "its data are lost, and it starts empty";
@@ -87,7 +98,7 @@ impl RoleContext<'_> {
         found
     }
 
-    /// Whether the new text of a file lacks a pinned setting that the present one has, since the upgrade is finalized.
+    /// Whether the new text of a file lacks a pinned setting, since the upgrade is being finalized.
     fn drops_pinned_setting(
         &self,
         desired: &DesiredInstance,
@@ -99,6 +110,7 @@ impl RoleContext<'_> {
         let Some(now) = facts.files.get(&file.path) else {
             return false;
         };
+
         let mut keys = pinned_keys(context.catalog, service).into_iter();
         keys.any(|key| {
             let begin = format!("{key}=");
@@ -107,9 +119,8 @@ impl RoleContext<'_> {
         })
     }
 
-    /// Adds the initialization steps that an instance still needs before its start.
-    /// They are repeated for an instance that starts empty or has a new data folder; those that need all members to be
-    /// ready are left out.
+    /// Adds the initialization steps that an instance needs before its start. Those that need all
+    /// members to be ready are in `joint_initialization.rs`.
     fn push_init_steps(
         &self,
         desired: &DesiredInstance,
@@ -119,6 +130,7 @@ impl RoleContext<'_> {
         let id = &desired.member.id;
         let is_reinitialized = self.stage.is_reinitialized(id);
         let joins = is_reinitialized || self.stage.stage.placement.joining.contains(id);
+
         for once in desired.init_steps.iter().filter(|once| !once.after_start) {
             if facts.markers.contains(&once.marker) {
                 if !once.again && !is_reinitialized {
@@ -126,21 +138,18 @@ impl RoleContext<'_> {
                     continue;
                 }
                 // The step's result was lost with the data, or a new folder needs it too.
-                steps.steps.push(Step::Remove {
-                    path: once.marker.clone(),
-                    data: false,
-                });
+                steps.steps.push(Step::remove(once.marker.clone()));
             }
+
             let mut step = init_step(desired, once);
-            if let Step::Once { env, .. } = &mut step {
-                env.extend(joins.then(|| (hook_environment::JOINS.to_owned(), "1".to_owned())));
+            if joins && let Step::Once { env, .. } = &mut step {
+                env.insert(hook_environment::JOINS.to_owned(), "1".to_owned());
             }
             steps.steps.push(step);
         }
     }
 
-    /// Decides if an instance must start, restart, reload or adopt settings, adds the steps, and returns that kind.
-    /// It also adds the reasons, and steps to drain, refill or enable it. If it crashes, `Start` skips the gates.
+    /// Applies the rules at the top of this file, and adds their steps and reasons to `found`.
     fn plan_unit_change(
         &self,
         desired: &DesiredInstance,
@@ -150,30 +159,48 @@ impl RoleContext<'_> {
         let InstanceComparison { steps, because, .. } = found;
         let name = &desired.member.unit;
         let unit = facts.units.get(name).cloned().unwrap_or_default();
-        let drain = self.drain_of(desired);
+
         // An interrupted run may have left it drained.
-        let late_refill = drain.as_ref().filter(|drain| drain.is_drained(facts));
-        let late_refill = late_refill.map(InstanceDrain::refill_steps);
+        let drain = self.drain_of(desired);
+        let late_refill = match &drain {
+            Some(drain) if drain.is_drained(facts) => drain.refill_steps(),
+            _ => Vec::new(),
+        };
+
         if !unit.active {
             because.clear();
             because.push("it is not running".to_owned());
             steps.add_unit_change(name, UnitChange::Start, desired.stop_within);
-            steps.steps.extend(late_refill.into_iter().flatten());
+            steps.steps.extend(late_refill);
             return InstanceChange::Start;
         }
+
         let difference = compare_fingerprint(desired, facts, &unit);
-        let restart_reason = self.restart_reason(desired, difference, &unit);
-        if restart_reason.is_some() || self.lacks_members(desired, &unit) {
-            because.extend(restart_reason.flatten());
+        let need = self.restart_need(desired, difference, &unit);
+        let lacks_members = self.lacks_members(desired, &unit);
+        if difference != FingerprintDifference::Nothing || lacks_members {
+            debug!(
+                instance = %desired.member.id,
+                ?difference,
+                lacks_members,
+                restart = ?need,
+                "an instance started with another configuration than it should have"
+            );
+        }
+        if need != RestartNeed::No || lacks_members {
+            if let RestartNeed::Because(reason) = need {
+                because.push(reason);
+            }
             if because.is_empty() {
                 because.push("it runs with earlier files".to_owned());
             }
-            steps
-                .steps
-                .extend(drain.as_ref().and_then(InstanceDrain::drain_for_restart));
-            steps.add_unit_change(name, UnitChange::Restart, desired.stop_within);
-            let refill = drain.as_ref().map(InstanceDrain::refill_steps);
-            steps.steps.extend(refill.into_iter().flatten());
+
+            let restart = unit_step(&desired.member, UnitChange::Restart, desired.stop_within);
+            match &drain {
+                Some(drain) => steps.steps.extend(drain.around_restart(restart)),
+                None => steps.steps.push(restart),
+            }
+
             // Behind the gates it would wait for itself: they want all members to be healthy.
             if unit.is_crash_looping() {
                 because.push("it keeps crashing".to_owned());
@@ -181,18 +208,21 @@ impl RoleContext<'_> {
             }
             return InstanceChange::Restart;
         }
-        // An instance that was started again by itself and runs is left alone: it may just have come back.
+
+        // One that was started again by itself and runs is left alone: it may just have come back.
         if unit.state == "activating" {
             because.push("it keeps crashing".to_owned());
             steps.add_unit_change(name, UnitChange::Restart, desired.stop_within);
             return InstanceChange::Start;
         }
+
         if needs_reload(desired, &unit) {
             steps.add_unit_change(name, UnitChange::Reload, desired.stop_within);
-            steps.steps.extend(late_refill.into_iter().flatten());
+            steps.steps.extend(late_refill);
             return InstanceChange::Reload;
         }
-        steps.steps.extend(late_refill.into_iter().flatten());
+
+        steps.steps.extend(late_refill);
         if !unit.enabled {
             because.push("it does not start at boot".to_owned());
             steps.add_unit_change(name, UnitChange::Enable, desired.stop_within);
@@ -202,6 +232,7 @@ impl RoleContext<'_> {
             steps.add_unit_change(name, UnitChange::Adopt, desired.stop_within);
             return InstanceChange::Adopt;
         }
+
         steps.unchanged += 1;
         match self.is_changed_while_running(desired) {
             true => InstanceChange::Adopt,
@@ -209,9 +240,10 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Whether an instance must restart since its list of members has half or fewer of them; never for voters.
-    /// Voters keep that list in their data: restarted for a list, the only member that those started earlier know would
-    /// be away for a moment.
+    /// Whether an instance must restart since it knows only half of the members, or fewer.
+    ///
+    /// Voters never do. They keep that list in their data: restarted for a list, the only member
+    /// that those started earlier know would be away for a moment.
     fn lacks_members(&self, desired: &DesiredInstance, unit: &UnitFact) -> bool {
         let wanted = ConfigFingerprint::parse(&desired.fingerprint_file.1);
         let running = ConfigFingerprint::parse(unit.running.as_deref().unwrap_or_default());
@@ -239,7 +271,6 @@ impl InstanceComparison {
     }
 }
 
-/// Whether files that need only a reload differ from those that the running instance has read, by their fingerprints.
 fn needs_reload(desired: &DesiredInstance, unit: &UnitFact) -> bool {
     let mut files = desired.files.iter();
     let can_reload = files.any(|file| file.on_change == FileChangeAction::Reload);
@@ -248,33 +279,31 @@ fn needs_reload(desired: &DesiredInstance, unit: &UnitFact) -> bool {
     can_reload && wanted.reload != running.reload
 }
 
-/// Adds the steps that remove files of other versions or earlier inventories, unless another instance there needs them.
+/// Removes the files of other versions or of earlier inventories.
 fn push_obsolete_file_removal(
     stage: &StageContext<'_>,
     desired: &DesiredInstance,
     facts: &HostFacts,
     steps: &mut StepCollector,
 ) {
-    let host = &desired.member.id.host;
-    let is_used = |path: &String| {
-        let here = stage
+    for path in &desired.old_paths {
+        if !facts.files.contains_key(path) {
+            continue;
+        }
+
+        // Instances on one host share their configuration folder.
+        let is_used = stage
             .desired
             .iter()
-            .filter(|other| &other.member.id.host == host);
-        let mut files = here.flat_map(|other| &other.files);
-        files.any(|file| &file.path == path)
-    };
-    let existing = desired.old_paths.iter();
-    let existing = existing.filter(|path| facts.files.contains_key(*path));
-    for path in existing.filter(|path| !is_used(path)) {
-        steps.steps.push(Step::Remove {
-            path: path.clone(),
-            data: false,
-        });
+            .filter(|other| other.member.id.host == desired.member.id.host)
+            .flat_map(|other| &other.files)
+            .any(|file| &file.path == path);
+        if !is_used {
+            steps.steps.push(Step::remove(path.clone()));
+        }
     }
 }
 
-/// Returns the step that runs an initialization hook of an instance.
 pub(super) fn init_step(desired: &DesiredInstance, once: &DesiredInitStep) -> Step {
     Step::Once {
         name: once.name.clone(),

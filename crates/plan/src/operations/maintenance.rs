@@ -130,7 +130,7 @@ fn stop_batch(input: PlanInput<'_>, role: &RoleView, member: &InstanceView) -> B
 fn start_batch(input: PlanInput<'_>, role: &RoleView, member: &InstanceView) -> Batch {
     let mut steps = vec![unit_step(member, UnitChange::Start, role.stop_within)];
 
-    // This plan is made before the host stops, so the facts can't show that the instance is drained.
+    // This plan is made before the host stops, so the facts can't show the draining yet.
     if let Some(drain) = InstanceDrain::for_instance(input.cluster, input.catalog, member) {
         steps.extend(drain.refill_steps());
     }

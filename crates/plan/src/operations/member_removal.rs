@@ -1,9 +1,13 @@
-//! Removes leaving members: others take over the leadership, then the members stop and their files are removed.
+//! Removes leaving members.
+//!
+//! 1. A leaving member of a static quorum that leads restarts first, so that another one leads.
+//! 2. Once their data have moved, the members drain and stop, one after another.
+//! 3. Their files and data are deleted, as far as the host's ledger lists them. Data that no other
+//!    member has are only deleted if the user asked for it.
 
 use std::collections::BTreeSet;
 
 use sdtd_catalog::descriptor::Probe;
-use sdtd_model::id::ServiceName;
 use sdtd_plan_model::{Batch, Step, UnitChange, Wave, ledger_removals};
 
 use crate::desired::DesiredInstance;
@@ -15,7 +19,7 @@ use super::instance_changes::InstanceChange;
 use super::stage_context::{RoleContext, StageContext, unit_batch};
 use super::{FoundOperations, Operation, OperationKind};
 
-/// Whether the members being removed are the last of their role to leave, after which the service unregisters them.
+/// Whether the members being removed are the last of their role to leave.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RemovalOrder {
     /// Others leave after them.
@@ -25,12 +29,13 @@ pub(super) enum RemovalOrder {
 }
 
 impl RoleContext<'_> {
-    /// Adds the operation that restarts a leaving member of a static quorum if it leads and at least three remain.
-    /// Another member then leads, and the others can remove the leaving one from their files.
+    /// Adds the operation that restarts a leaving member of a static quorum, if it leads. The
+    /// others can then remove it from their files.
     pub(super) fn push_leadership_move(&self, found: &mut FoundOperations) {
         if self.spec.scalable_static_quorum().is_none() || !self.has_enough_members_for_gates() {
             return;
         }
+
         let because = "it is being removed and must not be the leader";
         let leaving = self.leaving_members().into_iter();
         let batches = leaving.map(|one| unit_batch(one, UnitChange::Restart, because));
@@ -43,7 +48,7 @@ impl RoleContext<'_> {
         found.push(self.operation_in_order(OperationKind::MoveLeadership, title, wave));
     }
 
-    /// Adds the operation that stops leaving members and deletes their files and data, unless they are listed voters.
+    /// Adds the operation that removes leaving members. Voters are left to `voters.rs`.
     pub(super) fn push_member_removal(&self, found: &mut FoundOperations) {
         if self.spec.scalable_dynamic_quorum().is_none() {
             let leaving = self.leaving_members();
@@ -55,7 +60,7 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Creates the operation that drains, stops and deletes members and their data in turn; unregisters them if last.
+    /// Creates the operation that drains, stops and deletes members, one after another.
     pub(super) fn member_removal(
         &self,
         kind: OperationKind,
@@ -70,8 +75,10 @@ impl RoleContext<'_> {
             Some(_) if self.member_count() == 1 => Some(vec![Probe::Quorum]),
             Some(_) => Some(vec![Probe::QuorumOfOthers]),
         };
+
         let moves = self.stage.input.moves.get(self.role);
         let moves = moves.filter(|_| order == RemovalOrder::Last && !leaving.is_empty());
+
         let wave = Wave {
             batches: batches.collect(),
             members: self.members_during(InstanceChange::Restart),
@@ -86,7 +93,6 @@ impl RoleContext<'_> {
         self.operation_in_order(kind, format!("remove members of {}", self.role), wave)
     }
 
-    /// Returns the batch that drains and stops a member, and removes its files and data.
     fn removal_batch(&self, desired: &DesiredInstance) -> Batch {
         let mut batch = unit_batch(
             desired,
@@ -99,6 +105,7 @@ impl RoleContext<'_> {
                 desired.data.join(", ")
             ));
         }
+
         let drain = self.drain_of(desired);
         let drain = drain.and_then(|drain| drain.drain_for_removal());
         batch.steps.splice(0..0, drain);
@@ -108,37 +115,43 @@ impl RoleContext<'_> {
 }
 
 /// Returns the steps that disable an instance's unit and remove its files and data.
-/// The last instance of a service on a host takes the service's folders and unused packages with it. Only what the
-/// host's ledger lists is removed.
+///
+/// The last instance of a service on a host takes the service's folders and unused packages with
+/// it.
 pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance) -> Vec<Step> {
     let id = &desired.member.id;
     let context = stage.context;
     let paths = HostPaths::new(context.cluster, &context.cluster.hosts[&id.host]);
-    let staying_instances = || {
-        let desired = stage.desired.iter();
-        desired.filter(|other| other.member.id.host == id.host)
-    };
-    let is_last = !staying_instances().any(|other| other.member.id.service == id.service);
-    let used_files: BTreeSet<&str> = staying_instances()
-        .flat_map(|other| other.files.iter().map(|file| file.path.as_str()))
+    let staying: Vec<&DesiredInstance> = stage
+        .desired
+        .iter()
+        .filter(|other| other.member.id.host == id.host)
         .collect();
+    let is_last = staying
+        .iter()
+        .all(|other| other.member.id.service != id.service);
+
     let mut steps = vec![Step::Unit {
         unit: desired.member.unit.clone(),
         to: UnitChange::Disable,
         within: desired.stop_within,
     }];
     steps.extend(unshared_data_steps(stage, desired, is_last));
-    let files = desired.files.iter().map(|file| file.path.clone());
-    let files = files.filter(|path| !used_files.contains(path.as_str()));
-    let mut places: Vec<String> = desired.data.iter().cloned().chain(files).collect();
+
+    // `places` go as far as the ledger lists them. `own_paths` are sdtd's, and not in the ledger.
+    let mut places = desired.data.clone();
+    for file in &desired.files {
+        let mut used = staying.iter().flat_map(|other| &other.files);
+        if !used.any(|other| other.path == file.path) {
+            places.push(file.path.clone());
+        }
+    }
     places.push(desired.unit.path.clone());
-    places.extend(
-        desired
-            .certificate
-            .iter()
-            .map(|certificate| certificate.paths.key.clone()),
-    );
+    if let Some(certificate) = &desired.certificate {
+        places.push(certificate.paths.key.clone());
+    }
     let mut own_paths = vec![paths.unit_state_folder(&desired.member.unit)];
+
     if is_last {
         let service = &id.service;
         let folder = context.catalog.host_folder_name(service);
@@ -148,19 +161,20 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
             paths.data_folder(folder),
         ]);
         own_paths.push(paths.hooks_folder(service));
+
         // Packages such as Java stay as long as anything there needs them.
-        let is_needed = |name: &ServiceName| {
-            staying_instances().any(|other| {
+        for name in context.cluster.services[service].needs.iter() {
+            let is_needed = staying.iter().any(|other| {
                 let other = &other.member.id.service;
                 other == name || context.cluster.services[other].needs.contains(name)
-            })
-        };
-        let needs = context.cluster.services[service].needs.iter();
-        let unused = needs.filter(|name| !is_needed(name)).chain([service]);
-        places.extend(
-            unused.filter_map(|name| packages::package_link(context.catalog, name, &paths)),
-        );
+            });
+            if !is_needed {
+                places.extend(packages::package_link(context.catalog, name, &paths));
+            }
+        }
+        places.extend(packages::package_link(context.catalog, service, &paths));
     }
+
     let facts = context.facts.get(&id.host);
     if let Some(ledger) = facts.and_then(|facts| facts.ledger.as_ref()) {
         let is_inside = |path: &str| places.iter().any(|place| is_within(path, place));
@@ -174,8 +188,7 @@ pub(super) fn removal_steps(stage: &StageContext<'_>, desired: &DesiredInstance)
             other => other,
         }));
     }
-    let own_paths = own_paths.into_iter();
-    steps.extend(own_paths.map(|path| Step::Remove { path, data: false }));
+    steps.extend(own_paths.into_iter().map(Step::remove));
     steps
 }
 

@@ -1,9 +1,19 @@
 //! The operations of a plan: one file for each kind of change that a cluster can need.
 //!
-//! Functions named `push_…` compare the facts with the inventory, and add the operations that the difference needs to
-//! [`FoundOperations`]. An [`Operation`] says what is done on which hosts, what must hold before and after, and which
-//! other operations come first. [`schedule`](schedule::schedule) orders them. `docs/design/planning.md` shows it on one
-//! page.
+//! 1. Functions named `push_…` add the operations that are needed to [`FoundOperations`], in any
+//!    order. An [`Operation`] says what is done on which hosts, what must hold before and after,
+//!    and which other operations come first.
+//! 2. `schedule.rs` orders them into waves.
+//! 3. `restart_gates.rs` says when a member may go down, whatever the command.
+//!
+//! A deploy finds its operations by comparing the facts with the inventory, stage by stage
+//! (`stage_context.rs`). `role_changes.rs` leads to all that concerns the members of a role, and
+//! `instance_comparison.rs` decides whether an instance restarts.
+//!
+//! `start_stop.rs`, `maintenance.rs`, `destroy.rs` and `host_fixes.rs` have the operations of
+//! commands that do what they are told (`command_plan.rs`).
+//!
+//! `docs/design/planning.md` shows it on one page.
 
 pub(super) mod clean_up;
 mod command_plan;
@@ -40,8 +50,10 @@ use sdtd_plan_model::{Batch, Step, Wave};
 
 use crate::compare::StepCollector;
 
-/// The kind of an operation, such as a rolling restart. Plans show operations in the order of these kinds.
-/// Those between [`Self::StopInstances`] and [`Self::RecordDataFolders`] are repeated for each role.
+/// The kind of an operation, such as a rolling restart.
+///
+/// The order matters: an operation can only wait for those that are sorted before it. The kinds
+/// from [`Self::StopInstances`] to [`Self::RecordDataFolders`] are repeated for each role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OperationKind {
     /// Save the state to which a rollback returns, if the change adds services. Once the records
@@ -127,7 +139,7 @@ pub enum OperationKind {
     RemoveCluster,
 }
 
-/// The sections of a plan, in order: hosts, packages, obsolete roles, roles, voters, and cluster-wide changes.
+/// The sections of a plan, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum PlanSection {
     /// Preparation of hosts before any service changes.
@@ -190,8 +202,7 @@ impl OperationKind {
     }
 }
 
-/// What an operation waits for: host preparation or shutdown, a package, service changes, data records, or everything.
-/// Only those count that the plan has, and that belong before the dependent one.
+/// What an operation waits for. Only operations that are sorted before it count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Dependency {
     /// Everything that prepares hosts.
@@ -239,7 +250,7 @@ impl Dependency {
     }
 }
 
-/// When the files of starting instances get a wave of their own before the start: never, if it must wait, or always.
+/// Whether the files of starting instances are written in a wave of their own, before the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum EarlyConfiguration {
     /// No: together with the start.
@@ -251,7 +262,7 @@ pub enum EarlyConfiguration {
     Always,
 }
 
-/// A change of the cluster: its steps on hosts, its conditions, and the operations that must come first.
+/// A change of the cluster: steps on hosts, their conditions, and the operations that come first.
 #[derive(Debug, Clone)]
 pub struct Operation {
     /// What kind of change it is.
@@ -260,7 +271,7 @@ pub struct Operation {
     pub section: PlanSection,
     /// The service that it changes.
     pub service: Option<ServiceName>,
-    /// Its place among the operations of its section: the position of its service or role, then of its member.
+    /// Its place in its section: the position of its service or role, then that of its member.
     pub position: [usize; 2],
     /// What must be done on all hosts before.
     pub after: Vec<Dependency>,
@@ -268,7 +279,7 @@ pub struct Operation {
     pub after_on_host: Vec<Dependency>,
     /// Whether its files are written in a wave of their own before it.
     pub early_configuration: EarlyConfiguration,
-    /// Its steps with their gates and readiness conditions. The scheduler adds which waves it follows.
+    /// Its steps with their gates and readiness probes. The scheduler adds which waves it follows.
     pub wave: Wave,
 }
 
@@ -320,7 +331,7 @@ pub struct FoundOperations {
 }
 
 impl FoundOperations {
-    /// Makes the operations that change an app's instances wait for, and sort after, changes of topics and users.
+    /// Makes the changes of an app's instances wait for the topics and users, which the app uses.
     pub fn move_behind_resources(&mut self, app: &ServiceName) {
         let of_app = Dependency::Service(app.clone());
         for operation in &mut self.operations {
@@ -331,19 +342,15 @@ impl FoundOperations {
         }
     }
 
-    /// Drops all batches except those of these instances, and those that install their packages on their hosts.
+    /// Drops all batches but those of these instances, and those that install their packages.
     pub fn retain_changes_of(&mut self, instances: &BTreeSet<InstanceId>) {
-        for operation in &mut self.operations {
-            let service = operation.service.as_ref();
-            operation
-                .wave
-                .batches
-                .retain(|batch| match &batch.instance {
-                    Some(id) => instances.contains(id),
-                    None => instances
-                        .iter()
-                        .any(|id| Some(&id.service) == service && id.host == batch.host),
-                });
+        for Operation { service, wave, .. } in &mut self.operations {
+            wave.batches.retain(|batch| match &batch.instance {
+                Some(id) => instances.contains(id),
+                None => instances
+                    .iter()
+                    .any(|id| Some(&id.service) == service.as_ref() && id.host == batch.host),
+            });
         }
         self.operations
             .retain(|operation| !operation.wave.batches.is_empty());
@@ -357,7 +364,8 @@ impl FoundOperations {
         }
     }
 
-    /// Turns collected steps into a host's batch (`None` without steps), and adds their `unchanged` count to the total.
+    /// Turns collected steps into a host's batch, and counts what is unchanged; `None` without
+    /// steps.
     pub fn batch_on(&mut self, host: &HostName, steps: StepCollector) -> Option<Batch> {
         self.unchanged += steps.unchanged;
         let StepCollector { steps, .. } = steps;

@@ -1,4 +1,5 @@
-//! Removes roles that no longer exist with a setting's new value, and undoes what a migration did outside of files.
+//! Removes the roles that no longer exist with a setting's new value, and undoes what a migration
+//! did outside of files.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +13,12 @@ use super::member_removal::removal_steps;
 use super::stage_context::{StageContext, unit_batch};
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds the operations that stop and delete all members of roles which no longer exist, then any migration undo hook.
+/// Adds the operations that stop and delete all members of such roles, and then run the undo hook.
 pub fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let leaving = stage.leaving.iter();
     let roles = leaving.map(|one| RoleRef::of_instance(&one.member.id));
     let obsolete: BTreeSet<RoleRef> = roles.filter(|role| !stage.context.has_role(role)).collect();
+
     for (position, role) in obsolete.iter().enumerate() {
         let members = stage.leaving.iter();
         let members = members.filter(|one| role.includes(&one.member.id));
@@ -36,11 +38,10 @@ pub fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOpe
             ..Operation::new(OperationKind::RemoveObsoleteRole, wave)
                 .after([Dependency::HostPreparation])
         });
-        let undo = stage
-            .input
-            .transition
-            .and_then(|change| change.undo.as_ref());
-        if let Some(undo) = undo {
+
+        if let Some(transition) = stage.input.transition
+            && let Some(undo) = &transition.undo
+        {
             found.push(Operation {
                 position: [position, 0],
                 ..undo_operation(stage, role, undo)
@@ -49,18 +50,18 @@ pub fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOpe
     }
 }
 
-/// Returns the operation that runs a migration's undo hook on the service's first instance, even if it ran before.
+/// The hook runs on the service's first instance.
 fn undo_operation(stage: &StageContext<'_>, role: &RoleRef, undo: &MigrationUndoHook) -> Operation {
     let mut desired = stage.desired.iter();
     let first = desired.find(|one| one.member.id.service == role.service);
     let batch = first.map(|first| {
-        let (member, cluster) = (&first.member, stage.context.cluster);
+        let member = &first.member;
+        let cluster = stage.context.cluster;
         let paths = HostPaths::new(cluster, &cluster.hosts[&member.id.host]);
         let marker = init_marker_path(&paths.unit_state_folder(&member.unit), "undo");
-        let forget = Step::Remove {
-            path: marker.clone(),
-            data: false,
-        };
+
+        // Without its marker, the hook runs even if it ran before.
+        let forget = Step::remove(marker.clone());
         let run = Step::Once {
             name: undo.text.clone(),
             hook: format!("{}/{}", member.hooks, undo.hook),
@@ -76,6 +77,7 @@ fn undo_operation(stage: &StageContext<'_>, role: &RoleRef, undo: &MigrationUndo
             steps: vec![forget, run],
         }
     });
+
     let wave = Wave {
         title: undo.text.clone(),
         role: Some(role.clone()),

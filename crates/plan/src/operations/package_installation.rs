@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use tracing::debug;
+
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
@@ -18,10 +20,11 @@ use crate::plan_input::PlanError;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds for each service the operation that installs its package, and files of the inventory, on hosts that lack them.
+/// Adds for each service the operation that installs its package and its added files where they are
+/// missing.
 ///
 /// # Errors
-/// When a template can't be rendered.
+/// [`PlanError::Render`] if the starter of a tool can't be rendered.
 pub fn push_package_installation(
     stage: &StageContext<'_>,
     found: &mut FoundOperations,
@@ -31,6 +34,7 @@ pub fn push_package_installation(
         if !is_package_needed(stage, service) {
             continue;
         }
+
         let mut batches = Vec::new();
         for (name, host) in &cluster.hosts {
             let Some(facts) = stage.context.facts.get(name) else {
@@ -44,6 +48,7 @@ pub fn push_package_installation(
                 batches.push(batch);
             }
         }
+
         let title = format!("install {service} {}", describe_version(&wanted.version));
         let operation = Operation::on_hosts(OperationKind::InstallPackage, title, batches);
         found.push(Operation {
@@ -55,7 +60,7 @@ pub fn push_package_installation(
     Ok(())
 }
 
-/// Whether this stage installs a service's package. The last one installs all, the others only what their role needs.
+/// The last stage installs all packages, the others only those that their role needs.
 fn is_package_needed(stage: &StageContext<'_>, service: &ServiceName) -> bool {
     let Some(role) = &stage.stage.only else {
         return true;
@@ -64,7 +69,7 @@ fn is_package_needed(stage: &StageContext<'_>, service: &ServiceName) -> bool {
     service == &role.service || wanted.is_some_and(|of| of.needs.contains(service))
 }
 
-/// Describes the damaged files in the package from which a host runs a service; `None` if there are none.
+/// Describes the damaged files in the package that a service runs from; `None` if there are none.
 fn package_damage(
     stage: &StageContext<'_>,
     name: &HostName,
@@ -75,6 +80,7 @@ fn package_damage(
     let paths = HostPaths::new(cluster, &cluster.hosts[name]);
     let link = packages::package_link(stage.context.catalog, service, &paths)?;
     let tree = facts.links.get(&link)?.rsplit('/').next()?;
+
     let files = facts.damaged.get(tree)?;
     let first = files.first()?;
     Some(match files.len() {
@@ -83,7 +89,6 @@ fn package_damage(
     })
 }
 
-/// Adds the steps that install a service's package on a host and link to it, unless that is done already.
 fn push_package(
     stage: &StageContext<'_>,
     host: &Host,
@@ -98,7 +103,11 @@ fn push_package(
     let (Some(link), Some(tree)) = (link, tree) else {
         return Ok(());
     };
+
     let wanted = &context.cluster.services[service];
+    if let Some(missing) = &tree.missing {
+        debug!(host = %host.name, %service, home = %tree.home, ?missing, "a host lacks a package");
+    }
     match &tree.missing {
         None => steps.unchanged += 1,
         Some(MissingPackage::Distribution(names)) => {
@@ -133,7 +142,7 @@ fn push_package(
     Ok(())
 }
 
-/// Adds the step that installs a service's binary, large or secret added files on a host, unless the host has them.
+/// Adds the step that installs a service's binary, large or secret added files.
 fn push_extra_files(
     stage: &StageContext<'_>,
     host: &Host,
@@ -148,6 +157,7 @@ fn push_extra_files(
     let Some(tree) = stage.trees.get(&key) else {
         return;
     };
+
     let file = match &tree.missing {
         None => {
             steps.unchanged += 1;

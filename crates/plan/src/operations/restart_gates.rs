@@ -1,7 +1,8 @@
 //! The gates of restarts: what must hold before a member of a role goes down, and after it is back.
 //!
 //! Every wave that takes running members down gets its gates from [`RestartGates`]: in a deploy, in
-//! `sdtd restart` and in `sdtd maintain`. The executor only waits for the probes that the wave names.
+//! `sdtd restart` and in `sdtd maintain`. The executor only waits for the probes that the wave
+//! names.
 //!
 //! 1. The probes come from the role's descriptor: `restart.before` and `ready`.
 //! 2. The user's options say how many members may be down at once, and may choose weaker probes.
@@ -102,7 +103,8 @@ impl<'a> RoleContext<'a> {
         let options = &self.stage.input.options.roll_options;
         let mut gates = RestartGates::new(self.role, self.spec, options);
 
-        // While members come and go one at a time, some of them serve nobody for a moment by design.
+        // While members come and go one at a time, some of them serve nobody for a moment by
+        // design.
         if !self.stage.stage.is_final() {
             gates.width = 1;
             gates.allows_unhealthy_first = false;

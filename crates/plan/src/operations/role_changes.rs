@@ -1,6 +1,12 @@
-//! Changes a role's instances: stopped ones start together, changed ones get a rolling restart behind its gates.
+//! Collects all that the members of a role need in a stage.
+//!
+//! Each instance is compared with its host, and gets one [`InstanceChange`]. The instances with the
+//! same change share an operation: stopped ones start together, and changed ones get a rolling
+//! restart behind the role's gates.
 
 use std::collections::BTreeSet;
+
+use tracing::debug;
 
 use sdtd_catalog::Probe;
 use sdtd_plan_model::{Batch, ResourceChange};
@@ -11,7 +17,7 @@ use super::instance_comparison::InstanceComparison;
 use super::stage_context::RoleContext;
 use super::{Dependency, EarlyConfiguration, FoundOperations, Operation, OperationKind};
 
-/// Adds all operations that a role needs in a stage: starts, joins, reloads, restarts, votes, data moves and removals.
+/// Adds a role's starts, joins, reloads, restarts, changes of votes, data moves and removals.
 pub fn push_role_changes(
     role: &RoleContext<'_>,
     lists: &mut DataFolderLists<'_>,
@@ -19,9 +25,11 @@ pub fn push_role_changes(
 ) {
     let mut changes = RoleChanges::compare(role, lists, found);
     let probes_before_restarts = changes.probes_before_restarts(role);
+
     for change in InstanceChange::ALL {
         let driver_changes = extract_by_change(&mut changes.driver_changes, change);
         let batches = extract_by_change(&mut changes.batches, change);
+
         match change {
             InstanceChange::Reinitialize => {
                 role.push_refill_limits(found);
@@ -30,14 +38,16 @@ pub fn push_role_changes(
             InstanceChange::Restart => role.push_preparation_for_restart(&driver_changes, found),
             _ => {}
         }
+
         let mut wave = role.wave_for_change(change, batches);
         if let (InstanceChange::Start, Some(probes)) = (change, &probes_before_restarts) {
             wave.ready.clone_from(probes);
         }
         match change {
             InstanceChange::Adopt => role.push_running_changes(driver_changes, found),
-            _ => _ = wave.resources.splice(0..0, driver_changes),
+            _ => wave.resources = [driver_changes, wave.resources].concat(),
         }
+
         let title = format!("{} {}", change.title(), role.role);
         let operation = role.operation_in_order(change.operation_kind(), title, wave);
         found.push(Operation {
@@ -45,6 +55,7 @@ pub fn push_role_changes(
             ..after_data_records(role, operation)
         });
     }
+
     role.push_missing_votes(found);
     role.push_leadership_move(found);
     role.push_data_moves(found);
@@ -52,7 +63,7 @@ pub fn push_role_changes(
     role.push_member_removal(found);
 }
 
-/// The batches of steps and driver changes that a role's instances need, each tagged with its kind, such as restart.
+/// What the instances of a role need, each with the change to which it belongs.
 struct RoleChanges {
     /// The steps of each instance.
     batches: Vec<(InstanceChange, Batch)>,
@@ -61,7 +72,8 @@ struct RoleChanges {
 }
 
 impl RoleChanges {
-    /// Returns a role's needed changes; counts unchanged things in `found`, drops reinitialized instances from `lists`.
+    /// Compares all instances of a role. It also counts the unchanged things in `found`, and drops
+    /// reinitialized instances from `lists`.
     fn compare(
         role: &RoleContext<'_>,
         lists: &mut DataFolderLists<'_>,
@@ -74,8 +86,10 @@ impl RoleChanges {
         for (desired, facts) in role.reachable_instances() {
             let id = &desired.member.id;
             if !role.is_changed_in_stage(id) {
+                debug!(instance = %id, "an instance waits for a later stage: voters join first");
                 continue;
             }
+
             let InstanceComparison {
                 change,
                 mut steps,
@@ -84,9 +98,16 @@ impl RoleChanges {
             if change == InstanceChange::Reinitialize {
                 lists.remove_before_start(id, facts, &mut steps);
             }
-            let driver_change = role.dynamic_config_change(desired, facts, change);
-            let driver_change = driver_change.map(|driver_change| (change, driver_change));
-            changes.driver_changes.extend(driver_change);
+            if steps.steps.is_empty() && change == InstanceChange::Tidy {
+                debug!(instance = %id, "an instance runs as it should, and is left alone");
+            } else {
+                let steps = steps.steps.len();
+                debug!(instance = %id, ?change, steps, ?because, "an instance needs a change");
+            }
+
+            if let Some(driver_change) = role.dynamic_config_change(desired, facts, change) {
+                changes.driver_changes.push((change, driver_change));
+            }
             if let Some(batch) = found.batch_on(&id.host, steps) {
                 let batch = Batch {
                     instance: Some(id.clone()),
@@ -96,12 +117,14 @@ impl RoleChanges {
                 changes.batches.push((change, batch));
             }
         }
+
         changes.mark_joining(role);
         role.mark_joining_voters(&mut changes.batches);
         changes
     }
 
-    /// Turns the starts of new members of a static quorum into joins, if other members restart in this stage.
+    /// Turns the starts of new members of a static quorum into joins, if others restart in this
+    /// stage.
     fn mark_joining(&mut self, role: &RoleContext<'_>) {
         if self.probes_before_restarts(role).is_none() {
             return;
@@ -116,8 +139,8 @@ impl RoleChanges {
         }
     }
 
-    /// Returns the readiness probes for starting members of a static quorum if others restart afterwards; else `None`.
-    /// They can't wait for the whole quorum, which may need these restarts.
+    /// Returns the readiness probes for starting members of a static quorum, if others restart
+    /// after them. They can't wait for the whole quorum, which may need these restarts.
     fn probes_before_restarts(&self, role: &RoleContext<'_>) -> Option<Vec<Probe>> {
         let mut changes = self.batches.iter().map(|(change, _)| *change);
         let restarts = changes.any(|change| change == InstanceChange::Restart);
@@ -131,25 +154,24 @@ fn extract_by_change<T>(all: &mut Vec<(InstanceChange, T)>, change: InstanceChan
     of_change.map(|(_, item)| item).collect()
 }
 
-/// Returns the operation, made to wait on each host until data folders of its own and needed services are recorded.
-/// A reinitialization waits for those of all services.
-/// They belong to its service and to those that it needs.
+/// Makes an operation wait on each host until the data folders of its own service, and of those
+/// that it needs, are recorded.
 fn after_data_records(role: &RoleContext<'_>, mut operation: Operation) -> Operation {
     let records = role.own_and_needed_services().map(Dependency::DataRecords);
     operation.after_on_host.extend(records);
     if operation.kind == OperationKind::ReinitializeMembers {
-        // It changes the host's list of data folders, as the records of all earlier services leave it.
+        // It changes the host's list of data folders, as the records of all earlier services leave
+        // it.
         operation.after_on_host.push(Dependency::AllDataRecords);
     }
     operation
 }
 
-/// Returns when a start's files get an earlier wave: always if its instances share a host, else if it must wait.
-/// `Never` for any change other than a start.
 fn early_configuration(role: &RoleContext<'_>, change: InstanceChange) -> EarlyConfiguration {
     if change != InstanceChange::Start {
         return EarlyConfiguration::Never;
     }
+
     let mut hosts = BTreeSet::new();
     let mut instances = role.stage.desired.iter().map(|one| &one.member.id);
     let shares_host =

@@ -13,7 +13,7 @@ use super::host_preparation::{sdtd_file, system_file_owner};
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
-/// Adds the operation that writes each host's `previous` state to it for a rollback, unless it has that already.
+/// Adds the operation that writes each host's `previous` state, unless it has that already.
 pub fn push_rollback_state_saving(
     stage: &StageContext<'_>,
     previous: &BTreeMap<HostName, PreviousHostState>,
@@ -24,6 +24,7 @@ pub fn push_rollback_state_saving(
         let Some(state) = previous.get(name) else {
             continue;
         };
+
         // Only root may read it: it has the secrets of the saved files.
         let file = DesiredFile {
             mode: "0600".to_owned(),
@@ -31,13 +32,13 @@ pub fn push_rollback_state_saving(
         };
         let mut steps = StepCollector::default();
         if state.is_empty() {
-            let path = file.path;
-            steps.steps.push(Step::Remove { path, data: false });
+            steps.steps.push(Step::remove(file.path));
         } else {
             steps.add_file(facts, &file, system_file_owner(&paths).as_ref());
         }
         batches.extend(found.batch_on(name, steps));
     }
+
     let kind = match previous.values().any(PreviousHostState::adds_services) {
         true => OperationKind::SaveAddedServices,
         false => OperationKind::UpdateRollbackState,
@@ -45,14 +46,14 @@ pub fn push_rollback_state_saving(
     push_rollback_state_update(kind, "save the state for a rollback", batches, found);
 }
 
-/// Adds the operation that deletes the hosts' saved rollback states, for a change that can't be rolled back.
+/// Adds the operation that deletes the saved states, for a change that can't be rolled back.
 pub fn push_rollback_state_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
         let path = paths.previous_state_file();
         let mut steps = StepCollector::default();
         if facts.files.contains_key(&path) {
-            steps.steps.push(Step::Remove { path, data: false });
+            steps.steps.push(Step::remove(path));
         }
         batches.extend(found.batch_on(name, steps));
     }
@@ -64,7 +65,6 @@ pub fn push_rollback_state_removal(stage: &StageContext<'_>, found: &mut FoundOp
     );
 }
 
-/// Adds the operation that saves or removes the states for a rollback.
 fn push_rollback_state_update(
     kind: OperationKind,
     title: &str,

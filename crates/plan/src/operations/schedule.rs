@@ -1,10 +1,13 @@
 //! Orders operations into waves. This is the only place that decides which wave follows which.
 //!
-//! 1. Operations are sorted by their section, the position of their service, role and member, and their kind.
-//! 2. Each dependency stands for the operations before it that it names.
+//! 1. Operations are sorted by their section, the position of their service, role and member, and
+//!    their kind.
+//! 2. Each dependency stands for the operations before it that it names. So there are no cycles.
 //! 3. Files of instances whose start must wait are written meanwhile, in a wave of their own.
 
 use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::trace;
 
 use sdtd_facts::HostFacts;
 use sdtd_model::id::{HostName, ServiceName};
@@ -12,14 +15,14 @@ use sdtd_plan_model::{Batch, Step, UnitChange, Wave};
 
 use super::{Dependency, EarlyConfiguration, Operation, OperationKind, PlanSection};
 
-/// Orders a stage's operations into waves by kind and dependency; a start's files may get an earlier wave of their own.
-/// The order in which they are given does not matter.
+/// Orders operations into waves. The order in which they are given does not matter.
 #[must_use]
 pub fn schedule(
     mut operations: Vec<Operation>,
     facts: &BTreeMap<HostName, HostFacts>,
 ) -> Vec<Wave> {
     operations.sort_by_key(sort_key);
+
     let mut scheduler = Scheduler {
         facts,
         scheduled: Vec::new(),
@@ -27,6 +30,7 @@ pub fn schedule(
     for operation in operations {
         scheduler.add(operation);
     }
+
     let waves = scheduler.scheduled.into_iter();
     waves.map(|operation| operation.wave).collect()
 }
@@ -56,14 +60,13 @@ fn sort_key(operation: &Operation) -> (PlanSection, [usize; 2], OperationKind) {
     (operation.section, operation.position, operation.kind)
 }
 
-/// Builds the ordered list of waves: appends sorted operations, and resolves their dependencies to wave indices.
 struct Scheduler<'a> {
     facts: &'a BTreeMap<HostName, HostFacts>,
+    /// An operation's index here is that of its wave.
     scheduled: Vec<Operation>,
 }
 
 impl Scheduler<'_> {
-    /// Appends an operation and resolves its dependencies; a start's files may get a wave of their own before it.
     fn add(&mut self, mut operation: Operation) {
         let after = self.waves_of(&operation.after);
         let splits = match operation.early_configuration {
@@ -71,6 +74,7 @@ impl Scheduler<'_> {
             EarlyConfiguration::WhileWaiting => !after.is_empty(),
             EarlyConfiguration::Always => true,
         };
+
         let mut after_on_host = self.waves_of(&operation.after_on_host);
         if splits {
             let configuration = self.split_off_configuration(&mut operation);
@@ -79,8 +83,16 @@ impl Scheduler<'_> {
                 self.scheduled.push(configuration);
             }
         }
+
         operation.wave.after = after.into_iter().collect();
         operation.wave.after_on_host = after_on_host.into_iter().collect();
+        trace!(
+            index = self.scheduled.len(),
+            title = %operation.wave.title,
+            after = ?operation.wave.after,
+            after_on_host = ?operation.wave.after_on_host,
+            "scheduled a wave"
+        );
         self.scheduled.push(operation);
     }
 
@@ -98,24 +110,27 @@ impl Scheduler<'_> {
         waves
     }
 
-    /// Moves the file and folder steps out of `start`; returns them as an earlier operation that also enables units.
-    /// Steps that an earlier wave makes are dropped.
-    /// These need not wait for other services. To enable a unit, systemd reads all units again.
+    /// Moves the steps for files and folders out of `start`, into an operation that need not wait
+    /// for other services.
     fn split_off_configuration(&self, start: &mut Operation) -> Operation {
-        let may_wait = |step: &Step| matches!(step, Step::Once { .. } | Step::Unit { .. });
         let service = start.service.clone();
         let mut batches: Vec<Batch> = Vec::new();
         for batch in &mut start.wave.batches {
-            let first = batch.steps.iter().position(may_wait).unwrap_or(0);
-            let mut steps: Vec<Step> = batch.steps.drain(..first).collect();
+            let first_to_wait = batch
+                .steps
+                .iter()
+                .position(|step| matches!(step, Step::Once { .. } | Step::Unit { .. }))
+                .unwrap_or(0);
+            let mut steps: Vec<Step> = batch.steps.drain(..first_to_wait).collect();
             steps.retain(|step| !self.is_step_done_before(service.as_ref(), &batch.host, step));
             if steps.is_empty() {
                 continue;
             }
+
+            // To enable a unit, systemd reads all units again. That can be done meanwhile too.
             let facts = self.facts.get(&batch.host);
-            let has_systemd = facts.is_some_and(|facts| facts.systemd);
-            if let (true, Some(Step::Unit { unit, to, within })) =
-                (has_systemd, batch.steps.first())
+            if facts.is_some_and(|facts| facts.systemd)
+                && let Some(Step::Unit { unit, to, within }) = batch.steps.first()
                 && *to == UnitChange::Start
             {
                 steps.push(Step::Unit {
@@ -124,6 +139,7 @@ impl Scheduler<'_> {
                     within: *within,
                 });
             }
+
             // One batch a host, and each file once: instances may share some.
             match batches.iter_mut().find(|other| other.host == batch.host) {
                 Some(other) => {
@@ -133,6 +149,7 @@ impl Scheduler<'_> {
                 None => batches.push(super::host_batch(&batch.host, steps)),
             }
         }
+
         let role = start.wave.role.clone();
         let title = role.as_ref().map(|role| format!("configure {role}"));
         let mut after_on_host = self.waves_of(&start.after_on_host_without_records());
@@ -153,8 +170,8 @@ impl Scheduler<'_> {
         }
     }
 
-    /// Returns the scheduled operations that may write files of a service's instances, each with its wave index.
-    /// If the files of a start were split off, it is the wave with these.
+    /// Returns the scheduled operations that may write files of a service's instances, by index. If
+    /// the files of a start were split off, it is the operation with these.
     fn waves_with_files(
         &self,
         service: Option<&ServiceName>,
@@ -184,14 +201,11 @@ impl Scheduler<'_> {
 }
 
 impl Operation {
-    /// Returns the dependencies on the same host, except records of data folders, which only matter for a start.
+    /// The records of data folders only matter for a start, not for writing its files.
     fn after_on_host_without_records(&self) -> Vec<Dependency> {
-        let is_record = |dependency: &Dependency| matches!(dependency, Dependency::DataRecords(_));
-        let dependencies = self.after_on_host.iter();
+        let mut dependencies = self.after_on_host.clone();
+        dependencies.retain(|dependency| !matches!(dependency, Dependency::DataRecords(_)));
         dependencies
-            .filter(|dependency| !is_record(dependency))
-            .cloned()
-            .collect()
     }
 }
 

@@ -21,7 +21,7 @@ use super::{Dependency, FoundOperations, Operation, OperationKind, PlanSection};
 /// The seconds that the hook after a phase may take.
 const HOOK_WITHIN: u64 = 300;
 
-/// Returns the step that issues or removes an instance's certificate; `None` if it is as it should be.
+/// Returns the step that issues or removes an instance's certificate; `None` if it needs neither.
 pub(super) fn certificate_step(
     cluster: &Cluster,
     desired: &DesiredInstance,
@@ -30,11 +30,9 @@ pub(super) fn certificate_step(
     let certificate = desired.certificate.as_ref()?;
     let path = certificate.paths.key.clone();
     let Some(spec) = &certificate.spec else {
-        return facts
-            .markers
-            .contains(&path)
-            .then_some(Step::Remove { path, data: false });
+        return facts.markers.contains(&path).then(|| Step::remove(path));
     };
+
     let is_installed =
         installed_certificate(cluster, &desired.member, facts).as_ref() == Some(spec);
     (!is_installed).then(|| Step::Certificate {
@@ -45,18 +43,21 @@ pub(super) fn certificate_step(
     })
 }
 
-/// If the security phase changes, adds the operation that then runs the services' hooks and updates voters' addresses.
+/// Adds, if the security phase changes, the operation that runs the services' hooks and updates the
+/// addresses of voters.
 pub fn push_security_phase_completion(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let cluster = stage.input.cluster;
     let previous = cluster.security.previous.as_ref().map(|state| state.phase);
     let Some(previous) = previous.filter(|phase| *phase != cluster.security.state.phase) else {
         return;
     };
+
     let mut wave = Wave {
         title: "complete the phase".to_owned(),
         within: HOOK_WITHIN,
         ..Wave::default()
     };
+
     for (service, folder) in stage.input.catalog.folders_of(cluster.services.keys()) {
         let last = stage
             .desired
@@ -67,25 +68,23 @@ pub fn push_security_phase_completion(stage: &StageContext<'_>, found: &mut Foun
                 .push(hook_batch(cluster, &desired.member, hook, previous));
         }
     }
-    for role in stage
-        .roles
-        .iter()
-        .filter_map(|role| stage.role_context(role))
-    {
-        if let (Some(quorum), Some(_)) = (&role.spec.lifecycle.dynamic_quorum, &role.spec.tls) {
-            wave.resources.extend(
-                role.reachable_instances().map(|(voter, _)| {
-                    ResourceChange::update_voter_address(quorum, &voter.member.id)
-                }),
-            );
+
+    for role in stage.role_contexts() {
+        if let Some(quorum) = &role.spec.lifecycle.dynamic_quorum
+            && role.spec.tls.is_some()
+        {
+            for (voter, _) in role.reachable_instances() {
+                let change = ResourceChange::update_voter_address(quorum, &voter.member.id);
+                wave.resources.push(change);
+            }
         }
     }
+
     found.push(
         Operation::new(OperationKind::CompleteSecurityPhase, wave).after([Dependency::Everything]),
     );
 }
 
-/// Returns the batch that runs a service's hook after a security phase change on an instance, even if it ran before.
 fn hook_batch(
     cluster: &Cluster,
     member: &InstanceView,
@@ -94,6 +93,7 @@ fn hook_batch(
 ) -> Batch {
     let paths = HostPaths::new(cluster, &cluster.hosts[&member.id.host]);
     let marker = init_marker_path(&paths.unit_state_folder(&member.unit), "security");
+
     let mut env = member.env.clone();
     env.insert(
         hook_environment::SECURITY.to_owned(),
@@ -103,10 +103,9 @@ fn hook_batch(
         hook_environment::SECURITY_BEFORE.to_owned(),
         previous.to_string(),
     );
-    let forget = Step::Remove {
-        path: marker.clone(),
-        data: false,
-    };
+
+    // Without its marker, the hook runs even if it ran before.
+    let forget = Step::remove(marker.clone());
     let run = Step::Once {
         name: format!("update the permissions of {}", member.id.service),
         hook: format!("{}/{hook}", member.hooks),
@@ -118,12 +117,17 @@ fn hook_batch(
     super::host_batch(&member.id.host, vec![forget, run])
 }
 
-/// Prefixes all operations' titles with the security step, if any, and sets the cluster view with which probes connect.
+/// Puts the security step, if there is one, before the titles of all operations, and gives them the
+/// view with which their probes connect.
 pub fn mark_security_step(stage: &StageContext<'_>, found: &mut FoundOperations) {
-    let (input, placement) = (stage.input, stage.context.placement);
+    let input = stage.input;
+    let placement = stage.context.placement;
     let Some(title) = step_title(&input.cluster.security) else {
         return;
     };
+
+    // While instances restart, some have the old state and some the new one. Probes must use what
+    // both accept.
     let mut mixed = input.cluster.clone();
     mixed.security.state = security_record_during(&input.cluster.security)
         .common_state()
@@ -136,6 +140,7 @@ pub fn mark_security_step(stage: &StageContext<'_>, found: &mut FoundOperations)
         placement,
     ));
     let after = Arc::new(view_of_placement(input, placement));
+
     for Operation { kind, wave, .. } in &mut found.operations {
         wave.title = format!("{title}: {}", wave.title);
         wave.view = Some(Arc::clone(if kind.section() == PlanSection::Cluster {

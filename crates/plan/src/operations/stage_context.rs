@@ -13,7 +13,7 @@ use crate::scaling_stages::ScalingStage;
 
 use super::{Dependency, Operation, OperationKind};
 
-/// The input for planning a stage: the plan's input, the roles, the staying and leaving instances, and their packages.
+/// What the operations of a stage are planned from.
 pub struct StageContext<'a> {
     /// The input of the plan.
     pub input: PlanInput<'a>,
@@ -32,8 +32,12 @@ pub struct StageContext<'a> {
 }
 
 impl<'a> StageContext<'a> {
-    /// Returns a role of the stage with its descriptor; `None` if its service has no such role.
-    pub fn role_context(&'a self, role: &'a RoleRef) -> Option<RoleContext<'a>> {
+    /// Returns the roles of the cluster with their descriptors, in dependency order.
+    pub fn role_contexts(&'a self) -> impl Iterator<Item = RoleContext<'a>> {
+        self.roles.iter().filter_map(|role| self.role_context(role))
+    }
+
+    fn role_context(&'a self, role: &'a RoleRef) -> Option<RoleContext<'a>> {
         let spec = self.context.catalog.role_spec(&role.service, &role.role)?;
         let position = self.roles.iter().position(|other| other == role);
         Some(RoleContext {
@@ -44,13 +48,13 @@ impl<'a> StageContext<'a> {
         })
     }
 
-    /// Whether an instance must start without its lost data, such as on the replacement of a dead host.
+    /// Whether an instance must start without its lost data, as on the replacement of a dead host.
     pub fn is_reinitialized(&self, id: &InstanceId) -> bool {
         self.input.options.instances_to_reinitialize.contains(id)
     }
 }
 
-/// The context for planning one role's operations in a stage: the stage, the role, its descriptor and its position.
+/// What the operations of one role in a stage are planned from.
 #[derive(Clone, Copy)]
 pub struct RoleContext<'a> {
     /// The stage.
@@ -64,13 +68,16 @@ pub struct RoleContext<'a> {
 }
 
 impl<'a> RoleContext<'a> {
-    /// Returns the role's instances at the end of the stage with the facts of their hosts, without unreachable hosts.
+    /// Returns the role's instances at the end of the stage whose hosts answer, with their facts.
     pub fn reachable_instances(
         &self,
     ) -> impl Iterator<Item = (&'a DesiredInstance, &'a HostFacts)> + use<'a> {
-        let (role, facts) = (self.role, self.stage.context.facts);
-        let own = self.stage.desired.iter();
-        own.filter(|one| role.includes(&one.member.id))
+        let role = self.role;
+        let facts = self.stage.context.facts;
+        self.stage
+            .desired
+            .iter()
+            .filter(|one| role.includes(&one.member.id))
             .filter_map(|one| Some((one, facts.get(&one.member.id.host)?)))
     }
 
@@ -120,8 +127,10 @@ impl<'a> RoleContext<'a> {
         }
     }
 
-    /// Creates a role's operation that follows host preparation, and the packages and earlier changes of its services.
-    /// These are its own service and those that it needs. It also waits until replaced hosts are switched off.
+    /// Creates an operation of this role with the usual dependencies.
+    ///
+    /// It waits until replaced hosts are off, and for the earlier changes of its own service and of
+    /// those that it needs. On each host it also waits for the preparation and for their packages.
     pub fn operation_in_order(
         &self,
         kind: OperationKind,
@@ -130,13 +139,16 @@ impl<'a> RoleContext<'a> {
     ) -> Operation {
         let mut after = vec![Dependency::ReplacedHostsOff];
         after.extend(self.own_and_needed_services().map(Dependency::Service));
-        // The values that initialization steps use, and a security step, must be recorded everywhere before.
+
+        // The values that initialization steps use, and a security step, must be recorded
+        // everywhere before.
         let mut steps = wave.batches.iter().flat_map(|batch| &batch.steps);
         if steps.any(|step| matches!(step, Step::Once { .. }))
             || self.stage.input.cluster.security.previous.is_some()
         {
             after.push(Dependency::HostPreparation);
         }
+
         let mut after_on_host = vec![Dependency::HostPreparation];
         after_on_host.extend(self.own_and_needed_services().map(Dependency::Package));
         self.operation(kind, title, wave)

@@ -1,4 +1,5 @@
 //! Changes the votes of members in a list that their service keeps.
+//!
 //! A member gets its vote once it follows the leader, and gives it up before it leaves.
 
 use sdtd_catalog::descriptor::DynamicQuorumSpec;
@@ -11,7 +12,8 @@ use super::stage_context::RoleContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
 impl<'a> RoleContext<'a> {
-    /// Returns how members get their votes; `None` if the role has no list of voters, or if the list is fixed.
+    /// Returns how members get their votes; `None` if the role has no list of voters, or a fixed
+    /// one.
     fn dynamic_voter_list(&self) -> Option<&'a DynamicQuorumSpec> {
         let moves = self.stage.input.moves.get(self.role);
         let is_fixed = moves.is_some_and(|moves| moves.fixed);
@@ -19,15 +21,15 @@ impl<'a> RoleContext<'a> {
         quorum.filter(|_| !is_fixed)
     }
 
-    /// Whether an instance may change in this stage. While members join the service's list of voters, only these do.
+    /// Whether an instance may change in this stage. While voters join, only these do.
     pub(super) fn is_changed_in_stage(&self, id: &InstanceId) -> bool {
         let stage = self.stage.stage;
         let joins = stage.placement.joining.contains(id);
         stage.is_final() || self.spec.scalable_dynamic_quorum().is_none() || joins
     }
 
-    /// Marks all batches as joins if the role has a voter list and this is not the last stage; else does nothing.
-    /// New voters have no vote yet, so they count as ready as soon as they follow the leader.
+    /// Turns all changes in a stage in which voters join into joins. New voters have no vote yet,
+    /// so they count as ready as soon as they follow the leader.
     pub(super) fn mark_joining_voters(&self, batches: &mut [(InstanceChange, Batch)]) {
         if self.stage.stage.is_final() || self.spec.scalable_dynamic_quorum().is_none() {
             return;
@@ -38,13 +40,14 @@ impl<'a> RoleContext<'a> {
         }
     }
 
-    /// Returns the wave with driver changes that give joining or reinitialized voters their votes; else unchanged.
+    /// Adds to a wave the changes that give joining or reinitialized voters their votes.
     pub(super) fn with_vote_changes(&self, change: InstanceChange, wave: Wave) -> Wave {
         let Some(votes) = self.dynamic_voter_list() else {
             return wave;
         };
         let stage = self.stage.stage;
         let gets_vote = |id: &InstanceId| ResourceChange::add_voter(votes, id);
+
         match change {
             InstanceChange::Join
                 if self.spec.scalable_dynamic_quorum().is_some()
@@ -73,7 +76,7 @@ impl<'a> RoleContext<'a> {
         }
     }
 
-    /// Adds the operation that removes the votes of members that will start empty; does nothing before the last stage.
+    /// Adds, in the last stage, the operation that removes the votes of members that start empty.
     pub(super) fn push_lost_vote_removal(&self, found: &mut FoundOperations) {
         if !self.stage.stage.is_final() {
             return;
@@ -83,7 +86,7 @@ impl<'a> RoleContext<'a> {
         found.push(self.vote_removal(OperationKind::RemoveLostVotes, &lost));
     }
 
-    /// Adds, in the last stage, the operation that gives missing votes and corrects old addresses in the voter list.
+    /// Adds, in the last stage, the operation that gives missing votes and corrects old addresses.
     pub(super) fn push_missing_votes(&self, found: &mut FoundOperations) {
         let moves = self.data_moves();
         let wave = Wave {
@@ -97,27 +100,26 @@ impl<'a> RoleContext<'a> {
 
     /// Returns the operation in which these members give up their votes, one after another.
     fn vote_removal(&self, kind: OperationKind, members: &[&InstanceId]) -> Operation {
-        let votes = self.dynamic_voter_list();
-        let changes = votes.into_iter().flat_map(|votes| {
-            let members = members.iter();
-            members.map(move |id| ResourceChange::remove_voter(votes, id))
-        });
-        let wave = Wave {
-            resources: changes.collect(),
-            ..Wave::default()
-        };
+        let mut wave = Wave::default();
+        if let Some(votes) = self.dynamic_voter_list() {
+            for id in members {
+                wave.resources.push(ResourceChange::remove_voter(votes, id));
+            }
+        }
+
         let title = format!("remove voters of {}", self.role);
         self.operation(kind, title, wave)
             .after([Dependency::AllServices])
     }
 }
 
-/// Adds the operations in which each leaving voter gives up its vote, stops and is removed, one after another.
-/// All who connect to them know the other voters by then.
+/// Adds the operations in which leaving voters give up their votes and are removed, one after
+/// another. All who connect to them know the other voters by then.
 pub fn push_leaving_voter_removal(role: &RoleContext<'_>, found: &mut FoundOperations) {
     if role.spec.scalable_dynamic_quorum().is_none() {
         return;
     }
+
     let kind = OperationKind::RemoveVoters;
     let leaving = role.leaving_members();
     for (n, one) in leaving.iter().enumerate() {
@@ -125,6 +127,7 @@ pub fn push_leaving_voter_removal(role: &RoleContext<'_>, found: &mut FoundOpera
             true => RemovalOrder::Last,
             false => RemovalOrder::OthersFollow,
         };
+
         let give_up = role.vote_removal(kind, &[&one.member.id]);
         let remove = role.member_removal(kind, &[*one], order);
         for (step, mut operation) in [give_up, remove].into_iter().enumerate() {
