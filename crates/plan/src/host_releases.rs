@@ -16,11 +16,11 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
 
-use crate::host_paths::HostPaths;
-use crate::kept_versions::keep_recorded_versions;
+use crate::hosts::paths::HostPaths;
+use crate::input::PlanInput;
 use crate::packages::{apt_packages, package_link, packages_needed_on};
-use crate::plan_input::PlanInput;
 use crate::planning_context::planned_placement;
+use crate::transitions::kept_versions::keep_recorded_versions;
 
 /// Settles the versions that the inventory leaves open: the recorded ones, else those of the hosts'
 /// release. Then it adds the older packages that these versions need.

@@ -8,10 +8,10 @@ use sdtd_model::id::InstanceId;
 use sdtd_plan_model::service_change::{MoveBatch, MovedPartition, ReplicaChange, ServiceChange};
 use sdtd_plan_model::{Batch, Plan, ResourceChange, Step, Wave};
 
-use crate::client_addresses::client_addresses;
 use crate::plan_of_facts;
-use crate::plan_text::{PlanDetail, changes_text};
 use crate::planner::assumed_facts;
+use crate::view::client_addresses::client_addresses;
+use crate::view::plan_text::{PlanDetail, changes_text};
 
 const DB: &str = "
 title: Db

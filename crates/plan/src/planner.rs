@@ -26,44 +26,44 @@ use sdtd_model::id::{CpuArchitecture, InstanceId, ServiceName};
 use sdtd_plan_model::{Plan, ResourceChange, Wave};
 
 use crate::check;
+use crate::check::memory_budget::memory_budgets;
+use crate::check::placement_conflicts::placement_conflicts;
+use crate::check::security_notes::{open_port_warning, pending_security_notes};
 use crate::check::{CheckVerdict, HostCheck};
-use crate::cluster_view::view_of_placement;
-use crate::current_instances::valid_records;
 use crate::desired::DesiredFile;
-use crate::finalization::{finalization_spec, versions_not_finalized};
-use crate::heaps::HeapSizes;
+use crate::desired::initialized_data::InitializedData;
 use crate::host_releases::release_change_warnings;
-use crate::host_replacement;
-use crate::initialized_data::InitializedData;
-use crate::job_planner::{job_start_waves, job_stop_waves};
-use crate::memory_budget::memory_budgets;
-use crate::migrations;
-use crate::migrations::MigrationPhase;
-use crate::missing_data;
+use crate::hosts::current_instances::valid_records;
+use crate::hosts::renamed;
+use crate::input::plan_basis::plan_basis;
+use crate::input::roll_options;
+use crate::input::{NO_DRIFT, NO_MOVES, PackageTrees, PlanError, PlanInput, refuse_if_any};
+use crate::operations::jobs::{job_start_waves, job_stop_waves};
 use crate::operations::schedule::append_waves;
+use crate::operations::service_removal;
 use crate::placement::Placement;
-use crate::placement_conflicts::placement_conflicts;
-use crate::plan_basis::plan_basis;
-use crate::plan_input::{NO_DRIFT, NO_MOVES, PackageTrees, PlanError, PlanInput, refuse_if_any};
+use crate::placement::heaps::HeapSizes;
+use crate::placement::scaling_stages::{ScalingStage, scaling_stages};
 use crate::planning_context::{
     desired_instances, planned_placement, render_context, with_final_phase, with_render_context,
 };
-use crate::predicted_facts::facts_after_waves;
-use crate::records::fixed_value_refusals;
-use crate::removed_services;
-use crate::renamed_hosts;
-use crate::roll_options;
-use crate::scaling_stages::{ScalingStage, scaling_stages};
-use crate::secret_settings::fixed_secret_refusals;
-use crate::security_notes::{open_port_warning, pending_security_notes};
-use crate::security_steps::{security_change_refusal, with_security_steps};
-use crate::service_removal;
+use crate::records::host_records::fixed_value_refusals;
+use crate::records::missing_data;
+use crate::records::predicted_facts::facts_after_waves;
+use crate::records::removed_services;
+use crate::records::unlisted_topics::unlisted_topic_warnings;
 use crate::stage_planner::{
     StageSources, plan_stage, scaling_pause_warning, unreachable_host_refusals,
 };
-use crate::unlisted_topics::unlisted_topic_warnings;
-use crate::version_advice::support_warnings;
-use crate::versions;
+use crate::transitions::finalization::{finalization_spec, versions_not_finalized};
+use crate::transitions::host_replacement;
+use crate::transitions::migrations;
+use crate::transitions::migrations::MigrationPhase;
+use crate::transitions::secret_settings::fixed_secret_refusals;
+use crate::transitions::security_steps::{security_change_refusal, with_security_steps};
+use crate::transitions::version_advice::support_warnings;
+use crate::transitions::versions;
+use crate::view::cluster_view::view_of_placement;
 
 /// Creates the plan that changes the hosts to what the inventory wants.
 ///
@@ -285,10 +285,7 @@ fn empty_plan(phases: &[MigrationPhase<'_>], input: PlanInput<'_>) -> Plan {
     warnings.extend(support_warnings(at_end));
     warnings.extend(placement_conflicts(at_end, &placement, |spec| &spec.warns));
     warnings.extend(migrations::migration_warnings(input));
-    warnings.extend(renamed_hosts::describe_renamed_hosts(
-        input.cluster,
-        input.facts,
-    ));
+    warnings.extend(renamed::describe_renamed_hosts(input.cluster, input.facts));
     warnings.extend(unlisted_topic_warnings(input));
     warnings.extend(release_change_warnings(input));
 
@@ -397,10 +394,7 @@ fn placement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Proble
     let mut refused = placement.refused.clone();
     refused.extend(unreachable_host_refusals(input, placement));
     refused.extend(host_replacement::replacement_refusals(input, placement));
-    refused.extend(renamed_hosts::mistaken_name_refusals(
-        input.cluster,
-        input.facts,
-    ));
+    refused.extend(renamed::mistaken_name_refusals(input.cluster, input.facts));
     refused.extend(placement_conflicts(input, placement, |spec| &spec.refuses));
 
     if let Some(role) = placement.resized.first()

@@ -10,23 +10,23 @@ use sdtd_inventory::{Cluster, Host};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_plan_model::RoleRef;
 
-use crate::current_instances;
 use crate::desired::DesiredInstance;
-use crate::extra_files::opaque_files_package;
-use crate::finalization;
-use crate::generated_values::with_generated_values;
-use crate::heaps::HeapSizes;
-use crate::host_paths::HostPaths;
-use crate::initialized_data::InitializedData;
-use crate::migrations;
+use crate::desired::initialized_data::InitializedData;
+use crate::hosts::current_instances;
+use crate::hosts::paths::HostPaths;
+use crate::input::{PackageTrees, PlanError, PlanInput};
 use crate::packages;
 use crate::packages::HostPackage;
+use crate::packages::extra_files::opaque_files_package;
 use crate::parallel;
+use crate::placement::heaps::HeapSizes;
 use crate::placement::{Placement, place_instances};
-use crate::plan_input::{PackageTrees, PlanError, PlanInput};
-use crate::previous_state;
-use crate::render_cache::RenderCache;
-use crate::render_context::RenderContext;
+use crate::records::previous_state;
+use crate::render::cache::RenderCache;
+use crate::render::context::RenderContext;
+use crate::transitions::finalization;
+use crate::transitions::generated_values::with_generated_values;
+use crate::transitions::migrations;
 
 /// Returns where all instances run after the plan, by the hosts' records and the inventory.
 #[must_use]

@@ -19,10 +19,8 @@ use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
 use crate::check;
 use crate::check::{CheckVerdict, HostCheck};
 use crate::desired::DesiredInstance;
-use crate::footprints::FootprintSource;
-use crate::host_replacement;
-use crate::initialized_data::InitializedData;
-use crate::missing_data;
+use crate::desired::initialized_data::InitializedData;
+use crate::input::{PackageTrees, PlanError, PlanInput, refuse_if_any};
 use crate::operations::clean_up::{
     FinalRecordUpdate, push_final_records, push_move_record_removal, push_unused_package_removal,
 };
@@ -40,15 +38,17 @@ use crate::operations::stage_context::StageContext;
 use crate::operations::voters::push_leaving_voter_removal;
 use crate::operations::{Dependency, FoundOperations, Operation, OperationKind};
 use crate::placement::Placement;
-use crate::plan_input::{PackageTrees, PlanError, PlanInput, refuse_if_any};
+use crate::placement::scaling_stages::ScalingStage;
 use crate::planning_context::desired_instances;
-use crate::previous_state::{self, PreviousHostState};
-use crate::records::{RecordContents, StageBoundary, new_records};
-use crate::removed_services::find_removed_services;
-use crate::render_cache::RenderCache;
-use crate::render_context::RenderContext;
-use crate::scaling_stages::ScalingStage;
-use crate::unlisted_topics::topic_keys_to_record;
+use crate::records::footprints::FootprintSource;
+use crate::records::host_records::{RecordContents, StageBoundary, new_records};
+use crate::records::missing_data;
+use crate::records::previous_state::{self, PreviousHostState};
+use crate::records::removed_services::find_removed_services;
+use crate::records::unlisted_topics::topic_keys_to_record;
+use crate::render::cache::RenderCache;
+use crate::render::context::RenderContext;
+use crate::transitions::host_replacement;
 
 /// Warns of an outage if a stage restarts members to scale a role from or to at most two members.
 ///

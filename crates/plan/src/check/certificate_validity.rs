@@ -7,8 +7,8 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::security::{DAY, format_rough_duration};
 use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
-use crate::certificates::installed_certificate;
-use crate::plan_input::PlanInput;
+use crate::input::PlanInput;
+use crate::render::certificates::installed_certificate;
 
 use super::HostCheck;
 

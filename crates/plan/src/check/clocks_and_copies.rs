@@ -7,7 +7,7 @@ use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 
-use crate::render_context::RenderContext;
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
 

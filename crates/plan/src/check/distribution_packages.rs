@@ -6,8 +6,8 @@ use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::{HostName, ServiceName};
 
+use crate::input::PlanInput;
 use crate::packages::{MissingPackage, PackageOffers};
-use crate::plan_input::PlanInput;
 use crate::planning_context::{package_trees, planned_placement};
 
 use super::HostCheck;

@@ -4,7 +4,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
-use crate::render_context::RenderContext;
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
 

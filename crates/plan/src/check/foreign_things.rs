@@ -10,10 +10,10 @@ use sdtd_model::text_for_people;
 use sdtd_plan_model::marked_block::read_marked_block;
 
 use crate::desired::DesiredInstance;
-use crate::host_paths::HostPaths;
-use crate::ownership::{help_for_taken_host, owning_cluster};
+use crate::hosts::paths::HostPaths;
 use crate::packages;
-use crate::render_context::RenderContext;
+use crate::records::ownership::{help_for_taken_host, owning_cluster};
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
 

@@ -16,7 +16,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::count_noun;
 
-use crate::render_context::{RenderContext, ServiceContext};
+use crate::render::context::{RenderContext, ServiceContext};
 
 use super::HostCheck;
 

@@ -8,8 +8,8 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::marked_block::{UnpairedBlockMark, read_marked_block};
 
-use crate::host_paths::HostPaths;
-use crate::preflight_fixes::PreflightFix;
+use crate::hosts::paths::HostPaths;
+use crate::hosts::preflight_fixes::PreflightFix;
 
 use super::HostCheck;
 

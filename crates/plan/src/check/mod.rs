@@ -14,12 +14,16 @@ mod connections;
 mod distribution_packages;
 mod exposed_secrets;
 mod foreign_things;
+pub mod free_space;
 mod job_capacity;
 mod marked_blocks;
+pub mod memory_budget;
 mod name_resolution;
 mod outside_access;
+pub(crate) mod placement_conflicts;
 mod ports_and_memory;
 mod private_addresses;
+pub mod security_notes;
 mod system;
 
 pub use connections::{
@@ -41,9 +45,9 @@ use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
+use crate::hosts::preflight_fixes::PreflightFix;
 use crate::parallel::parallel_map;
-use crate::preflight_fixes::PreflightFix;
-use crate::render_context::RenderContext;
+use crate::render::context::RenderContext;
 
 /// The result of a check: passed, a warning, or failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]

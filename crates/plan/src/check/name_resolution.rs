@@ -5,7 +5,7 @@ use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 
 use crate::desired::DesiredInstance;
-use crate::render_context::RenderContext;
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
 

@@ -7,7 +7,7 @@ use sdtd_model::id::HostName;
 use sdtd_model::security::SecurityPhase;
 use sdtd_plan_model::InstanceView;
 
-use crate::render_context::RenderContext;
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
 

@@ -6,10 +6,10 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
-use crate::memory_budget::memory_budget;
-use crate::render_context::RenderContext;
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
+use super::memory_budget::memory_budget;
 
 /// Checks the ports of a host's stopped instances. A host without instances gets no check.
 pub(super) fn port_checks(

@@ -8,7 +8,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::RoleRef;
 
-use crate::render_context::RenderContext;
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
 

@@ -6,9 +6,9 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
-use crate::preflight_fixes::PreflightFix;
-use crate::render_context::RenderContext;
-use crate::sudoers::sudoers_rule;
+use crate::hosts::preflight_fixes::PreflightFix;
+use crate::hosts::sudoers::sudoers_rule;
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
 

@@ -8,10 +8,10 @@ use tracing::debug;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Batch, Step};
 
-use crate::compare::StepCollector;
-use crate::initialized_data::InitializedData;
+use crate::desired::compare::StepCollector;
+use crate::desired::initialized_data::InitializedData;
 use crate::packages;
-use crate::previous_state::PreviousHostState;
+use crate::records::previous_state::PreviousHostState;
 
 use super::data_lists::DataFolderLists;
 use super::host_preparation::{RecordTexts, sdtd_file_step};

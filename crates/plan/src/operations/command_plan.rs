@@ -6,8 +6,8 @@
 
 use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleRef, Step, UnitChange, Wave};
 
-use crate::plan_basis::plan_basis;
-use crate::plan_input::PlanInput;
+use crate::input::PlanInput;
+use crate::input::plan_basis::plan_basis;
 
 use super::schedule::schedule;
 use super::{Dependency, FoundOperations, Operation, OperationKind};

@@ -9,10 +9,10 @@ use sdtd_facts::HostFacts;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_plan_model::{Step, Wave};
 
-use crate::compare::StepCollector;
-use crate::host_paths::HostPaths;
-use crate::initialized_data::InitializedData;
-use crate::render_context::RenderContext;
+use crate::desired::compare::StepCollector;
+use crate::desired::initialized_data::InitializedData;
+use crate::hosts::paths::HostPaths;
+use crate::render::context::RenderContext;
 
 use super::host_preparation::sdtd_file_step;
 use super::stage_context::RoleContext;

@@ -14,15 +14,15 @@ use sdtd_inventory::Host;
 use sdtd_plan_model::marked_block::read_marked_block;
 use sdtd_plan_model::{Batch, Plan, Step, UnitChange, ledger_removals};
 
-use crate::cluster_view::cluster_view;
-use crate::host_paths::{HostPaths, is_within};
+use crate::hosts::paths::{HostPaths, is_within};
+use crate::input::PlanInput;
 use crate::packages;
-use crate::plan_input::PlanInput;
-use crate::removed_services::find_removed_services;
-use crate::service_removal::{self, UNIT_STATE_FILES};
+use crate::records::removed_services::find_removed_services;
+use crate::view::cluster_view::cluster_view;
 
 use super::clean_up::push_final_operation;
 use super::command_plan::{operation_in_turn, plan_of_operations};
+use super::service_removal::{self, UNIT_STATE_FILES};
 use super::start_stop::{InstanceSelection, cluster_units, push_stops};
 use super::{FoundOperations, OperationKind};
 

@@ -7,7 +7,7 @@ use sdtd_inventory::Cluster;
 use sdtd_plan_model::{InstanceView, Step};
 
 use crate::desired::init_marker_path;
-use crate::host_paths::HostPaths;
+use crate::hosts::paths::HostPaths;
 
 /// The name of the step that drains an instance. Its marker stays until the instance is refilled.
 const DRAIN: &str = "drain";

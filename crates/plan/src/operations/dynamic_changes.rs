@@ -6,10 +6,10 @@ use sdtd_plan_model::dynamic_config::{DynamicConfig, DynamicConfigDrift};
 use sdtd_plan_model::service_change::ServiceChange;
 use sdtd_plan_model::{ResourceChange, Wave};
 
-use crate::config_fingerprint::FingerprintDifference;
 use crate::desired::DesiredInstance;
-use crate::dynamic_config_questions::collect_dynamic_config;
+use crate::desired::config_fingerprint::FingerprintDifference;
 
+use super::dynamic_config_questions::collect_dynamic_config;
 use super::instance_changes::InstanceChange;
 use super::stage_context::RoleContext;
 use super::{FoundOperations, Operation, OperationKind};

@@ -3,10 +3,10 @@
 use sdtd_plan_model::{Batch, Plan};
 
 use crate::check::HostCheck;
-use crate::cluster_view::cluster_view;
-use crate::plan_input::PlanInput;
-use crate::preflight_fixes::PreflightFix;
-use crate::sudoers::{SudoUsers, sudoers_batch};
+use crate::hosts::preflight_fixes::PreflightFix;
+use crate::hosts::sudoers::{SudoUsers, sudoers_batch};
+use crate::input::PlanInput;
+use crate::view::cluster_view::cluster_view;
 
 use super::command_plan::plan_of_operations;
 use super::{FoundOperations, Operation, OperationKind};

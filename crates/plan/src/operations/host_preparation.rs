@@ -10,13 +10,13 @@ use sdtd_model::id::{HostName, ServiceName};
 use sdtd_plan_model::move_records::format_move_records;
 use sdtd_plan_model::{FolderClaim, Step};
 
-use crate::compare::StepCollector;
+use crate::desired::compare::StepCollector;
 use crate::desired::{DesiredFile, DesiredFolder};
-use crate::host_paths::{HostPaths, is_hook_path};
+use crate::hosts::paths::{HostPaths, is_hook_path};
+use crate::hosts::role_moves;
+use crate::input::PlanError;
 use crate::parallel;
-use crate::plan_input::PlanError;
-use crate::role_moves;
-use crate::secret_settings::{
+use crate::transitions::secret_settings::{
     SecretSetting, restore_secret_values, secret_settings, secrets_file_text, secrets_of_hosts,
 };
 

@@ -15,13 +15,13 @@ use sdtd_catalog::hook_environment;
 use sdtd_facts::{HostFacts, UnitFact};
 use sdtd_plan_model::{Step, UnitChange};
 
-use crate::compare::StepCollector;
-use crate::config_fingerprint::{
+use crate::desired::compare::StepCollector;
+use crate::desired::config_fingerprint::{
     ConfigFingerprint, FingerprintDifference, compare_fingerprint, keep_earlier_fingerprint,
 };
 use crate::desired::{DesiredFile, DesiredInitStep, DesiredInstance, knows_too_few_members};
-use crate::finalization::pinned_keys;
-use crate::host_paths::HostPaths;
+use crate::hosts::paths::HostPaths;
+use crate::transitions::finalization::pinned_keys;
 
 use super::command_plan::unit_step;
 use super::drain::InstanceDrain;

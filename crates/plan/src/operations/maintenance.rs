@@ -9,10 +9,10 @@
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleView, UnitChange, Wave};
 
-use crate::cluster_view::cluster_view;
-use crate::plan_basis::plan_basis;
-use crate::plan_input::PlanInput;
+use crate::input::PlanInput;
+use crate::input::plan_basis::plan_basis;
 use crate::planning_context::catalog_role_spec;
+use crate::view::cluster_view::cluster_view;
 
 use super::command_plan::{
     instance_batch, operation_in_turn, plan_of_operations, role_wave, unit_step,

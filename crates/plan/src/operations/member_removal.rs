@@ -11,9 +11,9 @@ use sdtd_catalog::descriptor::Probe;
 use sdtd_plan_model::{Batch, Step, UnitChange, Wave, ledger_removals};
 
 use crate::desired::DesiredInstance;
-use crate::footprints::FootprintSource;
-use crate::host_paths::{HostPaths, is_within};
+use crate::hosts::paths::{HostPaths, is_within};
 use crate::packages;
+use crate::records::footprints::FootprintSource;
 
 use super::instance_changes::InstanceChange;
 use super::stage_context::{RoleContext, StageContext, unit_batch};

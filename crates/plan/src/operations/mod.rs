@@ -1,7 +1,7 @@
 //! The operations of a plan: one file for each kind of change that a cluster can need.
 //!
-//! 1. Functions named `push_…` add the operations that are needed to [`FoundOperations`], in any
-//!    order. An [`Operation`] says what is done on which hosts, what must hold before and after,
+//! 1. Functions named `push_…` add the operations that are needed to `FoundOperations`, in any
+//!    order. An `Operation` says what is done on which hosts, what must hold before and after,
 //!    and which other operations come first.
 //! 2. `schedule.rs` orders them into waves.
 //! 3. `restart_gates.rs` says when a member may go down, whatever the command.
@@ -13,49 +13,54 @@
 //! `start_stop.rs`, `maintenance.rs`, `destroy.rs` and `host_fixes.rs` have the operations of
 //! commands that do what they are told (`command_plan.rs`).
 //!
+//! `jobs.rs` and `service_removal.rs` have the waves before and after all stages. What must be asked
+//! before there can be a plan is in `facts_requests.rs` and `dynamic_config_questions.rs`.
+//!
 //! `docs/design/planning.md` shows it on one page.
 
-pub(super) mod clean_up;
+pub(crate) mod clean_up;
 mod command_plan;
-pub(super) mod data_lists;
-pub(super) mod data_moves;
+pub(crate) mod data_lists;
+pub(crate) mod data_moves;
 pub mod destroy;
 mod drain;
 mod dynamic_changes;
+pub mod dynamic_config_questions;
+pub mod facts_requests;
 pub mod host_fixes;
-pub(super) mod host_preparation;
+pub(crate) mod host_preparation;
 mod instance_changes;
 mod instance_comparison;
+pub mod jobs;
 mod joint_initialization;
 pub mod maintenance;
 mod member_removal;
-pub(super) mod obsolete_roles;
-pub(super) mod package_installation;
-pub(super) mod replaced_hosts;
+pub(crate) mod obsolete_roles;
+pub(crate) mod package_installation;
+pub(crate) mod replaced_hosts;
 mod restart_gates;
-pub(super) mod role_changes;
-pub(super) mod rollback_state;
-pub(super) mod schedule;
-pub(super) mod security_changes;
-pub(super) mod stage_context;
+pub(crate) mod role_changes;
+pub(crate) mod rollback_state;
+pub(crate) mod schedule;
+pub(crate) mod security_changes;
+pub(crate) mod service_removal;
+pub(crate) mod stage_context;
 pub mod start_stop;
-pub(super) mod voters;
-
-pub use drain::drain_markers;
+pub(crate) mod voters;
 
 use std::collections::BTreeSet;
 
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_plan_model::{Batch, Step, Wave};
 
-use crate::compare::StepCollector;
+use crate::desired::compare::StepCollector;
 
 /// The kind of an operation, such as a rolling restart.
 ///
 /// The order matters: an operation can only wait for those that are sorted before it. The kinds
 /// from [`Self::StopInstances`] to [`Self::RecordDataFolders`] are repeated for each role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum OperationKind {
+pub(crate) enum OperationKind {
     /// Save the state to which a rollback returns, if the change adds services. Once the records
     /// name these, an interrupted run could no longer tell that they are new.
     SaveAddedServices,
@@ -141,7 +146,7 @@ pub enum OperationKind {
 
 /// The sections of a plan, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PlanSection {
+pub(crate) enum PlanSection {
     /// Preparation of hosts before any service changes.
     Hosts,
     /// Installation of packages.
@@ -204,7 +209,7 @@ impl OperationKind {
 
 /// What an operation waits for. Only operations that are sorted before it count.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Dependency {
+pub(crate) enum Dependency {
     /// Everything that prepares hosts.
     HostPreparation,
     /// [`OperationKind::SwitchOffReplacedHosts`].
@@ -252,7 +257,7 @@ impl Dependency {
 
 /// Whether the files of starting instances are written in a wave of their own, before the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum EarlyConfiguration {
+pub(crate) enum EarlyConfiguration {
     /// No: together with the start.
     #[default]
     Never,
@@ -264,7 +269,7 @@ pub enum EarlyConfiguration {
 
 /// A change of the cluster: steps on hosts, their conditions, and the operations that come first.
 #[derive(Debug, Clone)]
-pub struct Operation {
+pub(crate) struct Operation {
     /// What kind of change it is.
     pub kind: OperationKind,
     /// Its part of the plan; usually that of its kind.
@@ -323,7 +328,7 @@ impl Operation {
 
 /// The operations collected for a stage so far, and the number of things that need no change.
 #[derive(Debug, Default)]
-pub struct FoundOperations {
+pub(crate) struct FoundOperations {
     /// The operations, in any order.
     pub operations: Vec<Operation>,
     /// The number of things that need no change.

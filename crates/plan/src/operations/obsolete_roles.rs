@@ -7,7 +7,7 @@ use sdtd_catalog::descriptor::MigrationUndoHook;
 use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
 
 use crate::desired::init_marker_path;
-use crate::host_paths::HostPaths;
+use crate::hosts::paths::HostPaths;
 
 use super::member_removal::removal_steps;
 use super::stage_context::{StageContext, unit_batch};

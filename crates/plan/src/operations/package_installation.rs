@@ -10,12 +10,12 @@ use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::describe_version;
 use sdtd_plan_model::Step;
 
-use crate::compare::StepCollector;
-use crate::extra_files::OpaqueFiles;
-use crate::host_paths::HostPaths;
+use crate::desired::compare::StepCollector;
+use crate::hosts::paths::HostPaths;
+use crate::input::PlanError;
 use crate::packages;
 use crate::packages::MissingPackage;
-use crate::plan_input::PlanError;
+use crate::packages::extra_files::OpaqueFiles;
 
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};

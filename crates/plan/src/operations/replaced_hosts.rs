@@ -2,7 +2,7 @@
 
 use sdtd_plan_model::UnitChange;
 
-use crate::compare::StepCollector;
+use crate::desired::compare::StepCollector;
 
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};

@@ -13,7 +13,7 @@ use sdtd_catalog::RoleSpec;
 use sdtd_catalog::descriptor::Probe;
 use sdtd_plan_model::{ResourceChange, RoleRef, Wave};
 
-use crate::roll_options::RollOptions;
+use crate::input::roll_options::RollOptions;
 
 use super::stage_context::RoleContext;
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Batch, Step};
 
-use crate::compare::StepCollector;
 use crate::desired::DesiredFile;
-use crate::previous_state::PreviousHostState;
+use crate::desired::compare::StepCollector;
+use crate::records::previous_state::PreviousHostState;
 
 use super::host_preparation::{sdtd_file, system_file_owner};
 use super::stage_context::StageContext;

@@ -8,12 +8,12 @@ use sdtd_inventory::Cluster;
 use sdtd_model::security::SecurityPhase;
 use sdtd_plan_model::{Batch, InstanceView, ResourceChange, Step, Wave};
 
-use crate::certificates::installed_certificate;
-use crate::cluster_view::view_of_placement;
 use crate::desired::{DesiredInstance, init_marker_path};
-use crate::host_paths::HostPaths;
-use crate::plan_input::PlanInput;
-use crate::security_steps::{security_record_during, step_title};
+use crate::hosts::paths::HostPaths;
+use crate::input::PlanInput;
+use crate::render::certificates::installed_certificate;
+use crate::transitions::security_steps::{security_record_during, step_title};
+use crate::view::cluster_view::view_of_placement;
 
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind, PlanSection};

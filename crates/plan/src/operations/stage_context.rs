@@ -7,9 +7,9 @@ use sdtd_plan_model::move_records::RoleMoves;
 use sdtd_plan_model::{Batch, RoleRef, Step, UnitChange, Wave};
 
 use crate::desired::DesiredInstance;
-use crate::plan_input::{PackageTrees, PlanInput};
-use crate::render_context::RenderContext;
-use crate::scaling_stages::ScalingStage;
+use crate::input::{PackageTrees, PlanInput};
+use crate::placement::scaling_stages::ScalingStage;
+use crate::render::context::RenderContext;
 
 use super::{Dependency, Operation, OperationKind};
 

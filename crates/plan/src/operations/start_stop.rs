@@ -10,9 +10,9 @@ use tracing::debug;
 use sdtd_facts::HostFacts;
 use sdtd_plan_model::{Batch, ClusterView, InstanceView, Plan, RoleView, UnitChange, Wave};
 
-use crate::cluster_view::cluster_view;
-use crate::plan_input::PlanInput;
+use crate::input::PlanInput;
 use crate::planning_context::catalog_role_spec;
+use crate::view::cluster_view::cluster_view;
 
 use super::command_plan::{
     instance_batch, operation_in_turn, plan_of_operations, role_wave, unit_step,

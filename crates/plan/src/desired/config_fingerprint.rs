@@ -1,0 +1,174 @@
+//! Fingerprints show whether an instance runs with its present files, and whether a change needs a
+//! restart.
+//!
+//! A deploy writes the fingerprint that an instance should have into a file, and its unit keeps a
+//! copy at each start. The facts report that copy.
+
+use sha2::{Digest, Sha256};
+
+use sdtd_catalog::DynamicKeys;
+use sdtd_catalog::descriptor::FileChangeAction;
+use sdtd_facts::{FileFact, HostFacts, UnitFact};
+use sdtd_model::digest::to_hex;
+
+use super::{DesiredFile, DesiredInstance};
+
+/// Returns the fingerprint of an instance's files.
+///
+/// It is one line: the hash of all that requires a restart, that of all that requires a reload, the
+/// member lists, and the first hash without dynamic keys.
+pub(crate) fn config_fingerprint(files: &[DesiredFile], unit: &DesiredFile) -> String {
+    let files_and_unit = || files.iter().chain([unit]);
+    let lists = files.iter().flat_map(DesiredFile::member_list_lines);
+    let mut behind: String = lists
+        .map(|line| format!(" {}", line.replace(' ', "")))
+        .collect();
+    if files.iter().any(|file| !file.dynamic_keys.is_empty()) {
+        behind += &ConfigFingerprint::static_hash_word(&hash_files(
+            files_and_unit(),
+            FileChangeAction::Restart,
+            is_dynamic_line,
+        ));
+    }
+
+    let excludes_no_key = |_: &DynamicKeys, _: &str| false;
+    let restart = hash_files(files_and_unit(), FileChangeAction::Restart, excludes_no_key);
+    let reload = hash_files(files_and_unit(), FileChangeAction::Reload, excludes_no_key);
+    format!("{restart} {reload}{behind}\n")
+}
+
+/// Hashes the files whose change requires `action`, without member lists and the lines that
+/// `left_out` selects.
+fn hash_files<'a>(
+    files: impl Iterator<Item = &'a DesiredFile>,
+    action: FileChangeAction,
+    left_out: impl Fn(&DynamicKeys, &str) -> bool,
+) -> String {
+    let mut sum = Sha256::new();
+    for file in files.filter(|f| f.on_change == action) {
+        let lists: Vec<&str> = file.member_list_lines().collect();
+        let mut text = String::with_capacity(file.text.len());
+        for line in file.text.split_inclusive('\n') {
+            if !lists.contains(&line.trim_end()) && !left_out(&file.dynamic_keys, line) {
+                text.push_str(line);
+            }
+        }
+
+        // The lengths keep apart what would be the same bytes when joined.
+        for part in [&file.path, &text] {
+            sum.update((part.len() as u64).to_le_bytes());
+            sum.update(part);
+        }
+    }
+    to_hex(&sum.finalize())[..16].to_owned()
+}
+
+/// Stands before the hash without dynamic keys in a fingerprint.
+const STATIC_HASH_MARK: char = '~';
+
+/// Whether a line of a properties file sets a dynamic key.
+pub(crate) fn is_dynamic_line(keys: &DynamicKeys, line: &str) -> bool {
+    let key = line.split_once('=').map(|(key, _)| key.trim());
+    key.is_some_and(|key| keys.contains(key))
+}
+
+/// The parts of a fingerprint, which [`config_fingerprint`] writes as text.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct ConfigFingerprint {
+    /// The hash of everything that requires a restart.
+    pub restart: String,
+    /// The hash of everything that requires a reload.
+    pub reload: String,
+    /// The member lists, as `key=a,b,c`.
+    pub lists: Vec<String>,
+    /// The hash `restart` without dynamic keys. Earlier versions did not write it.
+    static_hash: Option<String>,
+}
+
+impl ConfigFingerprint {
+    /// Parses a fingerprint; parts that it lacks are empty.
+    pub fn parse(text: &str) -> Self {
+        let mut fields = text.split_whitespace().map(str::to_owned);
+        let mut parsed = Self {
+            restart: fields.next().unwrap_or_default(),
+            reload: fields.next().unwrap_or_default(),
+            ..Self::default()
+        };
+        for word in fields {
+            match word.strip_prefix(STATIC_HASH_MARK) {
+                Some(rest) => parsed.static_hash = Some(rest.to_owned()),
+                None => parsed.lists.push(word),
+            }
+        }
+        parsed
+    }
+
+    /// Formats the hash without dynamic keys as ` ~HASH`, the last word of a fingerprint.
+    pub fn static_hash_word(hash: &str) -> String {
+        format!(" {STATIC_HASH_MARK}{hash}")
+    }
+}
+
+/// How the configuration with which an instance started differs from the desired one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FingerprintDifference {
+    /// In nothing that requires a restart.
+    Nothing,
+    /// Only in keys that a running instance accepts.
+    DynamicKeys,
+    /// In other settings or files, too.
+    OtherSettings,
+}
+
+/// Compares what requires a restart. Member lists, and files that need only a reload, may differ
+/// even if the result is `Nothing`.
+pub(crate) fn compare_fingerprint(
+    desired: &DesiredInstance,
+    facts: &HostFacts,
+    unit: &UnitFact,
+) -> FingerprintDifference {
+    let wanted = ConfigFingerprint::parse(&desired.fingerprint_file.1);
+    let running = ConfigFingerprint::parse(unit.running.as_deref().unwrap_or_default());
+    if wanted.restart == running.restart {
+        return FingerprintDifference::Nothing;
+    }
+
+    let rest = running
+        .static_hash
+        .clone()
+        .or_else(|| static_hash_of_files(desired, facts, &running));
+    let same = wanted.static_hash.is_some()
+        && wanted.static_hash == rest
+        && wanted.reload == running.reload;
+    if same {
+        FingerprintDifference::DynamicKeys
+    } else {
+        FingerprintDifference::OtherSettings
+    }
+}
+
+/// Computes the hash without dynamic keys for an instance that an earlier version of sdtd started,
+/// from the files on its host; `None` if these are missing, or have changed since its start.
+fn static_hash_of_files(
+    desired: &DesiredInstance,
+    facts: &HostFacts,
+    running: &ConfigFingerprint,
+) -> Option<String> {
+    let mut files = desired.files.clone();
+    let mut unit = desired.unit.clone();
+    for file in files.iter_mut().chain([&mut unit]) {
+        let now = facts.files.get(&file.path)?;
+        file.text.clone_from(&now.text);
+    }
+    let now = ConfigFingerprint::parse(&config_fingerprint(&files, &unit));
+    now.static_hash.filter(|_| now.restart == running.restart)
+}
+
+/// Returns the fingerprint to write: `text`, or the host's file `now` if that only lacks the hash
+/// without dynamic keys. A cluster of an earlier version of sdtd then gets an empty plan.
+pub(crate) fn keep_earlier_fingerprint(text: String, now: Option<&FileFact>) -> String {
+    let is_not_static_hash = |word: &&str| !word.starts_with(STATIC_HASH_MARK);
+    let less: Vec<&str> = text.split_whitespace().filter(is_not_static_hash).collect();
+    let now = now.filter(|now| now.text.split_whitespace().eq(less));
+    now.map_or(text, |now| now.text.clone())
+}

@@ -1,0 +1,164 @@
+//! Which data folders are known to have held data, and which of them are empty now.
+//!
+//! An instance whose disk is not mounted, or whose host was replaced, must not start as if it were
+//! new. An empty broker that was the only one in sync would lead again without its messages, and an
+//! empty voter would help to elect a leader that lacks committed data.
+//!
+//! So all hosts keep a list of the data folders that hold data. The plan refuses to start an
+//! instance on a folder that is empty although the list names it, and so does the instance's unit,
+//! by the list of its own host.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sdtd_facts::HostFacts;
+use sdtd_inventory::Cluster;
+use sdtd_model::id::{HostName, InstanceId, ServiceName};
+
+use crate::hosts::current_instances;
+use crate::hosts::paths::HostPaths;
+
+use super::DesiredInstance;
+use super::empty_data_guard::EmptyDataGuard;
+
+/// The data folders that are known to have held data, as lines `INSTANCE FOLDER`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct InitializedData(BTreeSet<String>);
+
+impl InitializedData {
+    /// Parses one host's list of data folders that have held data.
+    #[must_use]
+    pub fn parse(text: &str) -> Self {
+        Self(text.lines().map(str::to_owned).collect())
+    }
+
+    /// Merges the lists of all hosts. Renamed and replaced hosts get their present names.
+    #[must_use]
+    pub fn from_hosts(cluster: &Cluster, facts: &BTreeMap<HostName, HostFacts>) -> Self {
+        let mut lines = BTreeSet::new();
+        for file in Self::data_list_texts(cluster, facts) {
+            let to_current_line =
+                |line: &str| current_instances::line_with_current_instance(cluster, line);
+            lines.extend(file.lines().map(to_current_line));
+        }
+        Self(lines)
+    }
+
+    /// Returns the text of each host's list of data folders, without those of replaced hosts.
+    pub(crate) fn data_list_texts<'a>(
+        cluster: &'a Cluster,
+        facts: &'a BTreeMap<HostName, HostFacts>,
+    ) -> impl Iterator<Item = &'a str> {
+        let hosts = cluster.hosts.iter();
+        let hosts = hosts.filter(|(name, _)| !cluster.replaced.contains_key(*name));
+        hosts.filter_map(|(name, host)| {
+            let data_list = HostPaths::new(cluster, host).initialized_data_file();
+            let file = facts.get(name)?.files.get(&data_list)?;
+            Some(file.text.as_str())
+        })
+    }
+
+    /// Whether an instance is known to have had data, so that it was ready at least once.
+    #[must_use]
+    pub fn has_instance(&self, id: &InstanceId) -> bool {
+        let prefix = format!("{id} ");
+        self.0.iter().any(|line| line.starts_with(&prefix))
+    }
+
+    /// Whether any instance of the same role is known to have had data.
+    #[must_use]
+    pub fn has_role(&self, id: &InstanceId) -> bool {
+        let has_same_role =
+            |other: InstanceId| other.service == id.service && other.role == id.role;
+        let mut owners = self.0.iter().filter_map(|line| line.split(' ').next());
+        owners.any(|owner| owner.parse().is_ok_and(has_same_role))
+    }
+
+    /// Returns an instance's folders that held data, and that are empty or no longer configured.
+    ///
+    /// The folders of a running instance are not looked into.
+    #[must_use]
+    pub fn lost_folders(&self, desired: &DesiredInstance, facts: &HostFacts) -> Vec<String> {
+        let unit = facts.units.get(&desired.member.unit);
+        let runs = unit.is_some_and(|unit| unit.active && !unit.is_crash_looping());
+        let prefix = format!("{} ", desired.member.id);
+        let known: BTreeSet<&str> = self
+            .0
+            .iter()
+            .filter_map(|l| l.strip_prefix(&prefix))
+            .collect();
+
+        let has_data = |guard: &&EmptyDataGuard| facts.markers.contains(&guard.marker);
+        let (old, new): (Vec<&EmptyDataGuard>, Vec<&EmptyDataGuard>) = desired
+            .guards
+            .iter()
+            .partition(|g| known.contains(g.folder.as_str()));
+        let empty = old.iter().filter(|guard| !runs && !has_data(guard));
+        let mut lost: Vec<String> = empty.map(|guard| guard.folder.clone()).collect();
+
+        let is_configured = |folder: &&str| old.iter().any(|guard| guard.folder == **folder);
+        let dropped: Vec<&str> = known
+            .iter()
+            .copied()
+            .filter(|f| !is_configured(f))
+            .collect();
+        // If the user moved the data, there is a new folder with data for each dropped one.
+        if dropped.len() > new.iter().copied().filter(has_data).count() {
+            lost.extend(dropped.into_iter().map(str::to_owned));
+        }
+        lost
+    }
+
+    /// Whether the folder of a guard is known to have had data.
+    #[must_use]
+    pub fn has_folder(&self, guard: &EmptyDataGuard) -> bool {
+        self.0.contains(&guard.list_line)
+    }
+
+    /// Whether this folder of an instance is known to have had data.
+    #[must_use]
+    pub fn has_folder_of(&self, id: &InstanceId, folder: &str) -> bool {
+        self.0.contains(&format!("{id} {folder}"))
+    }
+
+    /// Returns the list after these instances have started: it names their present data folders.
+    #[must_use]
+    pub fn after_start<'a>(&self, desired: impl Iterator<Item = &'a DesiredInstance>) -> Self {
+        let desired: Vec<&DesiredInstance> = desired.collect();
+        let started: BTreeSet<String> = desired
+            .iter()
+            .map(|one| one.member.id.to_string())
+            .collect();
+
+        let mut lines = self.0.clone();
+        lines.retain(|line| {
+            line.split_once(' ')
+                .is_none_or(|(id, _)| !started.contains(id))
+        });
+        for guard in desired.iter().flat_map(|one| &one.guards) {
+            lines.insert(guard.list_line.clone());
+        }
+        Self(lines)
+    }
+
+    /// Returns the list without the folders of an instance.
+    #[must_use]
+    pub fn without_instance(&self, id: &InstanceId) -> Self {
+        let prefix = format!("{id} ");
+        let lines = self.0.iter().filter(|line| !line.starts_with(&prefix));
+        Self(lines.cloned().collect())
+    }
+
+    /// Returns the list without the folders of a service.
+    #[must_use]
+    pub fn without_service(&self, service: &ServiceName) -> Self {
+        let prefix = format!("{service}.");
+        let lines = self.0.iter().filter(|line| !line.starts_with(&prefix));
+        Self(lines.cloned().collect())
+    }
+
+    /// Returns the text of the list as hosts keep it: a line `INSTANCE FOLDER` for each folder.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        self.0.iter().map(|line| format!("{line}\n")).collect()
+    }
+}

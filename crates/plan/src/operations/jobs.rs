@@ -1,0 +1,319 @@
+//! Compares the inventory's jobs with the deployed ones. See `docs/design/jobs.md`.
+//!
+//! 1. Before all other changes, jobs stop that left the inventory or whose engine gets another
+//!    version.
+//! 2. After all other changes, jobs start that are new, changed, stopped or failed.
+//! 3. An engine that does not answer prevents only its own upgrade: the plan may be what repairs
+//!    it.
+
+use tracing::debug;
+
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{JobName, ServiceName};
+use sdtd_model::{DesiredJob, JobDefinition};
+use sdtd_plan_model::job_model::{
+    JobAction, JobChange, JobStart, JobState, ObservedJob, RolloutPhase,
+};
+use sdtd_plan_model::{Plan, Wave};
+
+use crate::input::plan_basis::plan_basis;
+use crate::input::{PlanError, PlanInput};
+use crate::transitions::finalization::recorded_versions;
+use crate::view::cluster_view::cluster_view;
+
+/// Returns the wave that stops jobs before all other changes, if any has to stop.
+///
+/// # Errors
+/// [`PlanError::Refused`] if an engine is upgraded whose jobs are unknown.
+pub(crate) fn job_stop_waves(input: PlanInput<'_>) -> Result<Vec<Wave>, PlanError> {
+    let mut changes = Vec::new();
+    for (engine, jobs) in input.jobs {
+        let is_upgraded = is_engine_upgraded(input, engine);
+        let jobs = match jobs {
+            Ok(jobs) => jobs,
+            Err(problem) if is_upgraded => {
+                let cause = format!(
+                    "the jobs of {engine} must stop before its version changes, but {}",
+                    problem.cause
+                );
+                let help = "repair the cluster with its present version first; `sdtd status` shows what is down";
+                let problem = Problem::new(ErrorCode::VersionChangeRefused, cause).with_help(help);
+                return Err(PlanError::Refused(vec![problem]));
+            }
+            Err(_) => {
+                debug!(%engine, "no job is stopped: the engine's jobs are unknown");
+                continue;
+            }
+        };
+
+        for (name, _) in jobs.iter().filter(|(_, job)| job.status.state.is_active()) {
+            let reason = match input.cluster.jobs.get(name) {
+                None => "it is not in the inventory",
+                Some(job) if job.engine != *engine => "it moves to another engine",
+                Some(_) if is_upgraded => "its engine gets another version",
+                Some(_) => continue,
+            };
+            changes.push(JobChange {
+                text: format!("stop job {name} and keep its state: {reason}"),
+                ..job_change(input, engine, name, JobAction::Stop)
+            });
+        }
+    }
+    Ok(waves_of_changes("stop jobs", changes))
+}
+
+/// Returns the wave that starts jobs after all other changes, if any has to start.
+pub(crate) fn job_start_waves(input: PlanInput<'_>) -> Vec<Wave> {
+    if input.options.is_rollback {
+        return Vec::new();
+    }
+
+    let mut changes = Vec::new();
+    for (name, job) in &input.cluster.jobs {
+        let Some(text) = describe_start(input, name, job) else {
+            debug!(job = %name, "a job is as the inventory has it, and is left alone");
+            continue;
+        };
+        let action = JobAction::Deploy(Box::new(job.clone()), JobStart::Resume);
+        changes.push(JobChange {
+            text,
+            ..job_change(input, &job.engine, name, action)
+        });
+    }
+    waves_of_changes("jobs", changes)
+}
+
+/// Says what the start of a job does; `None` if it needs none.
+fn describe_start(input: PlanInput<'_>, name: &JobName, job: &DesiredJob) -> Option<String> {
+    let observed = match input.jobs.get(&job.engine) {
+        None => None,
+        Some(Ok(jobs)) => jobs.get(name),
+        Some(Err(problem)) => {
+            let cause = &problem.cause;
+            return Some(format!(
+                "start or upgrade job {name} if it needs that: {cause}"
+            ));
+        }
+    };
+    let Some(observed) = observed else {
+        return Some(format!("submit job {name}"));
+    };
+
+    describe_needed_change(name, &job.definition, observed).or_else(|| {
+        // The same plan has stopped it for the upgrade.
+        let was_stopped =
+            observed.status.state.is_active() && is_engine_upgraded(input, &job.engine);
+        was_stopped.then(|| format!("start job {name} from its saved state"))
+    })
+}
+
+/// Creates the plan that changes one job and nothing else.
+#[must_use]
+pub fn plan_job_action(
+    input: PlanInput<'_>,
+    engine: &ServiceName,
+    job: &JobName,
+    action: JobAction,
+) -> Plan {
+    let waves = waves_of_changes("jobs", vec![job_change(input, engine, job, action)]);
+    Plan::new(plan_basis(input), cluster_view(input), waves)
+}
+
+/// Says how a deployed job gets its wanted definition; `None` if it has that, and runs or has
+/// finished.
+fn describe_needed_change(
+    name: &JobName,
+    wanted: &JobDefinition,
+    observed: &ObservedJob,
+) -> Option<String> {
+    let present = &observed.record.run.definition;
+    let state = observed.status.state;
+    let comparisons = [
+        (
+            "file",
+            present.sha256 != wanted.sha256 || present.kind != wanted.kind,
+        ),
+        ("class", present.class != wanted.class),
+        ("args", present.args != wanted.args),
+        ("parallelism", present.parallelism != wanted.parallelism),
+        ("config", present.config != wanted.config),
+    ];
+    let changed: Vec<&str> = comparisons
+        .into_iter()
+        .filter_map(|(key, differs)| differs.then_some(key))
+        .collect();
+
+    Some(match observed.record.phase {
+        RolloutPhase::Rejected => format!("submit job {name} again"),
+        _ if !changed.is_empty() => format!("upgrade job {name}: {} changed", changed.join(", ")),
+        RolloutPhase::Trial { .. } => format!("finish the interrupted start of job {name}"),
+        RolloutPhase::Accepted if state.is_active() || state == JobState::Finished => return None,
+        RolloutPhase::Accepted => format!(
+            "start the {} job {name} from its saved state",
+            state.as_str()
+        ),
+    })
+}
+
+/// Whether any host's record has another version of an engine than the inventory.
+fn is_engine_upgraded(input: PlanInput<'_>, engine: &ServiceName) -> bool {
+    let wanted = &input.cluster.services[engine].version;
+    recorded_versions(input, engine)
+        .iter()
+        .any(|recorded| recorded.runs != wanted)
+}
+
+fn job_change(
+    input: PlanInput<'_>,
+    engine: &ServiceName,
+    job: &JobName,
+    action: JobAction,
+) -> JobChange {
+    let text = match &action {
+        JobAction::Stop => format!("stop job {job} and keep its state"),
+        JobAction::Savepoint => format!("write a savepoint of job {job}"),
+        JobAction::Deploy(_, JobStart::Fresh) => {
+            format!("start job {job} without its state; it may repeat or skip records")
+        }
+        JobAction::Deploy(_, JobStart::From(path)) => {
+            format!("start job {job} from {path}; it repeats the records since then")
+        }
+        JobAction::Deploy(..) => {
+            format!("start job {job} as the inventory has it, from its saved state")
+        }
+    };
+
+    let agent = input
+        .catalog
+        .job_agent_hook(engine)
+        .unwrap_or_default()
+        .to_owned();
+    JobChange {
+        engine: engine.clone(),
+        agent,
+        job: job.clone(),
+        text,
+        action,
+    }
+}
+
+fn waves_of_changes(title: &str, jobs: Vec<JobChange>) -> Vec<Wave> {
+    if jobs.is_empty() {
+        return Vec::new();
+    }
+    vec![Wave {
+        title: title.to_owned(),
+        jobs,
+        ..Wave::default()
+    }]
+}
+
+#[cfg(test)]
+mod tests {
+    use sdtd_plan_model::job_model::{JobRecord, JobRun, JobStatus};
+    use serde_json::json;
+
+    use super::*;
+    use crate::planner::assumed_facts;
+    use crate::setup_tests::load_with_service;
+
+    /// Returns the texts of the changes for an inventory with the job `kept` on version 2 of its engine. The hosts
+    /// have `version`, and the jobs `kept` and `removed` in `state`; without a state, the engine does not answer.
+    fn plan_jobs(
+        version: &str,
+        state: Option<JobState>,
+        parallelism: u16,
+    ) -> Result<Vec<String>, PlanError> {
+        let descriptor =
+            "{ title: Mill, versions: { '2': {} }, jobs: { agent: a, files: { yaml: {} } } }";
+        let text = "{ cluster: c, hosts: { a: a.local }, services: { mill: {} }, jobs: { kept: { file: service.yaml } } }";
+        let (cluster, catalog) = load_with_service(text, "mill", descriptor);
+        let mut facts = assumed_facts(&cluster);
+        let record = json!({ "format": 1, "cluster": "c", "host": "a", "versions": { "mill": version },
+            "placement": {}, "numbers": {}, "fixed": {}, "owns": [], "data": [], "units": [] });
+        facts.get_mut("a").unwrap().record = Some(serde_json::from_value(record).unwrap());
+        let definition = JobDefinition {
+            parallelism,
+            ..cluster.jobs["kept"].definition.clone()
+        };
+        let run = JobRun {
+            id: String::new(),
+            definition,
+            from: None,
+            ignores_extra_state: false,
+        };
+        let job = state.map(|state| ObservedJob {
+            record: JobRecord {
+                run,
+                phase: RolloutPhase::Accepted,
+            },
+            status: JobStatus {
+                state,
+                ..JobStatus::default()
+            },
+        });
+        let jobs = job.map(|job| {
+            ["kept", "removed"]
+                .map(|name| (name.parse().unwrap(), job.clone()))
+                .into()
+        });
+        let jobs = &[(
+            "mill".parse().unwrap(),
+            jobs.ok_or(Problem::new(ErrorCode::JobAgentLost, "down")),
+        )]
+        .into();
+        let input = PlanInput {
+            jobs,
+            ..PlanInput::of_facts(&cluster, &catalog, &facts)
+        };
+        let waves = [job_stop_waves(input)?, job_start_waves(input)].concat();
+        Ok(waves
+            .into_iter()
+            .flat_map(|wave| wave.jobs)
+            .map(|change| change.text)
+            .collect())
+    }
+
+    #[test]
+    fn only_the_jobs_change_that_need_it() {
+        use JobState::{Failed, Finished, Restarting, Running};
+        for (version, state, parallelism, expected) in [
+            ("2", Some(Running), 1, &["stop job removed"][..]),
+            ("2", Some(Restarting), 1, &["stop job removed"]),
+            (
+                "2",
+                Some(Running),
+                2,
+                &["stop job removed", "upgrade job kept: parallelism"],
+            ),
+            ("2", Some(Failed), 1, &["start the failed job kept"]),
+            ("2", None, 1, &["start or upgrade job kept"]),
+            ("1", Some(Finished), 1, &[]),
+            (
+                "1",
+                Some(Running),
+                1,
+                &["stop job kept", "stop job removed", "start job kept"],
+            ),
+        ] {
+            let texts = plan_jobs(version, state, parallelism).unwrap();
+            assert_eq!(texts.len(), expected.len(), "{texts:?}");
+            assert!(
+                texts
+                    .iter()
+                    .zip(expected)
+                    .all(|(text, start)| text.starts_with(start)),
+                "{texts:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_engine_with_unknown_jobs_is_not_upgraded() {
+        assert!(matches!(
+            plan_jobs("1", None, 1),
+            Err(PlanError::Refused(_))
+        ));
+    }
+}

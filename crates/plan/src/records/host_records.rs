@@ -1,0 +1,314 @@
+//! The records that hosts get (`record.json`), and the changes of recorded values that are refused.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use sdtd_catalog::{RenderError, hook_environment};
+use sdtd_facts::{FINALIZED_FORMAT, HostAccess, HostRecord, PLAINTEXT_FORMAT, RECORD_FORMAT};
+use sdtd_inventory::{Host, HostConnection};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::HostName;
+
+use crate::desired::DesiredInstance;
+use crate::desired::initialized_data::InitializedData;
+use crate::input::PlanInput;
+use crate::placement::Placement;
+use crate::render::context::RenderContext;
+use crate::transitions::addresses::ChangedAddress;
+use crate::transitions::finalization::versions_not_finalized;
+use crate::transitions::generated_values::fixed_values;
+use crate::transitions::host_replacement;
+use crate::transitions::migrations::earlier_value_key;
+use crate::transitions::security_steps::security_record_during;
+
+use super::footprints::FootprintSource;
+use super::removed_services::{carry_over, find_removed_services};
+use super::unlisted_topics::{topic_keys_to_record, topics_to_record};
+
+/// The end of the key under which an instance's first data folder is recorded.
+const FIRST_FOLDER: &str = " first data folder";
+
+/// Refuses changes of values that are fixed since the first deploy.
+///
+/// A setting may change while it is migrated, and a voter's address where a driver can update it.
+pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
+    if input.records().next().is_none() {
+        return Vec::new();
+    }
+
+    // By key, so that a change is reported once and not for each host.
+    let mut refused = BTreeMap::new();
+    let prefix = input.cluster.prefix.as_ref().map(ToString::to_string);
+    if let Some(record) = input.records().find(|record| record.prefix != prefix) {
+        let cause = format!(
+            "`prefix` can't change from {} to {} after the first deployment",
+            describe_prefix(record.prefix.as_deref()),
+            describe_prefix(prefix.as_deref())
+        );
+        let problem = Problem::new(ErrorCode::FixedSettingChanged, cause);
+        refused.insert("prefix".to_owned(), problem);
+    }
+
+    let mut fixed = current_fixed_values(input, placement);
+    if let Some(transition) = input.transition {
+        fixed.remove(&transition.key);
+    }
+
+    // An instance that never had data may get another first data folder.
+    let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
+    fixed.retain(|key, _| {
+        let id = key
+            .strip_suffix(FIRST_FOLDER)
+            .and_then(|id| id.parse().ok());
+        id.is_none_or(|id| initialized_data.has_instance(&id))
+    });
+
+    for record in input.records() {
+        for (key, new) in &fixed {
+            let Some(old) = record.fixed.get(key).filter(|old| *old != new) else {
+                continue;
+            };
+            let problem = match ChangedAddress::from_fixed_value(input, key, old, new) {
+                Some(change) => change.address_change_refusal(input),
+                None => Some(Problem::new(
+                    ErrorCode::FixedSettingChanged,
+                    format!(
+                        "`{key}` can't change from `{old}` to `{new}` after the first deployment"
+                    ),
+                )),
+            };
+            refused.extend(problem.map(|problem| (key.clone(), problem)));
+        }
+    }
+    refused.into_values().collect()
+}
+
+fn describe_prefix(prefix: Option<&str>) -> String {
+    match prefix {
+        Some(prefix) => format!("`{prefix}`"),
+        None => "none".to_owned(),
+    }
+}
+
+/// Returns the members whose address changed although other members store it in their data.
+pub fn changed_addresses(input: PlanInput<'_>, placement: &Placement) -> Vec<ChangedAddress> {
+    let fixed = current_fixed_values(input, placement);
+    let mut changed = BTreeMap::new();
+    for record in input.records() {
+        for (key, new) in &fixed {
+            let old = record.fixed.get(key).filter(|old| *old != new);
+            let change = old.and_then(|old| ChangedAddress::from_fixed_value(input, key, old, new));
+            changed.extend(change.map(|change| (change.member.to_string(), change)));
+        }
+    }
+    changed.into_values().collect()
+}
+
+/// Returns the values that can't change after the first deploy: settings, the addresses that
+/// members store, and first data folders.
+fn current_fixed_values(input: PlanInput<'_>, placement: &Placement) -> BTreeMap<String, String> {
+    let mut all = fixed_values(input.cluster, input.catalog);
+    let no_facts = BTreeMap::new();
+    let context =
+        RenderContext::without_packages(input.cluster, input.catalog, &no_facts, placement);
+
+    for (id, _) in &placement.instances {
+        let role = input.catalog.role_spec(&id.service, &id.role);
+        let Some((role, service)) = role.zip(input.cluster.services.get(&id.service)) else {
+            continue;
+        };
+
+        let settings = &service.settings;
+        let mut steps = role.init.iter();
+        let formats_folders = steps.any(|step| step.each_folder && step.when.holds_with(settings));
+        let has_fixed_values = formats_folders || !role.stored_addresses.is_empty();
+        if !has_fixed_values || !input.cluster.is_listed(&id.host) {
+            continue;
+        }
+        let Some(member) = context.view_of_id(id) else {
+            continue;
+        };
+
+        for name in &role.stored_addresses {
+            let Some(port) = member.ports.get(name) else {
+                continue;
+            };
+            let at = format!("{}:{port}", member.address);
+            all.insert(format!("{} {name}", member.id), at);
+        }
+
+        // What was written into the first folder is looked for there.
+        if formats_folders {
+            let first = member
+                .env
+                .get(hook_environment::DATA)
+                .and_then(|all| all.split(':').next());
+            let key = format!("{}{FIRST_FOLDER}", member.id);
+            all.extend(first.map(|first| (key, first.to_owned())));
+        }
+    }
+    all
+}
+
+/// Whether the hosts' `record.json` is built for the start of a stage or for its end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StageBoundary {
+    /// Before any instance changes.
+    Start,
+    /// After all changes of the stage.
+    End,
+}
+
+/// The placement, instances and hosts that new host records list.
+pub(crate) struct RecordContents<'a> {
+    /// The hosts and numbers of all instances.
+    pub(crate) placement: &'a Placement,
+    /// The instances whose files, data folders, units and ports their hosts record.
+    pub(crate) desired: &'a [&'a DesiredInstance],
+    /// The hosts whose addresses all records keep.
+    pub(crate) hosts: &'a [(&'a HostName, &'a Host)],
+}
+
+/// Builds the record that each listed host gets at the start or at the end of a stage.
+///
+/// It keeps what the host's present record says of services that have left the inventory.
+///
+/// # Errors
+/// When a path of a service's `external_state` can't be rendered.
+pub(crate) fn new_records(
+    input: PlanInput<'_>,
+    contents: &RecordContents<'_>,
+    boundary: StageBoundary,
+) -> Result<BTreeMap<HostName, HostRecord>, RenderError> {
+    let placement = contents.placement;
+    let is_stage_end = boundary == StageBoundary::End;
+
+    let mut fixed = current_fixed_values(input, placement);
+    if let Some(transition) = input.transition {
+        // Keep the previous phase's fixed values until this one ends: they are needed to remove
+        // obsolete roles.
+        let cluster = &transition.cluster_before;
+        for (key, value) in current_fixed_values(PlanInput { cluster, ..input }, placement) {
+            fixed.entry(key).or_insert(value);
+        }
+        fixed.insert(earlier_value_key(&transition.key), transition.from.clone());
+    }
+
+    let finalized: BTreeMap<String, String> = versions_not_finalized(input)
+        .into_iter()
+        .map(|(name, version)| (name.to_string(), version))
+        .collect();
+    let mut security = security_record_during(&input.cluster.security);
+    security.previous.take_if(|_| is_stage_end);
+
+    // An older sdtd would switch security off, or raise pinned settings.
+    let format = if !security.is_plain() {
+        RECORD_FORMAT
+    } else if finalized.is_empty() {
+        FINALIZED_FORMAT
+    } else {
+        PLAINTEXT_FORMAT
+    };
+
+    let mut hosts: BTreeMap<HostName, HostAccess> = contents
+        .hosts
+        .iter()
+        .map(|(name, host)| ((*name).clone(), host_access(host)))
+        .collect();
+    let replaced = host_replacement::replacements_to_record(input, &mut hosts, is_stage_end);
+
+    // These are shared: they are the same on every host, and as large as the cluster.
+    let hosts = Arc::new(hosts);
+    let fixed = Arc::new(fixed);
+    let placed = placement.instances.iter().chain(&placement.leaving);
+    let placed = Arc::new(placed.cloned().collect());
+
+    let services = input.cluster.services.iter();
+    let versions: BTreeMap<String, String> = services
+        .map(|(name, service)| (name.to_string(), service.version.clone()))
+        .collect();
+    let removed = find_removed_services(input);
+    let topics = topics_to_record(input);
+    let topic_keys = topic_keys_to_record(input, is_stage_end);
+
+    let mut by_host: BTreeMap<&HostName, Vec<&DesiredInstance>> = BTreeMap::new();
+    for one in contents.desired {
+        by_host.entry(&one.member.id.host).or_default().push(one);
+    }
+
+    let mut records = BTreeMap::new();
+    for (host, host_spec) in input.cluster.listed_hosts() {
+        let here = by_host.remove(host).unwrap_or_default();
+        let mut owns = BTreeSet::new();
+        for one in &here {
+            let files = one.files.iter().filter(|file| !file.first_start_only);
+            owns.extend(files.map(|file| file.path.clone()));
+            owns.insert(one.unit.path.clone());
+        }
+
+        let source = FootprintSource {
+            cluster: input.cluster,
+            catalog: input.catalog,
+            host: host_spec,
+        };
+        let services = source.desired_footprints(&here)?;
+
+        let mut record = HostRecord {
+            format,
+            cluster: input.cluster.name.to_string(),
+            host: host.clone(),
+            placement: Arc::clone(&placed),
+            numbers: placement.numbers.clone(),
+            versions: versions.clone(),
+            release: (input.facts.get(host))
+                .map(|facts| facts.release.clone())
+                .unwrap_or_default(),
+            finalized: finalized.clone(),
+            fixed: Arc::clone(&fixed),
+            security: security.clone(),
+            has_ledger: true,
+            owns,
+            data: services.values().flat_map(|one| one.data.clone()).collect(),
+            units: here.iter().map(|one| one.member.unit.clone()).collect(),
+            ports: here
+                .iter()
+                .flat_map(|one| one.member.ports.values().copied())
+                .collect(),
+            prefix: input.cluster.prefix.as_ref().map(ToString::to_string),
+            hosts: Arc::clone(&hosts),
+            replaced: replaced.clone(),
+            renamed: input.cluster.renamed.clone(),
+            topics: topics.clone(),
+            topic_keys: topic_keys.clone(),
+            services,
+        };
+
+        if let Some(old) = input.facts.get(host).and_then(|one| one.record.as_ref()) {
+            for service in &removed {
+                carry_over(service, input.cluster, old, &mut record);
+            }
+        }
+        records.insert(host.clone(), record);
+    }
+    Ok(records)
+}
+
+fn host_access(host: &Host) -> HostAccess {
+    let (user, port, root) = match &host.connection {
+        HostConnection::Ssh { user, port, .. } => (user.clone(), *port, None),
+        HostConnection::Local { root } => {
+            let root = root.as_ref().map(|root| root.display().to_string());
+            (None, None, Some(root.unwrap_or_default()))
+        }
+    };
+    HostAccess {
+        address: host.address.clone(),
+        outside: host.outside.clone(),
+        user,
+        port,
+        root,
+        rack: host.rack.clone(),
+        memory_mb: host.memory_mb,
+    }
+}

@@ -1,0 +1,83 @@
+//! Finds instances whose data are missing, and refuses to start them empty.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::InstanceId;
+
+use crate::desired::DesiredInstance;
+use crate::desired::initialized_data::InitializedData;
+use crate::hosts::role_moves;
+use crate::render::context::RenderContext;
+
+/// Refuses to start instances that lost their data, unless they are to be reinitialized. It also
+/// refuses to reinitialize those that did not.
+#[must_use]
+pub fn empty_start_refusals(
+    context: &RenderContext<'_>,
+    desired: &[DesiredInstance],
+    initialized_data: &InitializedData,
+    instances_to_reinitialize: &BTreeSet<InstanceId>,
+) -> Vec<Problem> {
+    let lost = instances_with_lost_data(context, desired, initialized_data);
+    let mut problems = Vec::new();
+    for (id, folders) in &lost {
+        if !instances_to_reinitialize.contains(*id) {
+            problems.push(lost_data_problem(context, id, folders));
+        }
+    }
+
+    // An interrupted reinitialization may have left files in the folders.
+    let begun = role_moves::instances_to_reinitialize(context.cluster, context.facts);
+    for id in instances_to_reinitialize {
+        if !lost.contains_key(id) && !begun.contains(id) {
+            let cause = format!("--reinitialize {id}: this instance has not lost its data");
+            let help = "leave out `--reinitialize`; `sdtd status` shows all instances";
+            problems.push(Problem::new(ErrorCode::InvalidArgument, cause).with_help(help));
+        }
+    }
+    problems
+}
+
+fn lost_data_problem(context: &RenderContext<'_>, id: &InstanceId, folders: &[String]) -> Problem {
+    let role_spec = context.catalog.role_spec(&id.service, &id.role);
+    let condition = match role_spec.and_then(|role| role.data.as_ref()) {
+        Some(data) if data.may_reinitialize.is_empty() => {
+            "; sdtd can't tell whether that is safe, and instances that copy from it may lose \
+             their data too"
+        }
+        _ => ", as long as the other members have all of them",
+    };
+
+    let cause = format!(
+        "{id} had data in {}, and they are missing now, or the inventory names other folders; it \
+         is not started without them",
+        folders.join(", ")
+    );
+    let help = format!(
+        "mount the disk, or correct `data:` in the inventory; if the data are lost for good, \
+         `sdtd deploy --reinitialize {id}` starts it empty{condition}"
+    );
+    Problem::new(ErrorCode::DataMissing, cause).with_help(help)
+}
+
+/// Returns the instances on reachable hosts that have lost data, with the folders.
+pub(crate) fn instances_with_lost_data<'a>(
+    context: &RenderContext<'_>,
+    desired: &'a [DesiredInstance],
+    initialized_data: &InitializedData,
+) -> BTreeMap<&'a InstanceId, Vec<String>> {
+    let mut lost = BTreeMap::new();
+    for one in desired {
+        let Some(facts) = context.facts.get(&one.member.id.host) else {
+            continue;
+        };
+
+        let folders = initialized_data.lost_folders(one, facts);
+        if !folders.is_empty() {
+            lost.insert(&one.member.id, folders);
+        }
+    }
+    lost
+}

@@ -1,0 +1,172 @@
+//! Makes sure that sdtd only changes what it created on a host: everything that the host's ledger
+//! lists.
+//!
+//! 1. Steps write each thing into the ledger before they create it (`host/steps.sh`).
+//! 2. A plan is refused if something else is at a place that it needs (`check/foreign_things.rs`).
+//! 3. Removal deletes the entries of the ledger, one by one.
+//!
+//! Hosts to which an earlier version deployed have no ledger. It is derived here from their record,
+//! and the next deploy writes it. Things that the record does not prove to be sdtd's stay.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
+
+use sdtd_catalog::Catalog;
+use sdtd_facts::{HostFacts, HostRecord, Ledger, PathClaim};
+use sdtd_inventory::Cluster;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{HostName, ServiceName};
+use sdtd_plan_model::marked_block::read_marked_block;
+
+use crate::hosts::paths::HostPaths;
+use crate::packages;
+
+/// Gives a ledger to the facts of each host that has a record but none.
+pub fn derive_missing_ledgers(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    facts: &mut BTreeMap<HostName, HostFacts>,
+) {
+    for (name, facts) in facts {
+        let Some(host) = cluster.hosts.get(name) else {
+            continue;
+        };
+        if let (None, Some(record)) = (&facts.ledger, &facts.record) {
+            // A run was cut off between the record and the first entry.
+            if record.has_ledger {
+                facts.ledger = Some(Ledger::default());
+                continue;
+            }
+
+            debug!(host = %name, "deriving the ledger from the record of an earlier version");
+            let paths = HostPaths::new(cluster, host);
+            facts.ledger = Some(ledger_from_record(cluster, catalog, &paths, facts, record));
+            facts.is_ledger_derived = true;
+        }
+    }
+}
+
+/// Lists the files and data folders of a record, and the standard folders of its instances.
+fn ledger_from_record(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    paths: &HostPaths,
+    facts: &HostFacts,
+    record: &HostRecord,
+) -> Ledger {
+    let mut ledger = Ledger::default();
+    let mut add_claim = |path: &str, claim: PathClaim| {
+        // On a local host nothing but sdtd makes the folders of a system.
+        let above = path.match_indices('/').map(|(at, _)| &path[..at]);
+        for folder in above.filter(|folder| folder.len() >= paths.root.len().max(1)) {
+            if !paths.root.is_empty() {
+                ledger
+                    .paths
+                    .entry(folder.to_owned())
+                    .or_insert(PathClaim::Folder);
+            }
+        }
+        ledger.paths.insert(path.to_owned(), claim);
+    };
+
+    let here = record.placement.keys().filter(|id| id.host == record.host);
+    let here: BTreeSet<&ServiceName> = here.map(|id| &id.service).collect();
+    for service in &here {
+        let folders = catalog.host_folder_name(service);
+        let config = paths.config_folder(folders);
+        for path in record.owns.iter().filter(|path| path.starts_with(&config)) {
+            let above = path.match_indices('/').map(|(at, _)| &path[..at]);
+            above
+                .filter(|folder| folder.len() > config.len())
+                .for_each(|folder| add_claim(folder, PathClaim::Folder));
+        }
+
+        let places = [
+            (config, PathClaim::Folder),
+            (paths.log_folder(folders), PathClaim::Tree),
+            (paths.data_folder(folders), PathClaim::Tree),
+        ];
+        for (path, kind) in places {
+            if facts.dirs.contains_key(&path) {
+                add_claim(&path, kind);
+            }
+        }
+    }
+
+    for service in cluster.services.keys() {
+        let link = packages::package_link(catalog, service, paths);
+        if let Some(link) = link.filter(|link| !here.is_empty() && facts.links.contains_key(link)) {
+            add_claim(&link, PathClaim::File);
+        }
+    }
+    for path in &record.owns {
+        add_claim(path, PathClaim::File);
+    }
+    for path in &record.data {
+        add_claim(path, PathClaim::Tree);
+    }
+
+    let profile = paths.profile_file();
+    if let Some(file) = facts.files.get(&profile) {
+        let has_block = !matches!(read_marked_block(&file.text, &paths.block_name()), Ok(None));
+        // On a local host the file is sdtd's own, and is left empty once its block is taken out.
+        if !paths.root.is_empty() && (has_block || file.text.is_empty()) {
+            add_claim(&profile, PathClaim::File);
+        }
+        if has_block {
+            ledger.blocks.insert(profile);
+        }
+    }
+    ledger
+}
+
+/// Refuses hosts that belong to another cluster with the same prefix.
+#[must_use]
+pub fn taken_host_refusals(
+    cluster: &Cluster,
+    facts: &BTreeMap<HostName, HostFacts>,
+) -> Vec<Problem> {
+    let mut taken: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for (name, _) in cluster.listed_hosts() {
+        if let Some(other) = facts
+            .get(name)
+            .and_then(|facts| owning_cluster(cluster, facts))
+        {
+            taken.entry(other).or_default().push(name.as_str());
+        }
+    }
+
+    let taken_hosts_problem = |(other, hosts): (&str, Vec<&str>)| {
+        let verb = if hosts.len() == 1 {
+            "belongs"
+        } else {
+            "belong"
+        };
+        let cause = format!("{} {verb} to cluster {other}", hosts.join(", "));
+        Problem::new(ErrorCode::HostTaken, cause).with_help(help_for_taken_host(other))
+    };
+    taken.into_iter().map(taken_hosts_problem).collect()
+}
+
+/// Returns another cluster with the same prefix on a host, if any; `None` if this one has a record
+/// or ledger there.
+#[must_use]
+pub fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a str> {
+    if facts.record.is_some() || facts.ledger.is_some() {
+        return None;
+    }
+    let prefix = cluster.prefix.as_ref().map(|prefix| prefix.as_str());
+    let mut other_clusters = facts.neighbours.iter();
+    let (name, _) = other_clusters.find(|(_, other)| other.prefix.as_deref() == prefix)?;
+    Some(name)
+}
+
+/// Describes what the user can do about a host that belongs to another cluster.
+#[must_use]
+pub fn help_for_taken_host(other: &str) -> String {
+    format!(
+        "if this is that cluster, write `cluster: {other}` again: a cluster can't be renamed. Otherwise use other hosts, or destroy {other} first (`sdtd destroy` with its inventory); to run both on the same hosts, write `prefix: NAME` at the top of this inventory, and give its services their own `ports:`"
+    )
+}

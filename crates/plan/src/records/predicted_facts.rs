@@ -1,0 +1,210 @@
+//! Predicts the facts of hosts after the steps of a plan: its later stages are planned from them.
+//! Pure.
+//!
+//! The scenarios in `tests/` compare the predictions with what steps do: each file of a later stage
+//! names the text that it expects, and its step fails if there is another one.
+
+use std::collections::BTreeMap;
+
+use tracing::debug;
+
+use sdtd_facts::{DirFact, FileFact, HostFacts, Ledger, PathClaim, UnitFact, parse_record};
+use sdtd_model::id::HostName;
+use sdtd_plan_model::marked_block::replace_marked_block;
+use sdtd_plan_model::{Step, UnitChange, Wave};
+
+use crate::desired::DesiredInstance;
+use crate::hosts::paths::{LEDGER, RECORD};
+use crate::packages::dpkg_marker_files;
+
+/// Predicts the facts of the hosts after these waves, once all that they start is ready.
+#[must_use]
+pub fn facts_after_waves(
+    facts: &BTreeMap<HostName, HostFacts>,
+    waves: &[Wave],
+    desired: &[DesiredInstance],
+) -> BTreeMap<HostName, HostFacts> {
+    let mut facts = facts.clone();
+    for batch in waves.iter().flat_map(|wave| &wave.batches) {
+        let Some(host) = facts.get_mut(&batch.host) else {
+            continue;
+        };
+        for step in &batch.steps {
+            apply_step_to_facts(host, step);
+            if let Step::Unit { unit, to, .. } = step {
+                let instance = desired
+                    .iter()
+                    .find(|one| one.member.id.host == batch.host && &one.member.unit == unit);
+                apply_unit_change(host, unit, *to, instance);
+            }
+        }
+    }
+    facts
+}
+
+/// Changes a host's facts and ledger as a step will. Units are left to [`apply_unit_change`].
+fn apply_step_to_facts(host: &mut HostFacts, step: &Step) {
+    let owner_or_login =
+        |owner: &Option<String>| owner.clone().unwrap_or_else(|| host.user.clone());
+    match step {
+        Step::User { name } => _ = host.users.insert(name.clone()),
+        Step::Dir {
+            path,
+            owner,
+            mode,
+            claim,
+        } => {
+            let folder = DirFact {
+                mode: mode.clone(),
+                owner: owner_or_login(owner),
+            };
+            let claim = claim.ledger_entry(host.dirs.get(path));
+            claim_path(host, path, claim);
+            host.dirs.insert(path.clone(), folder);
+        }
+        Step::File {
+            path,
+            after,
+            owner,
+            mode,
+            ..
+        } => {
+            let file = FileFact {
+                text: after.clone(),
+                mode: mode.clone(),
+                owner: owner_or_login(owner),
+            };
+
+            // The facts also hold the record and the ledger in parsed form.
+            if path.ends_with(RECORD) {
+                host.record = parse_record(after)
+                    .inspect_err(|_| debug!(%path, "a planned record can't be parsed again"))
+                    .ok();
+            }
+            if path.ends_with(LEDGER) {
+                host.ledger = Some(Ledger::parse(after));
+                host.is_ledger_derived = false;
+                return;
+            }
+
+            let is_new = !host.files.contains_key(path);
+            claim_path(host, path, is_new.then_some(PathClaim::File));
+            host.files.insert(path.clone(), file);
+        }
+        Step::Block {
+            path, name, after, ..
+        } => {
+            let new_file = FileFact {
+                text: String::new(),
+                mode: "0644".to_owned(),
+                owner: owner_or_login(&None),
+            };
+            let blocks = &mut host.ledger.get_or_insert_default().blocks;
+            match after {
+                Some(_) => _ = blocks.insert(path.clone()),
+                None => _ = blocks.remove(path),
+            }
+
+            let file = host.files.entry(path.clone()).or_insert(new_file);
+            if let Ok(text) = replace_marked_block(&file.text, name, after.as_deref()) {
+                file.text = text;
+            }
+        }
+        Step::Package { store, .. } => {
+            let tree = store.rsplit('/').next().unwrap_or_default();
+            host.store.insert(tree.to_owned());
+        }
+        Step::Link { path, to, .. } => {
+            let is_new = !host.links.contains_key(path);
+            claim_path(host, path, is_new.then_some(PathClaim::File));
+            host.links.insert(path.clone(), to.clone());
+            // The distribution's trees are looked for as folders.
+            host.dirs.entry(to.clone()).or_insert(DirFact {
+                mode: "0755".to_owned(),
+                owner: "root".to_owned(),
+            });
+        }
+        Step::Certificate { path, .. } => {
+            claim_path(host, path, Some(PathClaim::File));
+            host.markers.insert(path.clone());
+        }
+        Step::Once { marker, .. } => _ = host.markers.insert(marker.clone()),
+        Step::Remove { path, .. } => remove_path(host, path),
+        // Nothing else may be in it by then.
+        Step::RequireEmpty { .. } => {}
+        Step::RemoveEmpty { path } => _ = host.dirs.remove(path),
+        Step::GiveBack { path, mode, owner } => {
+            remove_path(host, path);
+            let folder = DirFact {
+                mode: mode.clone(),
+                owner: owner.clone(),
+            };
+            host.dirs.insert(path.clone(), folder);
+        }
+        Step::RemoveUser { name } => _ = host.users.remove(name),
+        Step::Unit { .. } | Step::Sysctl { .. } | Step::SudoersRule { .. } => {}
+        Step::Distribution { package, .. } => {
+            host.markers.extend(dpkg_marker_files(package, host.arch))
+        }
+    }
+}
+
+/// A started instance counts as ready, and its data as present.
+fn apply_unit_change(
+    host: &mut HostFacts,
+    unit_name: &str,
+    change: UnitChange,
+    instance: Option<&DesiredInstance>,
+) {
+    let wanted = instance
+        .and_then(|desired| host.files.get(&desired.fingerprint_file.0))
+        .map(|file| file.text.trim().to_owned());
+
+    let unit = host.units.entry(unit_name.to_owned()).or_default();
+    match change {
+        UnitChange::Start if unit.active => unit.enabled = true,
+        UnitChange::Start | UnitChange::Restart => {
+            *unit = UnitFact {
+                active: true,
+                enabled: true,
+                state: "active".to_owned(),
+                running: wanted,
+                ..UnitFact::default()
+            };
+            // Once it is ready its data are there.
+            let guards = instance.into_iter().flat_map(|one| &one.guards);
+            host.markers
+                .extend(guards.map(|guard| guard.marker.clone()));
+        }
+        UnitChange::Reload | UnitChange::Adopt => unit.running = wanted,
+        UnitChange::Enable => unit.enabled = true,
+        UnitChange::Stop | UnitChange::Disable => {
+            unit.active = false;
+            unit.enabled &= change == UnitChange::Stop;
+        }
+    }
+}
+
+/// Adds a path to the predicted ledger of a host; does nothing without a claim.
+fn claim_path(host: &mut HostFacts, path: &str, claim: Option<PathClaim>) {
+    if let Some(claim) = claim {
+        let ledger = host.ledger.get_or_insert_default();
+        ledger.paths.insert(path.to_owned(), claim);
+    }
+}
+
+/// Removes a path with everything below it from the predicted facts of a host.
+fn remove_path(host: &mut HostFacts, path: &str) {
+    if let Some(ledger) = &mut host.ledger {
+        ledger.apply_line(&format!("- path \"{path}\""));
+    }
+    let below = format!("{path}/");
+    let is_outside = |other: &str| other != path && !other.starts_with(&below);
+    host.files.retain(|other, _| is_outside(other));
+    host.dirs.retain(|other, _| is_outside(other));
+    host.links.retain(|other, _| is_outside(other));
+    host.markers.retain(|other| is_outside(other));
+    if let Some((_, tree)) = path.rsplit_once("/store/") {
+        host.store.remove(tree);
+    }
+}

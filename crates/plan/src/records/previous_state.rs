@@ -1,0 +1,479 @@
+//! The state of each host before its last change, which the host keeps for a rollback.
+//!
+//! Only what changed is kept: the earlier files of services, and the packages at which links
+//! pointed. If a run continues an interrupted change, it adds to the saved state; the next change
+//! replaces it. It also names the services that the change added, which a rollback removes.
+
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use sdtd_facts::{Facts, HostFacts};
+use sdtd_inventory::Cluster;
+use sdtd_model::digest::sha256_hex;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{HostName, ServiceName};
+
+use crate::desired::DesiredInstance;
+use crate::desired::config_fingerprint::config_fingerprint;
+use crate::desired::initialized_data::InitializedData;
+use crate::hosts::paths::HostPaths;
+use crate::input::{PackageTrees, PlanInput};
+use crate::packages;
+use crate::packages::extra_files::{obsolete_extra_files, restored_extra_files};
+use crate::render::context::RenderContext;
+use crate::transitions::finalization::pinned_keys;
+
+use super::removed_services::is_deployed;
+
+/// The first line of the file.
+const HEAD: &str = "# What this host had before its last change; `sdtd rollback` brings it back.\n";
+
+/// The line after a file whose last line has no line break. Earlier versions of sdtd skip it.
+const NO_FINAL_NEWLINE: &str = "no-final-newline";
+
+/// The files and links that a host's last change replaced.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PreviousHostState {
+    /// The hash of the state to which the change led.
+    target: String,
+    /// The earlier texts of changed files, by path.
+    files: BTreeMap<String, String>,
+    /// The earlier targets of changed links, by path.
+    links: BTreeMap<String, String>,
+    /// The services that the change added, each with the hash of the state it led to on all hosts.
+    added: BTreeMap<ServiceName, String>,
+}
+
+impl PreviousHostState {
+    /// Parses the file in which a host keeps its previous state.
+    #[must_use]
+    pub fn parse(text: &str) -> Self {
+        let mut read = Self::default();
+        let mut file: Option<String> = None;
+        for line in text.split_terminator('\n') {
+            if let (NO_FINAL_NEWLINE, Some(path)) = (line, &file) {
+                read.files.entry(path.clone()).or_default().pop();
+                continue;
+            }
+            if let (Some(line), Some(path)) = (line.strip_prefix('|'), &file) {
+                let text = read.files.entry(path.clone()).or_default();
+                *text += &format!("{line}\n");
+                continue;
+            }
+
+            // A local host's folder may have blanks in its path.
+            match line.split_once(' ') {
+                Some(("target", hash)) => hash.clone_into(&mut read.target),
+                Some(("link", both)) => {
+                    if let Some((path, to)) = both.split_once(" /") {
+                        read.links.insert(path.to_owned(), format!("/{to}"));
+                    }
+                }
+                Some(("added", both)) => {
+                    let (name, hash) = both.split_once(' ').unwrap_or_default();
+                    if let Ok(name) = name.parse() {
+                        read.added.insert(name, hash.to_owned());
+                    }
+                }
+                Some(("file", path)) => {
+                    read.files.insert(path.to_owned(), String::new());
+                    file = Some(path.to_owned());
+                }
+                _ => {}
+            }
+        }
+        read
+    }
+
+    /// Returns the text of the file in which a host keeps its previous state.
+    /// It has the files line by line, so that secrets can be masked by their keys.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        let mut text = format!("{HEAD}target {}\n", self.target);
+        for (name, hash) in &self.added {
+            text += &format!("added {name} {hash}\n");
+        }
+        for (path, to) in &self.links {
+            text += &format!("link {path} {to}\n");
+        }
+        for (path, old) in &self.files {
+            text += &format!("file {path}\n");
+            text.extend(old.split_terminator('\n').map(|line| format!("|{line}\n")));
+            if !old.is_empty() && !old.ends_with('\n') {
+                text += &format!("{NO_FINAL_NEWLINE}\n");
+            }
+        }
+        text
+    }
+
+    /// Whether there is nothing to roll back.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.files.is_empty() && self.links.is_empty() && self.added.is_empty()
+    }
+
+    /// Whether the last change added services.
+    #[must_use]
+    pub fn adds_services(&self) -> bool {
+        !self.added.is_empty()
+    }
+
+    /// Whether a rollback needs an unpacked package, given by its folder.
+    #[must_use]
+    pub fn needs_package(&self, tree: &str) -> bool {
+        self.links.values().any(|to| to == tree)
+            || self.files.values().any(|text| text.contains(tree))
+    }
+
+    /// If an interrupted run of the same change saved `earlier`, uses its entries, which are the
+    /// true old state. Otherwise changes nothing.
+    fn merge_if_same_change(mut self, earlier: &Self) -> Self {
+        if earlier.target == self.target {
+            self.files.extend(earlier.files.clone());
+            self.links.extend(earlier.links.clone());
+        }
+        self
+    }
+}
+
+/// Reads the state before the last change that a host keeps; `None` if it keeps none.
+#[must_use]
+pub fn read_previous_state(paths: &HostPaths, facts: &HostFacts) -> Option<PreviousHostState> {
+    let file = facts.files.get(&paths.previous_state_file())?;
+    Some(PreviousHostState::parse(&file.text))
+}
+
+/// Returns the state that each host should keep: the present files and links that the plan changes,
+/// or the state that it has saved if the plan changes none.
+#[must_use]
+pub fn states_to_keep(
+    context: &RenderContext<'_>,
+    desired: &[DesiredInstance],
+    trees: &PackageTrees,
+) -> BTreeMap<HostName, PreviousHostState> {
+    let cluster = context.cluster;
+    let all_facts = context.facts;
+    let cluster_target = LazyCell::new(|| {
+        let targets = context.asked_hosts().map(|(name, paths, _)| {
+            let links = package_links(context, &paths, name, trees);
+            hash_target(&restorable_texts(desired, name), &links)
+        });
+        sha256_hex(&targets.collect::<String>())[..16].to_owned()
+    });
+
+    let mut added = BTreeMap::new();
+    for (_, paths, facts) in context.asked_hosts() {
+        added.extend(read_previous_state(&paths, facts).unwrap_or_default().added);
+    }
+    // After a later change, even of other hosts only, these services are no longer the last one.
+    added.retain(|_, target| *target == *cluster_target);
+
+    // A first deploy has no state before it.
+    if all_facts.values().any(|facts| facts.record.is_some()) {
+        let services = cluster.services.keys();
+        let new = services.filter(|name| !is_deployed(cluster, all_facts, name));
+        added.extend(new.map(|name| (name.clone(), cluster_target.clone())));
+    }
+
+    let mut all = BTreeMap::new();
+    for (name, paths, facts) in context.asked_hosts() {
+        let files = restorable_texts(desired, name);
+        let links = package_links(context, &paths, name, trees);
+
+        let mut now = PreviousHostState {
+            added: added.clone(),
+            ..PreviousHostState::default()
+        };
+        for (path, text) in &files {
+            if let Some(old) = facts.files.get(*path).filter(|old| old.text != *text) {
+                now.files.insert((*path).to_owned(), old.text.clone());
+            }
+        }
+        for one in desired.iter().filter(|one| &one.member.id.host == name) {
+            for (path, text) in obsolete_extra_files(context.catalog, &paths, one, facts) {
+                now.files.insert(path.clone(), text.clone());
+            }
+        }
+        for (path, to) in &links {
+            if let Some(old) = facts.links.get(path).filter(|old| *old != to) {
+                now.links.insert(path.clone(), old.clone());
+            }
+        }
+
+        let mut earlier = read_previous_state(&paths, facts).unwrap_or_default();
+        let had_state = !earlier.is_empty();
+        earlier.added.clear();
+        if now.is_empty() {
+            all.extend(had_state.then(|| (name.clone(), earlier)));
+        } else {
+            now.target = hash_target(&files, &links);
+            all.insert(name.clone(), now.merge_if_same_change(&earlier));
+        }
+    }
+    all
+}
+
+fn hash_target(files: &BTreeMap<&str, &str>, links: &BTreeMap<String, String>) -> String {
+    sha256_hex(&format!("{files:?} {links:?}"))[..16].to_owned()
+}
+
+/// Returns the services that the last change added, as far as any host has saved that.
+pub(crate) fn added_services(cluster: &Cluster, facts: &Facts) -> BTreeSet<ServiceName> {
+    let states = cluster.listed_hosts().filter_map(|(name, host)| {
+        read_previous_state(&HostPaths::new(cluster, host), facts.get(name)?)
+    });
+    states.flat_map(|state| state.added.into_keys()).collect()
+}
+
+/// Returns the cluster to which a rollback returns: without the services that the last change
+/// added, and without those that were never deployed.
+///
+/// # Errors
+/// When a service that stays needs one of these, so that its files can't be rendered without it.
+pub fn cluster_before_last_change(input: PlanInput<'_>) -> Result<Cluster, Problem> {
+    let added = added_services(input.cluster, input.facts);
+    let mut cluster = input.cluster.clone();
+
+    // Each service comes after those that it needs.
+    let mut needed_by: BTreeMap<&ServiceName, &ServiceName> = BTreeMap::new();
+    for (name, service) in input.cluster.services.iter().rev() {
+        let is_new = added.contains(name) || !is_deployed(input.cluster, input.facts, name);
+        match needed_by.get(name) {
+            None if is_new => {
+                cluster.services.shift_remove(name);
+                cluster.apps.remove(name);
+                continue;
+            }
+            Some(other) if is_new && !service.roles.is_empty() => {
+                let cause = format!("a rollback would be without {name}, which {other} needs");
+                let help = "write the earlier inventory again, and run `sdtd deploy`";
+                return Err(Problem::new(ErrorCode::RollbackRefused, cause).with_help(help));
+            }
+            _ => {}
+        }
+        needed_by.extend(service.needs.iter().map(|need| (need, name)));
+    }
+    Ok(cluster)
+}
+
+/// Gives the desired files their texts from before the last change, or else their present ones.
+///
+/// It also brings back added files that were removed. Certificates stay as they are.
+pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [DesiredInstance]) {
+    for one in desired {
+        let Some(facts) = context.facts.get(&one.member.id.host) else {
+            continue;
+        };
+        let host = &context.cluster.hosts[&one.member.id.host];
+        let paths = HostPaths::new(context.cluster, host);
+        let previous = read_previous_state(&paths, facts).unwrap_or_default();
+
+        let restored = restored_extra_files(context.catalog, &paths, one, &previous.files);
+        one.files.extend(restored);
+        for file in one.files.iter_mut().chain([&mut one.unit]) {
+            let present = facts.files.get(&file.path).map(|now| &now.text);
+            if let Some(text) = previous.files.get(&file.path).or(present) {
+                file.text.clone_from(text);
+            }
+        }
+        one.certificate = None;
+        one.fingerprint_file.1 = config_fingerprint(&one.files, &one.unit);
+    }
+}
+
+/// Refuses a rollback that would leave out data folders which the last change added and which hold
+/// data.
+#[must_use]
+pub fn lost_folder_refusals(
+    context: &RenderContext<'_>,
+    restored: &[DesiredInstance],
+    initialized_data: &InitializedData,
+) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for one in restored {
+        let id = &one.member.id;
+        let Some(facts) = context.facts.get(&id.host) else {
+            continue;
+        };
+
+        let files = || one.files.iter().chain([&one.unit]);
+        for guard in one
+            .guards
+            .iter()
+            .filter(|guard| initialized_data.has_folder(guard))
+        {
+            let now = files().filter_map(|file| facts.files.get(&file.path));
+            let named_now = now
+                .map(|file| &file.text)
+                .any(|text| text.contains(&guard.folder));
+            if named_now && !files().any(|file| file.text.contains(&guard.folder)) {
+                let cause = format!(
+                    "{id} also has data in {} since the last change, and a rollback would leave out that folder",
+                    guard.folder
+                );
+                problems.push(
+                    Problem::new(ErrorCode::RollbackRefused, cause)
+                        .with_help("change the inventory instead, and keep `data:` as it is"),
+                );
+            }
+        }
+    }
+    problems
+}
+
+/// Refuses a rollback if the last change gave a service another version or finalized it.
+#[must_use]
+pub fn irreversible_change_refusals(
+    context: &RenderContext<'_>,
+    restored: &[DesiredInstance],
+    previous_trees: &PackageTrees,
+) -> Vec<Problem> {
+    let mut problems: BTreeMap<&ServiceName, Problem> = BTreeMap::new();
+    for ((host, service), tree) in previous_trees {
+        let (Some(wanted), Some(facts)) = (
+            context.cluster.services.get(service),
+            context.facts.get(host),
+        ) else {
+            continue;
+        };
+
+        let apt_packages = packages::apt_packages(context.catalog, wanted, facts.arch);
+        let stored = tree.home.rsplit('/').next().unwrap_or_default();
+        let same = packages::is_package_of_version(stored, service, &wanted.version)
+            || apt_packages.is_some_and(|apt| apt.home == tree.home);
+        if !same {
+            let cause = format!(
+                "{service} ran another version than {} before the last change",
+                wanted.version
+            );
+            let help = format!(
+                "`sdtd upgrade {service} VERSION` returns to the earlier version, if that is possible"
+            );
+            problems.insert(
+                service,
+                Problem::new(ErrorCode::RollbackRefused, cause).with_help(help),
+            );
+        }
+    }
+
+    // Restored files that pin a setting are from before the finalization.
+    for one in restored {
+        let service = &one.member.id.service;
+        let is_pinned = |key: &String| {
+            let line = format!("{key}=");
+            let mut lines = one.files.iter().flat_map(|file| file.text.lines());
+            lines.any(|text| text.starts_with(&line))
+        };
+        let finalized = !context.unfinalized.contains_key(service);
+        let keys = pinned_keys(context.catalog, &context.cluster.services[service]);
+        if finalized && keys.into_iter().any(is_pinned) {
+            let version = &context.cluster.services[service].version;
+            let cause = format!(
+                "{service} is finalized at {version} and can't return to its earlier state"
+            );
+            let help = "change the inventory instead, and run `sdtd deploy`";
+            problems.insert(
+                service,
+                Problem::new(ErrorCode::RollbackRefused, cause).with_help(help),
+            );
+        }
+    }
+    problems.into_values().collect()
+}
+
+/// Returns the folder of the package to which a link pointed before the last change, else the
+/// present one.
+#[must_use]
+pub fn previous_package_tree(paths: &HostPaths, facts: &HostFacts, link: &str) -> Option<String> {
+    let previous = read_previous_state(paths, facts).unwrap_or_default();
+    let before = previous.links.get(link).cloned();
+    let there = |home: &String| {
+        let name = home.rsplit('/').next().unwrap_or_default();
+        facts.store.contains(name) || !home.starts_with(&paths.package_store())
+    };
+    before
+        .filter(there)
+        .or_else(|| facts.links.get(link).cloned())
+}
+
+/// Returns the texts of the files and unit files of a host's instances by path, except internal
+/// ones and those only for a first start.
+fn restorable_texts<'a>(
+    desired: &'a [DesiredInstance],
+    host: &HostName,
+) -> BTreeMap<&'a str, &'a str> {
+    let here = desired
+        .iter()
+        .filter(move |one| &one.member.id.host == host);
+    // The internal files describe a certificate, whose earlier key is gone.
+    here.flat_map(|one| one.files.iter().chain([&one.unit]))
+        .filter(|file| !file.first_start_only && !file.is_internal)
+        .map(|file| (file.path.as_str(), file.text.as_str()))
+        .collect()
+}
+
+/// Returns the folder to which each package link of a host should point, by the link's path.
+fn package_links(
+    context: &RenderContext<'_>,
+    paths: &HostPaths,
+    host: &HostName,
+    trees: &PackageTrees,
+) -> BTreeMap<String, String> {
+    let of_host = trees.iter().filter(|((name, _), _)| name == host);
+    let link = |service| packages::package_link(context.catalog, service, paths);
+    of_host
+        .filter_map(|((_, service), tree)| Some((link(service)?, tree.home.clone())))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn previous(target: &str, file: &str) -> PreviousHostState {
+        PreviousHostState {
+            target: target.to_owned(),
+            files: BTreeMap::from([("/etc/a".to_owned(), file.to_owned())]),
+            links: BTreeMap::from([("/opt/a".to_owned(), "/store/a-1-x".to_owned())]),
+            added: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn it_reads_back_as_written() {
+        let one = previous("t", "a=1\n\nlink b c\n");
+        assert_eq!(PreviousHostState::parse(&one.to_text()), one);
+        assert!(one.needs_package("/store/a-1-x") && !one.needs_package("/store/b"));
+        let text = one.to_text().replace("/etc", "/a b/etc");
+        let text = text
+            .replace("/opt", "/a b/opt")
+            .replace("/store", "/a b/store");
+        let blanks = PreviousHostState::parse(&text);
+        assert_eq!(blanks.to_text(), text);
+        assert!(
+            blanks.files.contains_key("/a b/etc/a") && blanks.needs_package("/a b/store/a-1-x")
+        );
+    }
+
+    #[test]
+    fn a_change_that_goes_on_remembers_what_its_first_run_saw() {
+        let first = previous("t", "a=1\n");
+        assert_eq!(previous("t", "a=2\n").merge_if_same_change(&first), first);
+        let next = previous("u", "a=2\n");
+        assert_eq!(next.clone().merge_if_same_change(&first), next);
+    }
+
+    #[test]
+    fn a_file_keeps_its_line_endings() {
+        for text in ["", "\n", "a", "a\n\nb", "a\r\nb\r\n", "no-final-newline\n"] {
+            let state = previous("t", text);
+            assert_eq!(PreviousHostState::parse(&state.to_text()), state);
+        }
+        let earlier_format = "target t\nlink /opt/a /store/a-1-x\nfile /etc/a\n|a=1\n";
+        assert_eq!(
+            PreviousHostState::parse(earlier_format),
+            previous("t", "a=1\n")
+        );
+    }
+}

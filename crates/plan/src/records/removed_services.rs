@@ -1,0 +1,467 @@
+//! The services that the hosts' records name and the inventory does not.
+//!
+//! 1. All that is known of them comes from the records, so that neither their settings nor their
+//!    folders in the catalog are needed.
+//! 2. Records keep such a service until its removal is complete. An interrupted run, or a host that
+//!    was off, is thus noticed by the next one.
+//! 3. If it has data, records keep it after that too, marked as removed: with its hosts, numbers,
+//!    version and fixed values. A service that returns is then planned like one that is stopped.
+//!
+//! `operations/service_removal.rs` has the steps.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use sdtd_facts::{ExternalPath, Facts, FactsRequest, HostRecord, ServiceFootprint};
+use sdtd_inventory::Cluster;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{HostName, InstanceId, ServiceName};
+
+use crate::desired::initialized_data::InitializedData;
+use crate::hosts::current_instances::{recorded_placement, valid_records};
+use crate::hosts::paths::HostPaths;
+use crate::input::PlanInput;
+use crate::placement::place_instances;
+
+use super::footprints::{FootprintSource, is_recorded_app};
+
+/// A service that has left the inventory, and what the hosts have of it.
+#[derive(Debug, Clone)]
+pub(crate) struct RemovedService {
+    pub(crate) name: ServiceName,
+    /// Its footprint on each reachable host whose record names it.
+    pub(crate) footprints: BTreeMap<HostName, ServiceFootprint>,
+    /// Its recorded instances, also on unreachable hosts.
+    pub(crate) instances: BTreeSet<InstanceId>,
+    /// Whether it has data, on hosts or in other services.
+    pub(crate) has_data: bool,
+    /// Whether the user asked for the deletion of its data.
+    pub(crate) deletes_data: bool,
+}
+
+impl RemovedService {
+    /// Whether a host has more of it than its data.
+    pub(crate) fn is_installed(&self) -> bool {
+        self.footprints.values().any(|one| !one.is_removed)
+    }
+
+    /// Whether it has no processes, but is only installed for others.
+    pub(crate) fn is_package(&self) -> bool {
+        self.footprints.values().all(|one| one.roles.is_empty())
+    }
+
+    /// Whether it has data after the plan.
+    pub(crate) fn keeps_data(&self) -> bool {
+        self.has_data && !self.deletes_data
+    }
+
+    /// Whether it is made to have data folders on hosts.
+    pub(crate) fn has_data_folders(&self) -> bool {
+        self.footprints
+            .values()
+            .any(|one| !one.data.is_empty() || one.roles.iter().any(|role| role.has_data))
+    }
+
+    /// Returns the paths that it has in other services.
+    pub(crate) fn external_paths(&self) -> BTreeSet<&ExternalPath> {
+        let footprints = self.footprints.values();
+        footprints.flat_map(|one| &one.external).collect()
+    }
+
+    /// Returns the services that it needed directly.
+    pub(crate) fn needs(&self) -> BTreeSet<&ServiceName> {
+        let footprints = self.footprints.values();
+        footprints.flat_map(|one| &one.needs).collect()
+    }
+
+    /// Returns its data folders that sdtd created on a host, without those of
+    /// [`Self::unused_data_on`].
+    pub(crate) fn data_on<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
+        let unused = self.unused_data_on(host, facts);
+        let mut folders = self.own_data_folders(host, facts);
+        folders.retain(|folder| !unused.contains(folder));
+        folders
+    }
+
+    /// Returns the data folder of an app if the facts show that it is empty, as that of most apps
+    /// is.
+    pub(crate) fn unused_data_on<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
+        let mut folders = self.own_data_folders(host, facts);
+        folders.retain(|folder| {
+            // Facts have the folder above it only if they were asked for both.
+            let facts = &facts[host];
+            facts
+                .record
+                .iter()
+                .any(|record| is_recorded_app(record, &self.name))
+                && facts.dirs.contains_key(parent_of(folder))
+                && (facts.empty.contains(*folder) || !facts.has_path(folder))
+        });
+        folders
+    }
+
+    fn own_data_folders<'a>(&'a self, host: &HostName, facts: &Facts) -> Vec<&'a String> {
+        let Some((footprint, facts)) = self.footprints.get(host).zip(facts.get(host)) else {
+            return Vec::new();
+        };
+        let folders = footprint.data.iter();
+        folders.filter(|folder| facts.owns_path(folder)).collect()
+    }
+
+    /// Returns a note that says where its data are, and how to use or delete them.
+    pub(crate) fn kept_data_note(&self, facts: &Facts) -> Problem {
+        let name = &self.name;
+        let hosts = self.footprints.keys();
+        let hosts = hosts.filter(|host| !self.data_on(host, facts).is_empty());
+        let hosts: Vec<&str> = hosts.map(HostName::as_str).collect();
+        let external = self.external_paths().into_iter().filter(|one| one.is_data);
+        let stores: BTreeSet<&str> = external.map(|one| one.store.as_str()).collect();
+
+        let mut places = Vec::new();
+        if !hosts.is_empty() {
+            places.push(format!(" on {}", hosts.join(", ")));
+        }
+        places.extend(stores.into_iter().map(|store| format!(" in {store}")));
+        let cause = format!("the data of {name} are kept{}", places.join(" and"));
+        Problem::new(ErrorCode::ServiceRemoved, cause).with_help(format!(
+            "it finds them if it returns to the inventory; `sdtd deploy --delete-data {name}` deletes them"
+        ))
+    }
+}
+
+/// Returns the services that have left the inventory, each before those that it needs.
+pub(crate) fn find_removed_services(input: PlanInput<'_>) -> Vec<RemovedService> {
+    let PlanInput { cluster, facts, .. } = input;
+    let mut records = valid_records(cluster, facts);
+    if records.all(|record| unlisted_names(cluster, record).is_empty()) {
+        return Vec::new();
+    }
+
+    let initialized_data = InitializedData::from_hosts(cluster, facts);
+    let mut found: BTreeMap<ServiceName, RemovedService> = BTreeMap::new();
+    for host in cluster.hosts.values() {
+        let record = facts.get(&host.name).and_then(|one| one.record.as_ref());
+        let Some(record) = record.filter(|_| !cluster.replaced.contains_key(&host.name)) else {
+            continue;
+        };
+        let source = FootprintSource {
+            cluster,
+            catalog: input.catalog,
+            host,
+        };
+        for name in unlisted_names(cluster, record) {
+            let footprint = source.recorded_footprint(&name, record, &initialized_data);
+            let service = found.entry(name.clone()).or_insert_with(|| RemovedService {
+                deletes_data: input.options.data_to_delete.contains(&name),
+                name: name.clone(),
+                footprints: BTreeMap::new(),
+                instances: BTreeSet::new(),
+                has_data: false,
+            });
+            service.footprints.insert(host.name.clone(), footprint);
+            let instances = recorded_placement(cluster, record).into_keys();
+            service
+                .instances
+                .extend(instances.filter(|id| id.service == name));
+        }
+    }
+
+    // Stores come first here, since data in a store exist only as long as the store has any.
+    let mut sorted: Vec<RemovedService> = Vec::new();
+    while let Some(name) = first_without_needs(&found) {
+        let Some(mut service) = found.remove(&name) else {
+            break;
+        };
+        let store_exists = |store: &ServiceName| {
+            cluster.services.contains_key(store)
+                || sorted.iter().any(|one| &one.name == store && one.has_data)
+        };
+        // Without the folders that it describes, metadata in a store is worth nothing.
+        service.has_data = if service.has_data_folders() {
+            let mut hosts = service.footprints.keys();
+            hosts.any(|host| !service.data_on(host, facts).is_empty())
+                || service
+                    .instances
+                    .iter()
+                    .any(|id| initialized_data.has_instance(id))
+        } else {
+            let mut external = service.external_paths().into_iter();
+            external.any(|one| one.is_data && store_exists(&one.store))
+        };
+        sorted.push(service);
+    }
+    sorted.reverse();
+    sorted
+}
+
+/// Returns a service that needs none of the others; any if they need each other in a circle.
+fn first_without_needs(services: &BTreeMap<ServiceName, RemovedService>) -> Option<ServiceName> {
+    let mut all = services.values();
+    let free = all.find(|one| !one.needs().iter().any(|need| services.contains_key(*need)));
+    free.or(services.values().next())
+        .map(|one| one.name.clone())
+}
+
+fn unlisted_names(cluster: &Cluster, record: &HostRecord) -> BTreeSet<ServiceName> {
+    let names = record.versions.keys();
+    let names = names.filter(|name| !cluster.services.contains_key(name.as_str()));
+    names.filter_map(|name| name.parse().ok()).collect()
+}
+
+/// Whether a host's record has a service, and not only its kept data.
+pub(crate) fn is_deployed(cluster: &Cluster, facts: &Facts, name: &ServiceName) -> bool {
+    valid_records(cluster, facts).any(|record| record.has_deployed(name.as_str()))
+}
+
+/// Whether a key of a record, such as `db.mode` or `db.node@a port`, belongs to a service.
+pub(crate) fn is_key_of(key: &str, service: &ServiceName) -> bool {
+    key.split_once('.')
+        .is_some_and(|(name, _)| name == service.as_str())
+}
+
+/// Copies what a host's `old` record says of a removed service into its `new` one.
+pub(crate) fn carry_over(
+    service: &RemovedService,
+    cluster: &Cluster,
+    old: &HostRecord,
+    new: &mut HostRecord,
+) {
+    let name = &service.name;
+    let Some(footprint) = service.footprints.get(&new.host) else {
+        return;
+    };
+    new.services.insert(name.clone(), footprint.clone());
+    new.data.extend(footprint.data.iter().cloned());
+
+    // A host that has left the cluster has taken its instances along.
+    let mut instances = recorded_placement(cluster, old);
+    instances.retain(|id, _| &id.service == name && cluster.is_listed(&id.host));
+    Arc::make_mut(&mut new.placement).extend(instances);
+
+    let fixed = old.fixed.iter().filter(|(key, _)| is_key_of(key, name));
+    Arc::make_mut(&mut new.fixed).extend(fixed.map(|(key, value)| (key.clone(), value.clone())));
+    for (from, to) in [
+        (&old.versions, &mut new.versions),
+        (&old.finalized, &mut new.finalized),
+    ] {
+        let version = from.get(name.as_str());
+        to.extend(version.map(|version| (name.to_string(), version.clone())));
+    }
+}
+
+/// Changes a record as the end of a service's removal does: it keeps only what the data need.
+pub(crate) fn complete_removal(service: &RemovedService, record: &mut HostRecord) {
+    let name = &service.name;
+    // Only data folders tie instances to their hosts.
+    if !service.keeps_data() || !service.has_data_folders() {
+        Arc::make_mut(&mut record.placement).retain(|id, _| &id.service != name);
+    }
+    if service.keeps_data() {
+        if let Some(footprint) = record.services.get_mut(name) {
+            footprint.is_removed = true;
+        }
+        return;
+    }
+
+    if let Some(footprint) = record.services.remove(name) {
+        record
+            .data
+            .retain(|folder| !footprint.data.contains(folder));
+        let others = record.services.values().flat_map(|other| &other.data);
+        record.data.extend(others.cloned());
+    }
+    record.versions.remove(name.as_str());
+    record.finalized.remove(name.as_str());
+    record.numbers.retain(|key, _| !is_key_of(key, name));
+    Arc::make_mut(&mut record.fixed).retain(|key, _| !is_key_of(key, name));
+}
+
+fn parent_of(path: &str) -> &str {
+    path.rsplit_once('/').map_or(path, |(parent, _)| parent)
+}
+
+/// Returns what each host must be asked about services that have left the inventory.
+///
+/// These are their units, since the packages of any other unit count as another cluster's, and the
+/// data folders of apps.
+#[must_use]
+pub fn removal_facts_requests(input: PlanInput<'_>) -> BTreeMap<HostName, FactsRequest> {
+    let mut requests: BTreeMap<HostName, FactsRequest> = BTreeMap::new();
+    let services = find_removed_services(input);
+    for service in services.iter().filter(|service| service.is_installed()) {
+        for id in &service.instances {
+            let Some(host) = input.cluster.hosts.get(&id.host) else {
+                continue;
+            };
+            let request = requests.entry(id.host.clone()).or_default();
+            request
+                .units
+                .insert(HostPaths::new(input.cluster, host).unit_name(id));
+            if valid_records(input.cluster, input.facts)
+                .any(|record| is_recorded_app(record, &service.name))
+            {
+                for folder in service.own_data_folders(&id.host, input.facts) {
+                    request
+                        .paths
+                        .extend([folder.clone(), parent_of(folder).to_owned()]);
+                }
+            }
+        }
+    }
+    requests
+}
+
+/// Returns a note for each service that hosts have although the inventory does not, or whose data
+/// they keep.
+#[must_use]
+pub fn removed_service_notes(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut notes = Vec::new();
+    for service in find_removed_services(input) {
+        if !service.is_installed() {
+            notes.push(service.kept_data_note(input.facts));
+        } else if !service.is_package() {
+            let cause = format!(
+                "{} is no longer in the inventory, but hosts still have it",
+                service.name
+            );
+            let note = Problem::new(ErrorCode::ServiceRemoved, cause);
+            notes.push(note.with_help("`sdtd deploy` removes it"));
+        }
+    }
+    notes
+}
+
+/// Refuses a plan that would lose data that nobody named, or could not delete all that was named.
+pub(crate) fn removal_refusals(input: PlanInput<'_>, removed: &[RemovedService]) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for name in &input.options.data_to_delete {
+        if !removed.iter().any(|service| &service.name == name) && !leaves_a_host(input, name) {
+            problems.push(nothing_to_delete(input.cluster, name, removed));
+        }
+    }
+    for service in removed {
+        problems.extend(host_refusals(input, service));
+        problems.extend(store_refusals(service, removed));
+    }
+    problems
+}
+
+/// Whether a service of the inventory loses an instance, or may have had one on a host that leaves.
+fn leaves_a_host(input: PlanInput<'_>, name: &ServiceName) -> bool {
+    let records = Vec::from_iter(valid_records(input.cluster, input.facts));
+    let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
+    let placement = place_instances(input.cluster, input.catalog, &records, &initialized_data);
+    input.cluster.services.contains_key(name)
+        && (placement.leaving.iter().any(|(id, _)| &id.service == name)
+            || input.cluster.leaving_hosts().next().is_some())
+}
+
+fn nothing_to_delete(cluster: &Cluster, name: &ServiceName, removed: &[RemovedService]) -> Problem {
+    let with_data = removed.iter().filter(|service| service.has_data);
+    let with_data: Vec<&str> = with_data.map(|service| service.name.as_str()).collect();
+    let (cause, help) = if cluster.services.contains_key(name) {
+        let help = "take it out of the inventory, or leave out `--delete-data`";
+        ("this service is in the inventory", help.to_owned())
+    } else if with_data.is_empty() {
+        let help = "leave out `--delete-data`";
+        ("the hosts have no data of it", help.to_owned())
+    } else {
+        let help = format!("they keep data of {}", with_data.join(", "));
+        ("the hosts have no data of it", help)
+    };
+    let cause = format!("--delete-data {name}: {cause}");
+    Problem::new(ErrorCode::InvalidArgument, cause).with_help(help)
+}
+
+/// Refuses to go on without a host that has data of a service, and to clean a host with kept data.
+fn host_refusals(input: PlanInput<'_>, service: &RemovedService) -> Vec<Problem> {
+    let name = &service.name;
+    let initialized_data = InitializedData::from_hosts(input.cluster, input.facts);
+    let mut problems = Vec::new();
+    for (host, spec) in &input.cluster.hosts {
+        if spec.leaving && service.keeps_data() && !service.data_on(host, input.facts).is_empty() {
+            let cause = format!("{host} is no longer in the inventory, but has data of {name}");
+            let help = format!("put the host back, or delete the data with `--delete-data {name}`");
+            problems.push(Problem::new(ErrorCode::RemovedWhileRunning, cause).with_help(help));
+        }
+
+        // Its instance would start with the host, alone, and could go on from older data.
+        let mut here = service.instances.iter().filter(|id| &id.host == host);
+        let may_start = service.is_installed() && here.any(|id| initialized_data.has_instance(id));
+        if !input.facts.contains_key(host) && (may_start || service.deletes_data) {
+            let what = match service.is_installed() {
+                true => format!("{name} can't be removed"),
+                false => format!("the data of {name} can't be deleted"),
+            };
+            let cause = format!("{host} is unreachable, and {what} without it");
+            let help = "bring the host back first; if it is dead for good, take it out of the inventory, or replace it with `sdtd replace`";
+            problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
+        }
+    }
+    problems
+}
+
+/// Refuses to delete the data of only one of a service and the removed service that stores for it.
+fn store_refusals(service: &RemovedService, removed: &[RemovedService]) -> Vec<Problem> {
+    let name = &service.name;
+    let external = service.external_paths();
+    let mut problems = Vec::new();
+    for store in removed.iter().filter(|store| store.has_data) {
+        let mut paths = external.iter();
+        let has_data_there = paths.any(|one| one.is_data && one.store == store.name);
+        if !service.has_data || !has_data_there || service.deletes_data == store.deletes_data {
+            continue;
+        }
+        let store = &store.name;
+        let (cause, help) = if service.deletes_data {
+            (
+                format!("data of {name} are in {store}, which must run to delete them"),
+                format!("put {store} back into the inventory, or add `--delete-data {store}`"),
+            )
+        } else {
+            (
+                format!("the data of {store} include data of {name}"),
+                format!("add `--delete-data {name}` to delete these too, or keep both"),
+            )
+        };
+        problems.push(Problem::new(ErrorCode::RemovedWhileRunning, cause).with_help(help));
+    }
+    problems
+}
+
+/// Refuses to remove a service that another one needs in `phase`, a cluster during a migration.
+pub(crate) fn needed_service_refusal(
+    phase: &Cluster,
+    removed: &[RemovedService],
+) -> Option<Problem> {
+    phase.services.values().find_map(|service| {
+        let mut running = removed.iter().filter(|one| !one.is_package());
+        let needed = &running.find(|one| service.needs.contains(&one.name))?.name;
+        let name = &service.name;
+        let cause =
+            format!("{needed} can't be removed: {name} needs it until its migration is finalized");
+        let help =
+            format!("put {needed} back, and remove it after `sdtd migrate` with `--finalize`");
+        Some(Problem::new(ErrorCode::RemovedWhileRunning, cause).with_help(help))
+    })
+}
+
+/// Returns the services of the inventory of which hosts have only the kept data.
+pub(crate) fn returning_services<'a>(input: PlanInput<'a>) -> Vec<&'a ServiceName> {
+    let mut names: Vec<&ServiceName> = input.cluster.services.keys().collect();
+    names.retain(|name| {
+        valid_records(input.cluster, input.facts).any(|record| record.services.contains_key(*name))
+            && !is_deployed(input.cluster, input.facts, name)
+    });
+    names
+}
+
+/// Returns the way out for a returning service whose inventory does not fit its kept data.
+pub(crate) fn kept_data_conflict(name: &ServiceName) -> Problem {
+    let cause =
+        format!("{name} returns to its kept data, and must begin as it was when it was removed");
+    Problem::new(ErrorCode::ServiceRemoved, cause).with_help(format!(
+        "to begin without the data, take {name} out of the inventory, run `sdtd deploy --delete-data {name}`, and put it back"
+    ))
+}

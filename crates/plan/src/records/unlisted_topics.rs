@@ -1,0 +1,120 @@
+//! Notices topics, and settings of topics, that have left the inventory.
+//!
+//! sdtd never deletes such a topic, and says so once. Such a setting is reset. The service can't
+//! tell either from what a program made, so the hosts' records keep the names that the inventory
+//! had.
+
+use std::collections::BTreeSet;
+
+use sdtd_model::TopicKeys;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_plan_model::service_change::{ServiceChange, TopicChange};
+
+use crate::hosts::current_instances::valid_records;
+use crate::input::PlanInput;
+
+/// Returns a warning for each recorded topic that the inventory no longer has.
+pub(crate) fn unlisted_topic_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut folders = input
+        .catalog
+        .folders_of(input.cluster.services.keys())
+        .into_iter();
+    if folders.all(|(_, folder)| folder.descriptor.topics.is_none()) {
+        // The topics are among the data of a removed service.
+        return Vec::new();
+    }
+
+    let mut warnings = Vec::new();
+    for topic in recorded_topics(input) {
+        if !input.cluster.topics.contains_key(&topic) {
+            let cause = format!("topic {topic} is no longer in the inventory, but is not deleted");
+            let help = format!("to delete it with its messages, run `sdtd topics delete {topic}`");
+            warnings.push(Problem::new(ErrorCode::TopicUnlisted, cause).with_help(help));
+        }
+    }
+    warnings
+}
+
+/// Returns the topics that the hosts' records name after the plan.
+///
+/// The list only follows the inventory when a topic changes or leaves. Otherwise
+/// `sdtd topics apply`, which writes no records, would leave a plan that is not empty.
+pub(crate) fn topics_to_record(input: PlanInput<'_>) -> BTreeSet<String> {
+    let recorded = recorded_topics(input);
+    let listed: BTreeSet<String> = input.cluster.topics.keys().cloned().collect();
+    if topic_changes(input).next().is_some() || !recorded.is_subset(&listed) {
+        listed
+    } else {
+        recorded
+    }
+}
+
+/// Returns the keys of topics that the hosts' records name at the start or the end of a stage.
+///
+/// They follow the inventory at the same times as the topics. A key that has left it is only
+/// forgotten once it is reset, so that an interrupted run still finds it.
+pub(crate) fn topic_keys_to_record(input: PlanInput<'_>, is_stage_end: bool) -> TopicKeys {
+    let mut keys = recorded_topic_keys(input);
+    let topics = &input.cluster.topics;
+    let is_listed = |name: &String, key: &String| {
+        topics
+            .get(name)
+            .is_some_and(|topic| topic.config.contains_key(key))
+    };
+    let has_unlisted = keys
+        .iter()
+        .any(|(name, keys)| keys.iter().any(|key| !is_listed(name, key)));
+    let is_of_earlier_version =
+        valid_records(input.cluster, input.facts).any(|record| record.services.is_empty());
+    if topic_changes(input).next().is_none() && !has_unlisted && !is_of_earlier_version {
+        return keys;
+    }
+
+    let mut pending = TopicKeys::new();
+    for change in topic_changes(input) {
+        match change {
+            TopicChange::RemoveConfig { topic, .. } if !is_stage_end => {
+                pending.extend(keys.remove_entry(topic));
+            }
+            // While no broker answers, the plan can't tell which settings a topic has.
+            TopicChange::Ensure(spec) => pending.extend(keys.remove_entry(&spec.name)),
+            _ => {}
+        }
+    }
+    let mut keys = pending;
+    for (name, topic) in topics.iter().filter(|(_, topic)| !topic.config.is_empty()) {
+        keys.entry(name.clone())
+            .or_default()
+            .extend(topic.config.keys().cloned());
+    }
+    keys
+}
+
+/// Returns the keys that the inventory had for its topics when they were last deployed.
+#[must_use]
+pub fn recorded_topic_keys(input: PlanInput<'_>) -> TopicKeys {
+    let mut all = TopicKeys::new();
+    for record in valid_records(input.cluster, input.facts) {
+        for (topic, keys) in &record.topic_keys {
+            all.entry(topic.clone())
+                .or_default()
+                .extend(keys.iter().cloned());
+        }
+    }
+    all
+}
+
+fn topic_changes(input: PlanInput<'_>) -> impl Iterator<Item = &TopicChange> {
+    input.resources.iter().filter_map(|one| match &one.change {
+        ServiceChange::Topic(change) => Some(change),
+        _ => None,
+    })
+}
+
+fn recorded_topics(input: PlanInput<'_>) -> BTreeSet<String> {
+    let records = valid_records(input.cluster, input.facts);
+    records
+        .flat_map(|record| record.topics.iter().cloned())
+        .collect()
+}

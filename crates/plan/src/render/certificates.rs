@@ -1,0 +1,187 @@
+//! The certificates of instances: what they must say, and when they are renewed.
+//!
+//! Keys are never read back from hosts. A description of each certificate is written after it, and
+//! stands for it in comparisons and in the instance's fingerprint.
+
+use std::collections::BTreeSet;
+
+use minijinja::Value;
+use tracing::debug;
+
+use sdtd_catalog::descriptor::{FileChangeAction, RoleTlsSpec};
+use sdtd_catalog::{DynamicKeys, RenderError, RoleSpec, hook_environment};
+use sdtd_facts::HostFacts;
+use sdtd_inventory::Cluster;
+use sdtd_model::security::{CertificateSpec, TUNNEL_NAME};
+use sdtd_plan_model::InstanceView;
+
+use crate::desired::{CertificatePaths, DesiredCertificate, DesiredFile};
+use crate::hosts::paths::HostPaths;
+
+use super::context::RenderContext;
+
+/// Returns the paths of an instance's TLS files.
+#[must_use]
+pub fn certificate_paths(cluster: &Cluster, member: &InstanceView) -> CertificatePaths {
+    let state =
+        HostPaths::new(cluster, &cluster.hosts[&member.id.host]).unit_state_folder(&member.unit);
+    let stem = format!("{}/{}", member.env[hook_environment::CONFIG], member.unit);
+    CertificatePaths {
+        key: format!("{stem}.key.pem"),
+        trust: format!("{stem}.trust.pem"),
+        description: format!("{state}/certificate.json"),
+    }
+}
+
+/// Returns what the certificate of an instance on its host says; `None` if it or its description is
+/// missing.
+#[must_use]
+pub fn installed_certificate(
+    cluster: &Cluster,
+    member: &InstanceView,
+    facts: &HostFacts,
+) -> Option<CertificateSpec> {
+    let paths = certificate_paths(cluster, member);
+    let description = facts
+        .files
+        .get(&paths.description)
+        .filter(|_| facts.markers.contains(&paths.key))?;
+    serde_json::from_str(&description.text)
+.inspect_err(|error| debug!(instance = %member.id, %error, "the description of a certificate is damaged")).ok()
+}
+
+impl RenderContext<'_> {
+    /// Returns the certificate that an instance should have: the installed one as long as that will
+    /// do.
+    ///
+    /// In the phase `plain` it has only the paths, so that old files can be removed. `None` if the
+    /// role has no TLS, or security was never set.
+    pub(crate) fn desired_certificate(
+        &self,
+        role: &RoleSpec,
+        member: &InstanceView,
+        values: &Value,
+    ) -> Result<Option<DesiredCertificate>, RenderError> {
+        let security = &self.cluster.security;
+        let Some(tls) = role.tls.as_ref().filter(|_| !security.is_unset()) else {
+            return Ok(None);
+        };
+        let paths = certificate_paths(self.cluster, member);
+        if security.state.is_plain() {
+            return Ok(Some(DesiredCertificate { paths, spec: None }));
+        }
+
+        let mut names = self.certificate_names(role, member);
+        let place = format!("{}/service.yaml (tls)", member.id.service);
+        names.extend(
+            self.renderer
+                .render(&place, &tls.names, values)?
+                .split_whitespace()
+                .map(str::to_owned),
+        );
+
+        let installed = self
+            .facts
+            .get(&member.id.host)
+            .and_then(|facts| installed_certificate(self.cluster, member, facts));
+
+        // Names only grow: a rollback restores files that may use an earlier one, but not the
+        // certificate.
+        names.extend(
+            installed
+                .iter()
+                .flat_map(|installed| installed.names.clone()),
+        );
+
+        let new = CertificateSpec {
+            subject: member.id.service.to_string(),
+            names,
+            issuer: security.state.issuer_id().to_owned(),
+            issued_at: security.now,
+            life: security.certificate_life,
+        };
+        let spec = installed
+            .filter(|installed| self.can_keep_certificate(installed, &new))
+            .unwrap_or(new);
+        Ok(Some(DesiredCertificate {
+            paths,
+            spec: Some(spec),
+        }))
+    }
+
+    /// Returns the names under which an instance is reached: through a tunnel, by its own and its
+    /// outside address, and through load balancers if its role has endpoints.
+    fn certificate_names(&self, role: &RoleSpec, member: &InstanceView) -> BTreeSet<String> {
+        let mut names = BTreeSet::from([TUNNEL_NAME.to_owned(), member.address.clone()]);
+        let outside = member
+            .outside
+            .as_ref()
+            .and_then(|endpoint| endpoint.rsplit_once(':'));
+        names.extend(outside.map(|(address, _)| address.to_owned()));
+        if role.endpoints.is_empty() {
+            return names;
+        }
+
+        for other in self.planned_instances() {
+            let other_role = self.catalog.role_spec(&other.id.service, &other.id.role);
+            if other_role.is_some_and(|role| role.load_balancer) {
+                names.insert(other.address.clone());
+            }
+        }
+        names
+    }
+
+    /// Whether an installed certificate says all that a new one would, and is not due for renewal.
+    fn can_keep_certificate(&self, installed: &CertificateSpec, new: &CertificateSpec) -> bool {
+        // It is due after a third of its life, but not while a host is unreachable: no gate would
+        // allow a restart.
+        let has_all_hosts = self
+            .cluster
+            .hosts
+            .keys()
+            .all(|host| self.facts.contains_key(host));
+        let longest_age = if has_all_hosts {
+            installed.life / 3
+        } else {
+            installed.life
+        };
+
+        installed.issuer == new.issuer
+            && installed.life == new.life
+            && installed.names.is_superset(&new.names)
+            && new.issued_at.abs_diff(installed.issued_at) < longest_age
+    }
+
+    /// Returns the files with the trusted authorities and with the certificate's description.
+    pub(crate) fn certificate_files(
+        &self,
+        tls: &RoleTlsSpec,
+        certificate: &DesiredCertificate,
+    ) -> Vec<DesiredFile> {
+        let Some(spec) = &certificate.spec else {
+            return Vec::new();
+        };
+        let trust = DesiredFile {
+            template: None,
+            path: certificate.paths.trust.clone(),
+            text: self.cluster.security.state.trust_pem(),
+            mode: "0644".to_owned(),
+            on_change: if tls.reloads {
+                FileChangeAction::Reload
+            } else {
+                FileChangeAction::Restart
+            },
+            owned: true,
+            is_internal: true,
+            first_start_only: false,
+            member_list: None,
+            dynamic_keys: DynamicKeys::default(),
+        };
+        let description = DesiredFile {
+            path: certificate.paths.description.clone(),
+            text: serde_json::to_string(spec).unwrap_or_default() + "\n",
+            ..trust.clone()
+        };
+        vec![trust, description]
+    }
+}

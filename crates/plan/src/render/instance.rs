@@ -1,0 +1,344 @@
+//! Renders what an instance should have on its host: files, unit file, and initialization steps.
+
+use minijinja::value::{Serde, Value};
+use serde_json::json;
+
+use sdtd_catalog::descriptor::{FileChangeAction, InitStepScope, RoleFileSpec, RoleSpec};
+use sdtd_catalog::{DynamicKeys, RenderError, parse_dynamic_keys};
+use sdtd_inventory::HostConnection;
+use sdtd_model::id::InstanceId;
+use sdtd_plan_model::{FolderClaim, InstanceView, RoleRef};
+
+use crate::desired::config_fingerprint::config_fingerprint;
+use crate::desired::empty_data_guard::EmptyDataGuard;
+use crate::desired::{
+    DesiredFile, DesiredFolder, DesiredInitStep, DesiredInstance, init_marker_path,
+};
+use crate::hosts::paths::HostPaths;
+
+use super::command_line::CommandLine;
+use super::context::{RenderContext, ServiceContext};
+
+impl RenderContext<'_> {
+    /// Renders what an instance should have; `None` if its service, role or host is gone.
+    ///
+    /// # Errors
+    /// When a template can't be rendered.
+    pub fn desired_instance(
+        &self,
+        id: &InstanceId,
+    ) -> Result<Option<DesiredInstance>, RenderError> {
+        let Some((name, _)) = self.cluster.services.get_key_value(&id.service) else {
+            return Ok(None);
+        };
+        let Some(service_context) = self.service_context(name) else {
+            return Ok(None);
+        };
+        let Some(role) = service_context.folder.descriptor.roles.get(&id.role) else {
+            return Ok(None);
+        };
+        let Some(host) = self.cluster.hosts.get(&id.host) else {
+            return Ok(None);
+        };
+
+        let member = self.instance_view(id, &service_context, role, host);
+        let values = self.template_values(&service_context, host, &member);
+        let paths = HostPaths::new(self.cluster, host);
+        let data = self.data_folders(&service_context, id, &paths);
+
+        let mut files = Vec::new();
+        for spec in &role.files {
+            files.extend(self.render_file(&service_context, spec, &values)?);
+        }
+        let extra = self.extra_files(&service_context, host);
+        files.extend(extra.desired_files());
+
+        let mut old_paths = self.paths_in_other_versions(id, &values)?;
+        old_paths.extend(extra.existing_files(self.facts.get(&id.host)).cloned());
+
+        let certificate = self.desired_certificate(role, &member, &values)?;
+        if let Some((tls, certificate)) = role.tls.as_ref().zip(certificate.as_ref()) {
+            files.extend(self.certificate_files(tls, certificate));
+            old_paths.extend([
+                certificate.paths.trust.clone(),
+                certificate.paths.description.clone(),
+            ]);
+        }
+
+        let guards = self.empty_data_guards(&service_context, role, id, &values, &data)?;
+        let unit = self.render_unit(
+            &service_context,
+            role,
+            &member,
+            &values,
+            DataFolders {
+                paths: &data,
+                guards: &guards,
+            },
+        )?;
+
+        let state = paths.unit_state_folder(&member.unit);
+        let fingerprint_file = (format!("{state}/wanted"), config_fingerprint(&files, &unit));
+        Ok(Some(DesiredInstance {
+            dirs: service_folders(&paths, service_context.host_folder_name(), &data)
+                .into_iter()
+                .chain(extra.desired_folder())
+                .collect(),
+            init_steps: self.init_steps(role, id, &member, &state),
+            guards,
+            data,
+            old_paths,
+            certificate,
+            files,
+            unit,
+            fingerprint_file,
+            stop_within: role.run.stop_within,
+            member,
+        }))
+    }
+
+    fn empty_data_guards(
+        &self,
+        service_context: &ServiceContext<'_>,
+        role: &RoleSpec,
+        id: &InstanceId,
+        values: &Value,
+        data: &[String],
+    ) -> Result<Vec<EmptyDataGuard>, RenderError> {
+        let Some(marker) = role.data.as_ref().and_then(|data| data.marker.as_ref()) else {
+            return Ok(Vec::new());
+        };
+        let place = format!("{}/service.yaml (marker)", service_context.folder.origin);
+        let marker = self.renderer.render(&place, marker, values)?;
+        let guard_of_folder = |dir: &String| EmptyDataGuard::new(id, dir, &marker);
+        Ok(data.iter().map(guard_of_folder).collect())
+    }
+
+    /// Returns `None` if the path renders empty, which means that this version has no such file.
+    fn render_file(
+        &self,
+        service_context: &ServiceContext<'_>,
+        spec: &RoleFileSpec,
+        values: &Value,
+    ) -> Result<Option<DesiredFile>, RenderError> {
+        let place = format!("{}/service.yaml (files)", service_context.folder.origin);
+        let path = self.renderer.render(&place, &spec.path, values)?;
+        if path.is_empty() {
+            return Ok(None);
+        }
+
+        let dynamic_keys = match &spec.dynamic_keys {
+            Some(keys) => self.dynamic_keys(service_context, keys)?,
+            None => DynamicKeys::default(),
+        };
+
+        let text = service_context.folder.render_file(&spec.template, values)?;
+        let mut mode = spec.mode.clone();
+        if self.cluster.security.has_secret_in(&text) {
+            // A file with a secret in it gives nothing to the group and to others.
+            mode.replace_range(mode.len().saturating_sub(2).., "00");
+        }
+        Ok(Some(DesiredFile {
+            template: Some(spec.template.clone()),
+            path,
+            text,
+            mode,
+            on_change: spec.on_change,
+            owned: true,
+            is_internal: false,
+            first_start_only: spec.first_start_only,
+            member_list: spec.member_list.clone(),
+            dynamic_keys,
+        }))
+    }
+
+    /// Reads a list of dynamic keys from the service's folder, only once for all instances.
+    fn dynamic_keys(
+        &self,
+        service_context: &ServiceContext<'_>,
+        file: &str,
+    ) -> Result<DynamicKeys, RenderError> {
+        let line_error = |line, cause: &str| RenderError {
+            template: format!("{}/{file}", service_context.folder.origin),
+            line,
+            cause: cause.to_owned(),
+            source_line: None,
+        };
+        let text = service_context.folder.text_file(file);
+        let text = text.ok_or_else(|| line_error(1, "the file does not exist"))?;
+        let syntax_error = |line| line_error(line, "the line must be `key` or `key other factor`");
+        self.shared
+            .live_keys
+            .get_or_make((service_context.name.clone(), file.to_owned()), || {
+                parse_dynamic_keys(text)
+                    .map(DynamicKeys::from)
+                    .map_err(syntax_error)
+            })
+    }
+
+    /// Renders the file that runs an instance: a systemd unit, or a control script on a local host.
+    fn render_unit(
+        &self,
+        service_context: &ServiceContext<'_>,
+        role: &RoleSpec,
+        member: &InstanceView,
+        values: &Value,
+        data_folders: DataFolders<'_>,
+    ) -> Result<DesiredFile, RenderError> {
+        let DataFolders {
+            paths: data,
+            guards,
+        } = data_folders;
+        let host = &self.cluster.hosts[&member.id.host];
+        let paths = HostPaths::new(self.cluster, host);
+        let place = format!("{}/service.yaml (run)", service_context.folder.origin);
+
+        let mut env = indexmap::IndexMap::new();
+        for (key, text) in &role.run.env {
+            env.insert(key.clone(), self.renderer.render(&place, text, values)?);
+        }
+        let command = self.render_words(&place, values, &role.run.command)?;
+        let mut line = CommandLine { command, env };
+        self.add_process_options(service_context, &member.id, role, &mut line);
+
+        let guards: Vec<String> = guards
+            .iter()
+            .map(|g| g.shell_command(&paths.initialized_data_file()))
+            .collect();
+        let mut writable = data.to_vec();
+        writable.push(paths.log_folder(service_context.host_folder_name()));
+        writable.push(paths.data_folder(service_context.host_folder_name()));
+        writable.extend(self.render_words(&place, values, &role.run.writes)?);
+
+        let unit = json!({ "unit": {
+            "title": service_context.folder.descriptor.title, "member": member.id.to_string(),
+            "user": member.user.clone().unwrap_or_default(), "env": line.env,
+            "command": line.command, "reload": self.render_words(&place, values, &role.run.reload)?,
+            "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
+            "always_restart": role.run.always_restart,
+            "has_key": role.tls.is_some() && self.cluster.security.state.phase.accepts_tls(),
+            "nofile": role.run.open_files, "stop_within": role.run.stop_within,
+            "capabilities": role.run.capabilities, "after": role.run.after_units,
+            "data": data, "guards": guards, "writable": writable,
+            "state": paths.unit_state_folder(&member.unit),
+            "out": format!("{}/{}.out", paths.log_folder(service_context.host_folder_name()), member.unit),
+        }});
+
+        let local = matches!(host.connection, HostConnection::Local { .. });
+        let (template, path, mode) = if local {
+            (
+                "pidfile.sh.j2",
+                format!("{}/ctl", paths.unit_state_folder(&member.unit)),
+                "0755",
+            )
+        } else {
+            (
+                "systemd.service.j2",
+                paths.systemd_unit_file(&member.unit),
+                "0644",
+            )
+        };
+        let text = self.catalog.shared_template(template).unwrap_or_default();
+        Ok(DesiredFile {
+            template: None,
+            path,
+            text: self.renderer.render(
+                &format!("_lib/{template}"),
+                text,
+                &Value::from(Serde(unit)),
+            )?,
+            mode: mode.to_owned(),
+            on_change: FileChangeAction::Restart,
+            owned: false,
+            is_internal: false,
+            first_start_only: false,
+            member_list: None,
+            dynamic_keys: DynamicKeys::default(),
+        })
+    }
+
+    /// Renders a list of templates. Those that render empty are left out.
+    fn render_words(
+        &self,
+        place: &str,
+        values: &Value,
+        templates: &[String],
+    ) -> Result<Vec<String>, RenderError> {
+        let mut words = Vec::new();
+        for template in templates {
+            let word = self.renderer.render(place, template, values)?;
+            if !word.is_empty() {
+                words.push(word);
+            }
+        }
+        Ok(words)
+    }
+
+    /// Returns the initialization steps that apply to an instance, whether they are done or not.
+    fn init_steps(
+        &self,
+        role: &RoleSpec,
+        id: &InstanceId,
+        member: &InstanceView,
+        state: &str,
+    ) -> Vec<DesiredInitStep> {
+        let settings = &self.cluster.services[&id.service].settings;
+        let role_ref = RoleRef::of_instance(id);
+        let is_first = self.placement.members_of(&role_ref).next() == Some(id);
+        role.init
+            .iter()
+            .filter(|step| step.instances == InitStepScope::All || is_first)
+            .filter(|step| step.when.holds_with(settings))
+            .map(|step| DesiredInitStep {
+                name: step.name.clone(),
+                hook: format!("{}/{}", member.hooks, step.hook),
+                marker: init_marker_path(state, &step.name),
+                within: step.within,
+                each_folder: step.each_folder,
+                after_start: step.after_start,
+                again: false,
+            })
+            .collect()
+    }
+}
+
+fn service_folders(
+    paths: &HostPaths,
+    host_folder_name: &str,
+    data: &[String],
+) -> Vec<DesiredFolder> {
+    let data_folder = paths.data_folder(host_folder_name);
+    let tmp_folder = format!("{data_folder}/tmp");
+    let mut folders = vec![
+        (
+            paths.config_folder(host_folder_name),
+            "0755",
+            FolderClaim::Folder,
+        ),
+        (
+            paths.log_folder(host_folder_name),
+            "0755",
+            FolderClaim::Tree,
+        ),
+        (data_folder, "0755", FolderClaim::Tree),
+        (tmp_folder, "0750", FolderClaim::Tree),
+    ];
+    for path in data {
+        folders.push((path.clone(), "0750", FolderClaim::Tree));
+    }
+
+    folders
+        .into_iter()
+        .map(|(path, mode, claim)| DesiredFolder {
+            path,
+            mode: mode.to_owned(),
+            claim,
+        })
+        .collect()
+}
+
+#[derive(Clone, Copy)]
+struct DataFolders<'a> {
+    paths: &'a [String],
+    guards: &'a [EmptyDataGuard],
+}

@@ -1,0 +1,132 @@
+//! What the users of a host get: variables and paths in login shells, and starters for command-line
+//! tools.
+
+use minijinja::value::{Serde, Value};
+
+use sdtd_catalog::package_values::{
+    InstalledPackage, ProfilePaths, ProfileTemplateValues, ToolPaths, ToolTemplateValues,
+};
+use sdtd_catalog::{RenderError, ServiceDescriptor};
+use sdtd_inventory::Host;
+use sdtd_model::id::ServiceName;
+
+use crate::hosts::paths::HostPaths;
+use crate::packages;
+
+use super::cache::ToolStarters;
+use super::context::RenderContext;
+
+impl RenderContext<'_> {
+    /// Renders a service's `export` and `PATH` lines for login shells; `None` if it declares none.
+    ///
+    /// # Errors
+    /// When a template can't be rendered.
+    pub fn profile_block(
+        &self,
+        host: &Host,
+        name: &ServiceName,
+    ) -> Result<Option<String>, RenderError> {
+        let Some(ServiceDescriptor {
+            profile: Some(profile),
+            ..
+        }) = self.catalog.service_folder(name).map(|f| &f.descriptor)
+        else {
+            return Ok(None);
+        };
+
+        let paths = HostPaths::new(self.cluster, host);
+        let link = packages::package_link(self.catalog, name, &paths).unwrap_or_default();
+        let folders = self.catalog.host_folder_name(name);
+        let values = Value::from(Serde(ProfileTemplateValues {
+            paths: ProfilePaths {
+                link,
+                config: paths.config_folder(folders),
+                logs: paths.log_folder(folders),
+            },
+        }));
+
+        let place = format!("{name}/service.yaml (profile)");
+        let mut lines = Vec::new();
+        for (key, text) in &profile.env {
+            let value = self.renderer.render(&place, text, &values)?;
+            lines.push(format!(
+                "export {key}={}",
+                sdtd_model::format::shell::quote(&value)
+            ));
+        }
+        for text in &profile.path {
+            let value = self.renderer.render(&place, text, &values)?;
+            lines.push(format!("PATH=\"$PATH:{value}\""));
+        }
+        Ok(Some(lines.join("\n")))
+    }
+
+    /// Returns the cached scripts that start a package's command-line tools, by their path
+    /// `bin/<tool>`. They are the same on all hosts with the same root, and are rendered only once
+    /// for these.
+    ///
+    /// # Errors
+    /// When a template can't be rendered.
+    pub fn tool_starters(
+        &self,
+        host: &Host,
+        name: &ServiceName,
+    ) -> Result<ToolStarters, RenderError> {
+        let paths = HostPaths::new(self.cluster, host);
+        let key = (paths.root.clone(), name.clone());
+        let render_starters = || self.render_tool_starters(&paths, name);
+        self.shared.tools.get_or_make(key, render_starters)
+    }
+
+    /// Renders a starter script `bin/<tool>` for each tool of a package; skips tools whose command
+    /// renders empty.
+    fn render_tool_starters(
+        &self,
+        paths: &HostPaths,
+        name: &ServiceName,
+    ) -> Result<ToolStarters, RenderError> {
+        let mut tools = ToolStarters::new();
+        let Some(folder) = self.catalog.service_folder(name) else {
+            return Ok(tools);
+        };
+
+        let link_of_service = |service: &ServiceName| {
+            packages::package_link(self.catalog, service, paths).unwrap_or_default()
+        };
+        let service = self.cluster.services.get(name);
+        // Links, not trees: a tool must go on working when its Java is replaced.
+        let installed = self.cluster.services.keys().map(|other| {
+            let stand_in = service.and_then(|service| service.stand_ins.get(other));
+            let package = InstalledPackage {
+                home: link_of_service(stand_in.unwrap_or(other)),
+            };
+            (other.to_string(), package)
+        });
+        let release = service.map(|s| self.catalog.release_values(&s.name, &s.version));
+        let values = Value::from(Serde(ToolTemplateValues {
+            paths: ToolPaths {
+                home: link_of_service(name),
+                config: paths.config_folder(self.catalog.host_folder_name(name)),
+            },
+            release: release.unwrap_or_default(),
+            services: installed.collect(),
+        }));
+
+        for tool in &folder.descriptor.tools {
+            let place = format!("{name}/service.yaml (tools)");
+            let command = self.renderer.render(&place, &tool.command, &values)?;
+            if command.is_empty() {
+                continue;
+            }
+            let text = self
+                .catalog
+                .shared_template("tool.sh.j2")
+                .unwrap_or_default();
+            let script =
+                self.renderer
+                    .render("_lib/tool.sh.j2", text, &minijinja::context! { command })?;
+            tools.insert(format!("bin/{}", tool.name), script);
+        }
+        Ok(tools)
+    }
+}

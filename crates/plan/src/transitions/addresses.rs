@@ -1,0 +1,130 @@
+//! Members whose address changed although other members store the old one in their data
+//! (`stored_addresses`).
+//!
+//! If the role is a `dynamic_quorum`, the driver changes the address in the service's list of
+//! voters first, and then the member restarts with it. In all other cases the member needs its old
+//! address back.
+
+use std::net::Ipv4Addr;
+
+use sdtd_inventory::HostConnection;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{HostName, InstanceId};
+use sdtd_plan_model::RoleRef;
+
+use crate::input::PlanInput;
+
+/// A member whose address changed, while other members still store the old one in their data.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangedAddress {
+    /// The member.
+    pub member: InstanceId,
+    /// The stored address, as `address:port`.
+    pub old: String,
+    /// The new address, as `address:port`.
+    pub new: String,
+}
+
+impl ChangedAddress {
+    /// Creates the change from a fixed value's old and new text; `None` unless its key names a
+    /// stored address. Such a key is `INSTANCE PORT-NAME`, with a port from the role's
+    /// `stored_addresses`.
+    pub(crate) fn from_fixed_value(
+        input: PlanInput<'_>,
+        key: &str,
+        old: &str,
+        new: &str,
+    ) -> Option<Self> {
+        let (id, port) = key.split_once(' ')?;
+        let member: InstanceId = id.parse().ok()?;
+        let role = input.catalog.role_spec(&member.service, &member.role)?;
+        let is_port = role.stored_addresses.iter().any(|name| name == port);
+        is_port.then(|| Self {
+            member,
+            old: old.to_owned(),
+            new: new.to_owned(),
+        })
+    }
+
+    /// Returns why the address must not change; `None` for a voter on an SSH host that keeps its
+    /// port.
+    pub(crate) fn address_change_refusal(&self, input: PlanInput<'_>) -> Option<Problem> {
+        let host = input.cluster.hosts.get(&self.member.host);
+        let role = input
+            .catalog
+            .role_spec(&self.member.service, &self.member.role)?;
+        let moves = input.moves.get(&RoleRef::of_instance(&self.member));
+        let is_dynamic_quorum = role.lifecycle.dynamic_quorum.is_some();
+        let has_list = is_dynamic_quorum && !moves.is_some_and(|moves| moves.fixed);
+        let is_ssh = host.is_some_and(|h| matches!(h.connection, HostConnection::Ssh { .. }));
+        if has_list && is_ssh && port_part(&self.old) == port_part(&self.new) {
+            return None;
+        }
+
+        let Self { old, new, .. } = self;
+        let cause = format!(
+            "{} can't change its address from {old} to {new}: the other members store it in their data",
+            self.member
+        );
+        let help = if port_part(old) == port_part(new) {
+            let old = address_part(old);
+            format!(
+                "give {} its old address {old} again, by a fixed lease in the router or a static address, and write it into the inventory",
+                self.member.host
+            )
+        } else {
+            format!("change the port back to {}", port_part(old))
+        };
+        Some(Problem::new(ErrorCode::MemberAddressChanged, cause).with_help(help))
+    }
+}
+
+/// Returns the error that a role has no leader, since its voters use each other's old addresses.
+/// Its help has the commands that repair this.
+#[must_use]
+pub fn lost_voters_problem(role: &RoleRef, changed: &[ChangedAddress]) -> Problem {
+    let moved: Vec<String> = changed
+        .iter()
+        .map(|one| {
+            format!(
+                "{} (now {})",
+                address_part(&one.old),
+                address_part(&one.new)
+            )
+        })
+        .collect();
+    let cause = format!(
+        "{role} has no leader: its members look for each other at old addresses, {}",
+        moved.join(", ")
+    );
+
+    let numbers: Vec<(&HostName, &str)> = changed
+        .iter()
+        .map(|one| (&one.member.host, address_part(&one.old)))
+        .filter(|(_, old)| old.parse::<Ipv4Addr>().is_ok())
+        .collect();
+    let help = if numbers.is_empty() {
+        "make the old names resolve to the hosts until `sdtd deploy` has finished".to_owned()
+    } else {
+        let format_command = |(host, old): &(&HostName, &str)| {
+            format!("`sdtd exec --only {host} -- ip address add {old}/24 dev eth0`")
+        };
+        let lines: Vec<String> = numbers.iter().map(format_command).collect();
+        format!(
+            "add the old addresses to the hosts again: {} (with the name of their network device); wait half a minute, then run the same command again; a reboot removes the old addresses",
+            lines.join(", ")
+        )
+    };
+    Problem::new(ErrorCode::VotersDisconnected, cause).with_help(help)
+}
+
+/// Returns the address of `address:port`; the whole text if it has no port.
+fn address_part(endpoint: &str) -> &str {
+    endpoint.rsplit_once(':').map_or(endpoint, |(a, _)| a)
+}
+
+/// Returns the port of `address:port`, as text; empty if there is none.
+fn port_part(endpoint: &str) -> &str {
+    endpoint.rsplit_once(':').map_or("", |(_, port)| port)
+}

@@ -1,0 +1,386 @@
+//! Replaced hosts: another host takes over the instances of a dead one, with their numbers.
+//!
+//! A dead host can't hand anything over, so its instances are not moved. Everywhere in the hosts'
+//! records they get the name of the new host, and there they are found to have lost their data.
+//! From then on the plan is the same as for a host with a new disk.
+//!
+//! Hosts record which host replaced which. So an interrupted replacement can continue, and a
+//! replaced host that comes back with its old data does not run the same instances again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
+
+use sdtd_catalog::descriptor::CountRule;
+use sdtd_facts::{Facts, HostAccess, HostFacts, HostRecord};
+use sdtd_inventory::{Cluster, HostReplacement};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{HostName, InstanceId};
+
+use crate::desired::initialized_data::InitializedData;
+use crate::hosts::current_instances::{current_instance, valid_records};
+use crate::hosts::role_moves;
+use crate::input::PlanInput;
+use crate::placement::Placement;
+
+/// Adds the recorded host replacements to `cluster.replaced`, and drops those whose old host is
+/// back as a new machine. A host counts as new if the inventory lists it again, it answers, and it
+/// has nothing that its replacement runs.
+pub fn add_recorded_replacements(cluster: &mut Cluster, facts: &Facts) {
+    for (host, by) in recorded_replacements(facts) {
+        let successor = HostReplacement {
+            by: by.clone(),
+            gone: false,
+        };
+        let known = cluster.replaced.entry(host.clone());
+        known.or_insert(successor);
+
+        let asked = cluster.is_listed(host).then(|| facts.get(host)).flatten();
+        if asked.is_some_and(|own| !still_has_replaced_instance(cluster, host, own, facts)) {
+            debug!(%host, "a replaced host is back as a new machine");
+            cluster.replaced.remove(host);
+        }
+    }
+}
+
+fn recorded_replacements(facts: &Facts) -> impl Iterator<Item = (&HostName, &HostName)> {
+    let records = facts.values().filter_map(|f| f.record.as_ref());
+    records.flat_map(|record| &record.replaced)
+}
+
+/// Whether a replaced host still has an instance that its replacement runs under the same number.
+fn still_has_replaced_instance(
+    cluster: &Cluster,
+    host: &HostName,
+    host_facts: &HostFacts,
+    facts: &Facts,
+) -> bool {
+    let own_instances = host_facts
+        .record
+        .iter()
+        .flat_map(|record| record.placement.iter());
+    let mut own_instances =
+        own_instances.filter(|(id, number)| &id.host == host && number.is_some());
+    own_instances.any(|(id, number)| {
+        let after = current_instance(cluster, id);
+        valid_records(cluster, facts).any(|other| other.placement.get(&after) == Some(number))
+    })
+}
+
+/// Returns the replaced hosts whose replacement is not complete. A record or a list of data still
+/// names them, or an interrupted run was moving data to their replacement.
+pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostName> {
+    let mut known: BTreeSet<HostName> = BTreeSet::new();
+    for record in valid_records(cluster, facts) {
+        known.extend(record.placement.keys().map(|id| id.host.clone()));
+    }
+    known.extend(
+        instances_with_data(cluster, facts)
+            .into_iter()
+            .map(|id| id.host),
+    );
+
+    let begun = role_moves::interrupted_moves(cluster, facts).into_values();
+    let begun: BTreeSet<HostName> = begun
+        .flat_map(|b| b.instances_to_reinitialize)
+        .map(|id| id.host)
+        .collect();
+
+    let host_if_under_way = |(host, next): (&HostName, &HostReplacement)| {
+        (known.contains(host) || begun.contains(&next.by)).then(|| host.clone())
+    };
+    cluster
+        .replaced
+        .iter()
+        .filter_map(host_if_under_way)
+        .collect()
+}
+
+/// Returns the instances that are recorded as having had data; renamed and replaced hosts keep
+/// their old names.
+fn instances_with_data(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
+    let lines = InitializedData::data_list_texts(cluster, facts).flat_map(str::lines);
+    lines
+        .filter_map(|line| line.split_once(' ')?.0.parse().ok())
+        .collect()
+}
+
+/// Returns the instances on replacement hosts whose predecessors had data, and that have none
+/// themselves yet.
+#[must_use]
+pub fn replacements_to_start(cluster: &Cluster, facts: &Facts) -> BTreeSet<InstanceId> {
+    if cluster.replaced.is_empty() {
+        return BTreeSet::new();
+    }
+
+    let with_data = instances_with_data(cluster, facts);
+    with_data
+        .iter()
+        .filter(|id| cluster.services.contains_key(&id.service))
+        .map(|id| current_instance(cluster, id))
+        .filter(|successor| !with_data.contains(successor))
+        .collect()
+}
+
+/// Refuses host replacements that are not safe now.
+pub(crate) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
+    let PlanInput { cluster, facts, .. } = input;
+    if cluster.replaced.is_empty() {
+        return Vec::new();
+    }
+    let mut problems = returned_host_refusals(cluster, facts);
+    let under_way = hosts_being_replaced(cluster, facts);
+    if under_way.is_empty() {
+        return problems;
+    }
+
+    for host in &under_way {
+        problems.extend(alive_host_refusal(cluster, host, facts));
+    }
+    problems.extend(doubled_instance_refusals(input));
+    for host in input.unreachable_hosts() {
+        let cause =
+            format!("{host} is unreachable, and all hosts must take part in a host replacement");
+        let help = "bring it back first, and run the same command again";
+        problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
+    }
+    if let Some(role) = placement.resized.first() {
+        let cause = format!("the members of {role} can't change during a host replacement");
+        let help = "undo the other change in the inventory, and make it in a second run";
+        problems.push(Problem::new(ErrorCode::OneChangeAtATime, cause).with_help(help));
+    }
+
+    // A replacement that was not found empty has somebody else's data, unless an earlier run began.
+    let begun: BTreeSet<InstanceId> = role_moves::interrupted_moves(cluster, facts)
+        .into_values()
+        .flat_map(|begun| begun.instances_to_reinitialize)
+        .collect();
+    for id in replacements_to_start(cluster, facts) {
+        if !input.options.instances_to_reinitialize.contains(&id) && !begun.contains(&id) {
+            let cause = format!("the data folders of {id} contain data that do not belong to it");
+            let help = format!(
+                "remove them from {}, and run the same command again",
+                id.host
+            );
+            problems.push(Problem::new(ErrorCode::ForeignThingFound, cause).with_help(help));
+        }
+    }
+    problems
+}
+
+/// Refuses replaced hosts that are listed again, and still have the instances of their replacement.
+fn returned_host_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (host, next) in &cluster.replaced {
+        if cluster.is_listed(host)
+            && let Some(own_facts) = facts.get(host)
+            && still_has_replaced_instance(cluster, host, own_facts, facts)
+        {
+            let cause = format!(
+                "{host} still has the instances that {} has taken over",
+                next.by
+            );
+            let help = format!(
+                "remove {host} from `hosts:` and run `sdtd deploy`, which cleans it; then it can be added again"
+            );
+            problems.push(Problem::new(ErrorCode::ReplacedHostReturned, cause).with_help(help));
+        }
+    }
+    problems
+}
+
+/// Refuses to replace a host that still runs units: two instances must never have the same number.
+fn alive_host_refusal(cluster: &Cluster, host: &HostName, facts: &Facts) -> Option<Problem> {
+    let own_facts = facts.get(host)?;
+    let units = own_facts.record.iter().flat_map(|record| &record.units);
+    let runs: Vec<&str> = units
+        .filter(|u| own_facts.is_unit_running(u))
+        .map(String::as_str)
+        .collect();
+    let by = &cluster.replaced.get(host)?.by;
+    (!runs.is_empty()).then(|| {
+        let cause = format!(
+            "{host} still runs {}, so {by} can't take over the same instance numbers",
+            runs.join(", ")
+        );
+        Problem::new(ErrorCode::ReplacedHostAlive, cause).with_help(format!(
+            "stop it first (`sdtd stop --only {host}`, with {host} in the inventory), or keep it"
+        ))
+    })
+}
+
+/// Refuses replacement hosts that already have an instance of a role that they would take over.
+/// Roles without data that run on all hosts need no replacement.
+fn doubled_instance_refusals(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut problems = BTreeMap::new();
+    for record in valid_records(input.cluster, input.facts) {
+        for id in record.placement.keys() {
+            let after = current_instance(input.cluster, id);
+            let role = input.catalog.role_spec(&id.service, &id.role);
+            let spare = role.is_some_and(|role| {
+                matches!(role.count, CountRule::Everywhere)
+                    && role.data.is_none()
+                    && role.id.is_none()
+            });
+            let is_removed = !input.cluster.services.contains_key(&id.service);
+            if &after == id || spare || is_removed || !record.placement.contains_key(&after) {
+                continue;
+            }
+
+            let cause = format!("{after} exists already, so its host can't take over {id}");
+            let help = format!("name a host without {}.{}", id.service, id.role);
+            problems.insert(
+                after,
+                Problem::new(ErrorCode::ReplacementOccupied, cause).with_help(help),
+            );
+        }
+    }
+    problems.into_values().collect()
+}
+
+/// Returns the replacements to record, from old host to new, and adds to `hosts` how the old hosts
+/// are reached.
+///
+/// They are kept as long as a replaced host may come back with old data. The record at the end of a
+/// stage no longer has those whose old host is clean.
+pub(crate) fn replacements_to_record(
+    input: PlanInput<'_>,
+    hosts: &mut BTreeMap<HostName, HostAccess>,
+    is_stage_end: bool,
+) -> BTreeMap<HostName, HostName> {
+    let cluster = input.cluster;
+    let under_way = hosts_being_replaced(cluster, input.facts);
+    let mut replacements = BTreeMap::new();
+    for (host, next) in &cluster.replaced {
+        let stays = match cluster.hosts.get(host) {
+            Some(_) => hosts.contains_key(host),
+            None => !next.gone || !is_stage_end && under_way.contains(host),
+        };
+        if !stays {
+            continue;
+        }
+
+        replacements.insert(host.clone(), next.by.clone());
+        let reach = input.records().find_map(|record| record.hosts.get(host));
+        if let Some(reach) = reach
+            && !hosts.contains_key(host)
+        {
+            hosts.insert(host.clone(), reach.clone());
+        }
+    }
+    replacements
+}
+
+/// Refuses to replace a host that no record knows, or that another host has already replaced.
+#[must_use]
+pub fn unknown_host_refusal(cluster: &Cluster, facts: &Facts) -> Option<Problem> {
+    let replacement_refusal = |(host, next): (&HostName, &HostReplacement)| {
+        let other = recorded_replacements(facts).find(|(old, by)| *old == host && **by != next.by);
+        if let Some((_, by)) = other {
+            let cause = format!("{by} has already replaced {host}");
+            let help = format!(
+                "if {by} died since, run `sdtd replace {by} --with {}`",
+                next.by
+            );
+            return Some(Problem::new(ErrorCode::NothingToReplace, cause).with_help(help));
+        }
+
+        // The records drop a host that is clean already, or that this run cleans.
+        if next.gone || cluster.hosts.get(host).is_some_and(|own| own.leaving) {
+            return None;
+        }
+
+        let names_host = |record: &HostRecord| {
+            let mut all = record.placement.keys();
+            record.replaced.contains_key(host) || all.any(|id| &id.host == host)
+        };
+        let instances_with_data = instances_with_data(cluster, facts);
+        let known = valid_records(cluster, facts).any(names_host)
+            || instances_with_data.iter().any(|id| &id.host == host);
+        (!known).then(|| {
+            let cause = format!("the cluster has no recorded instances on {host}");
+            Problem::new(ErrorCode::NothingToReplace, cause).with_help(
+                "remove it from `hosts:`, add the other host there, and run `sdtd deploy`",
+            )
+        })
+    };
+    cluster.replaced.iter().find_map(replacement_refusal)
+}
+
+#[cfg(test)]
+mod tests {
+    use indexmap::IndexMap;
+
+    use crate::hosts::current_instances::line_with_current_instance;
+
+    use super::*;
+
+    /// A cluster in which each of these has the place of the one before it.
+    fn cluster(pairs: &[(&str, &str)]) -> Cluster {
+        let host = |name: &str| name.parse::<HostName>().unwrap();
+        let successor = |(old, by): &(&str, &str)| {
+            let (by, gone) = (host(by), false);
+            (host(old), HostReplacement { by, gone })
+        };
+        Cluster {
+            security: sdtd_inventory::ClusterSecurity::default(),
+            name: "c".parse().unwrap(),
+            prefix: None,
+            hosts: IndexMap::new(),
+            services: IndexMap::new(),
+            topics: BTreeMap::new(),
+            jobs: Default::default(),
+            apps: Default::default(),
+            drills: false,
+            replaced: pairs.iter().map(successor).collect(),
+            renamed: BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn an_instance_is_where_the_last_one_is_that_took_its_place() {
+        let after = |pairs: &[(&str, &str)], id: &str| {
+            let id: InstanceId = id.parse().unwrap();
+            current_instance(&cluster(pairs), &id).to_string()
+        };
+        assert_eq!(after(&[], "db.node@a"), "db.node@a");
+        assert_eq!(after(&[("a", "b")], "db.node@a"), "db.node@b");
+        assert_eq!(after(&[("a", "b")], "db.node@c"), "db.node@c");
+        assert_eq!(after(&[("a", "b"), ("b", "c")], "db.node@a"), "db.node@c");
+        // A circle ends somewhere: there is none in what sdtd writes.
+        after(&[("a", "b"), ("b", "a")], "db.node@a");
+    }
+
+    #[test]
+    fn a_line_of_what_held_data_keeps_its_folder() {
+        let cluster = cluster(&[("a", "b")]);
+        assert_eq!(
+            line_with_current_instance(&cluster, "db.node@a /x y"),
+            "db.node@b /x y"
+        );
+        assert_eq!(
+            line_with_current_instance(&cluster, "db.node@c /x"),
+            "db.node@c /x"
+        );
+        assert_eq!(
+            line_with_current_instance(&cluster, "no line at all"),
+            "no line at all"
+        );
+    }
+
+    #[test]
+    fn nothing_is_known_of_a_host_that_no_record_names() {
+        let none = Facts::new();
+        assert!(unknown_host_refusal(&cluster(&[]), &none).is_none());
+        let why = unknown_host_refusal(&cluster(&[("a", "b")]), &none).expect("nothing is known");
+        assert!(why.cause.contains("no recorded instances on a"), "{why:?}");
+        // The records forget one that is clean, and the run that took its place plans once more.
+        let mut clean = cluster(&[("a", "b")]);
+        clean
+            .replaced
+            .values_mut()
+            .for_each(|next| next.gone = true);
+        assert!(unknown_host_refusal(&clean, &none).is_none());
+    }
+}

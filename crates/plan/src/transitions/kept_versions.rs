@@ -1,0 +1,117 @@
+//! A running cluster keeps its versions until the inventory names others.
+//!
+//! The default of a service is for new clusters only, since it changes with sdtd itself.
+
+use std::collections::BTreeMap;
+
+use tracing::debug;
+
+use sdtd_catalog::Catalog;
+use sdtd_catalog::release_line::{is_older_version, is_same_line, version_numbers};
+use sdtd_facts::Facts;
+use sdtd_inventory::{Cluster, SecuritySwitch, VersionChoice};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::ServiceName;
+
+use crate::hosts::current_instances::valid_records;
+use crate::input::PlanInput;
+
+/// Gives each service the version in the hosts' records, as far as the inventory leaves that open.
+/// Returns whether a version changed; the facts may then lack the files of that version.
+pub fn keep_recorded_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) -> bool {
+    let mut versions = BTreeMap::new();
+    for (name, folder) in catalog.folders_of(cluster.services.keys()) {
+        let service = &cluster.services[name];
+        let kept = most_recorded_version(cluster, facts, name)
+            .filter(|recorded| folder.descriptor.version_spec(recorded).is_some())
+            .filter(|recorded| match service.version_choice {
+                VersionChoice::Exact => false,
+                VersionChoice::Line => is_same_line(recorded, &service.version),
+                VersionChoice::Unstated => true,
+            });
+        let version = kept.unwrap_or(&service.version).to_owned();
+        if version != service.version {
+            debug!(
+                service = %name,
+                %version,
+                instead_of = %service.version,
+                "keeping the recorded version, since the inventory leaves it open"
+            );
+        }
+
+        // A part of another service's release follows that service, whatever its own record says.
+        for need in &folder.descriptor.needs {
+            if need.has_same_version() {
+                versions.insert(need.service().clone(), version.clone());
+            }
+        }
+        versions.entry(name.clone()).or_insert(version);
+    }
+
+    let mut has_changed = false;
+    for (name, version) in versions {
+        if let Some(service) = cluster.services.get_mut(&name) {
+            has_changed |= service.version != version;
+            service.version = version;
+        }
+    }
+    has_changed
+}
+
+/// Returns the version of a service that most records have, or the newest of several such.
+/// Records differ if a host missed a change, which is only made with a majority of the hosts.
+fn most_recorded_version<'a>(
+    cluster: &'a Cluster,
+    facts: &'a Facts,
+    service: &ServiceName,
+) -> Option<&'a str> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for record in valid_records(cluster, facts) {
+        if let Some(version) = record.versions.get(service.as_str()) {
+            *counts.entry(version).or_default() += 1;
+        }
+    }
+    let most = counts
+        .into_iter()
+        .max_by_key(|(version, count)| (*count, version_numbers(version)));
+    most.map(|(version, _)| version)
+}
+
+/// Refuses what a kept version can't do: security, or serving a service that needs a newer one.
+/// The inventory's own checks of this have seen only the default versions.
+pub(crate) fn kept_version_refusals(input: PlanInput<'_>) -> Vec<Problem> {
+    if valid_records(input.cluster, input.facts).next().is_none() {
+        return Vec::new();
+    }
+
+    let services = &input.cluster.services;
+    let mut refused = Vec::new();
+    for (name, folder) in input.catalog.folders_of(services.keys()) {
+        let version = &services[name].version;
+        if input.cluster.security.switch == SecuritySwitch::On
+            && folder.descriptor.security.refuses_version(version)
+        {
+            let cause = format!("{name} runs {version}, which is too old for `security: on`");
+            let help = format!(
+                "remove `security: on`, and run `sdtd upgrade {name} VERSION` first; `sdtd status` names the versions"
+            );
+            refused.push(Problem::new(ErrorCode::InvalidVersion, cause).with_help(help));
+        }
+
+        let spec = folder.descriptor.version_spec(version);
+        for (need, least) in spec.into_iter().flat_map(|spec| &spec.requires) {
+            if let Some(needed) = services.get(need)
+                && is_older_version(&needed.version, least)
+            {
+                let cause = format!(
+                    "{name} {version} needs {need} {least} or later, but the cluster has {}",
+                    needed.version
+                );
+                let help = format!("write `{need}: {{ version: {least} }}` under `services`");
+                refused.push(Problem::new(ErrorCode::InvalidVersion, cause).with_help(help));
+            }
+        }
+    }
+    refused
+}

@@ -1,0 +1,572 @@
+//! Migrations: settings that get another value while the cluster runs, through intermediate values.
+//!
+//! 1. Each step from one value to the next is a phase of the plan.
+//! 2. During a phase the records name both values, since some members still have the previous one.
+//! 3. A plan stops at the last value from which there is a way back, unless the user finalizes it.
+//! 4. Several settings are migrated one after another: until its turn comes, each keeps its
+//!    recorded value.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value as Json;
+
+use sdtd_catalog::Catalog;
+use sdtd_catalog::descriptor::{SettingKind, SettingMigration, SettingSpec};
+use sdtd_facts::{HostFacts, HostRecord};
+use sdtd_inventory::{Cluster, RolePlacement, Service, sort_by_dependency};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{HostName, RoleName, ServiceName};
+
+use crate::input::{PlanInput, SettingTransition};
+use crate::placement::Placement;
+
+use super::generated_values::setting_key;
+
+/// A phase of a plan. Without a migration there is a single one, or one for each security step.
+pub struct MigrationPhase<'a> {
+    /// The cluster with the value that the setting has at the end of the phase.
+    pub cluster: Cow<'a, Cluster>,
+    /// The change of the setting; `None` if no setting is migrated.
+    pub transition: Option<SettingTransition>,
+}
+
+/// A setting that is being migrated, with its recorded value and the one at which this plan ends.
+struct SettingInMigration<'a> {
+    service: &'a Service,
+    setting: &'a str,
+    migration: &'a SettingMigration,
+    /// The recorded value.
+    at: String,
+    /// The previous value, if some members may still have it.
+    from: Option<String>,
+    /// The value at which this plan ends.
+    goal: &'a str,
+}
+
+/// Returns the key under which records keep the previous value of a setting during a phase.
+#[must_use]
+pub fn earlier_value_key(key: &str) -> String {
+    format!("{key} from")
+}
+
+/// Returns a setting's recorded value, and its previous one during a phase; `None` without records.
+///
+/// If hosts differ, a record that knows of a phase wins, then a value that the migration does not
+/// pass through, then the earliest one.
+fn recorded_migration_state(
+    facts: &BTreeMap<HostName, HostFacts>,
+    key: &str,
+    migration: &SettingMigration,
+) -> Option<(String, Option<String>)> {
+    let records = facts.values().filter_map(|f| f.record.as_ref());
+    let known = records.filter_map(|record| {
+        let from = record.fixed.get(&earlier_value_key(key)).cloned();
+        Some((record.fixed.get(key)?.clone(), from))
+    });
+    known.max_by_key(|(at, from)| (from.is_some(), std::cmp::Reverse(migration.position_of(at))))
+}
+
+/// Returns the migrations of a service's descriptor, each with the name of its setting.
+fn migratable_settings<'a>(
+    catalog: &'a Catalog,
+    service: &Service,
+) -> impl Iterator<Item = (&'a str, &'a SettingMigration)> {
+    let folder = catalog.service_folder(&service.name);
+    let all = folder.into_iter().flat_map(|f| &f.descriptor.settings);
+    all.flat_map(|(setting_name, setting)| {
+        let migrations = setting.migrations.iter();
+        migrations.map(move |migration| (setting_name.as_str(), migration))
+    })
+}
+
+/// Returns the value of a setting in the inventory; empty if it has none.
+fn desired_value<'a>(service: &'a Service, setting: &str) -> &'a str {
+    let value = service.settings.get(setting).and_then(Json::as_str);
+    value.unwrap_or_default()
+}
+
+/// Returns the settings whose migration has to begin, go on or be finalized.
+fn settings_in_migration<'a>(
+    cluster: &'a Cluster,
+    catalog: &'a Catalog,
+    facts: &BTreeMap<HostName, HostFacts>,
+    migrations_to_finalize: &BTreeSet<ServiceName>,
+) -> Vec<SettingInMigration<'a>> {
+    let mut all = Vec::new();
+    for (name, service) in &cluster.services {
+        for (setting_name, migration) in migratable_settings(catalog, service) {
+            let Some((at, from)) =
+                recorded_migration_state(facts, &setting_key(name, setting_name), migration)
+            else {
+                continue;
+            };
+
+            let wanted = desired_value(service, setting_name);
+            let is_finalized = at == migration.to;
+            let goal = match (wanted == migration.from, wanted == migration.to) {
+                (true, _) if !is_finalized => migration.from.as_str(),
+                (_, true) if is_finalized || migrations_to_finalize.contains(name) => {
+                    migration.to.as_str()
+                }
+                (_, true) => migration.last_reversible_value(),
+                _ => continue,
+            };
+
+            if migration.position_of(&at).is_some()
+                && (at != goal || goal != wanted || from.is_some())
+            {
+                all.push(SettingInMigration {
+                    service,
+                    setting: setting_name,
+                    migration,
+                    at,
+                    from,
+                    goal,
+                });
+            }
+        }
+    }
+    all
+}
+
+impl SettingInMigration<'_> {
+    /// Returns the values that the setting still has to get in this plan, in order.
+    fn remaining_values(&self) -> Vec<String> {
+        let position_of = |value: &str| self.migration.position_of(value).unwrap_or_default();
+        let forward = position_of(self.goal) >= position_of(&self.at);
+
+        // An interrupted forward phase is not completed before going back: the user may want to
+        // avoid it. An interrupted backward phase must be completed: some members may still be
+        // further along.
+        let again = match &self.from {
+            Some(from) => forward || position_of(from) > position_of(&self.at),
+            None => self.at == self.goal,
+        };
+
+        let mut values: Vec<String> = again.then(|| self.at.clone()).into_iter().collect();
+        let mut now = self.at.as_str();
+        while now != self.goal {
+            let next = if forward {
+                self.migration.next_value(now)
+            } else {
+                self.migration.previous_value(now)
+            };
+            let Some(next) = next else { break };
+            values.push(next.to_owned());
+            now = next;
+        }
+        values
+    }
+
+    /// Returns the remaining changes of the value, each as the previous value and the next one.
+    fn remaining_transitions(&self) -> Vec<(Option<String>, String)> {
+        let mut transitions = Vec::new();
+        let mut before = self.at.clone();
+        for value in self.remaining_values() {
+            // The recorded value comes again if its phase was interrupted.
+            let from = match value == self.at {
+                true => self.from.clone(),
+                false => Some(before),
+            };
+            before = value.clone();
+            transitions.push((from, value));
+        }
+        transitions
+    }
+}
+
+fn settings_of_plan(input: PlanInput<'_>) -> Vec<SettingInMigration<'_>> {
+    let to_finalize = &input.options.migrations_to_finalize;
+    settings_in_migration(input.cluster, input.catalog, input.facts, to_finalize)
+}
+
+/// Returns the phases of a plan in order: one for each new value of a setting, else a single one.
+#[must_use]
+pub fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> {
+    let PlanInput { catalog, facts, .. } = input;
+    let all = settings_of_plan(input);
+
+    let mut now = Cow::Borrowed(input.cluster);
+    for migrating in &all {
+        now = Cow::Owned(cluster_with_value(
+            &now,
+            catalog,
+            facts,
+            migrating,
+            &migrating.at,
+        ));
+    }
+
+    let mut phases = Vec::new();
+    for migrating in &all {
+        let migration = migrating.migration;
+        for (from, value) in migrating.remaining_transitions() {
+            let transition = from.map(|from| SettingTransition {
+                service: migrating.service.name.clone(),
+                key: setting_key(&migrating.service.name, migrating.setting),
+                // The way back has no gates.
+                gate: match migration.position_of(&from) < migration.position_of(&value) {
+                    true => migration.gate_for(&value).to_vec(),
+                    false => Vec::new(),
+                },
+                undo: migration.undo.clone(),
+                cluster_before: cluster_with_value(&now, catalog, facts, migrating, &from),
+                from,
+            });
+            now = Cow::Owned(cluster_with_value(&now, catalog, facts, migrating, &value));
+            phases.push(MigrationPhase {
+                cluster: now.clone(),
+                transition,
+            });
+        }
+    }
+
+    if phases.is_empty() {
+        phases.push(MigrationPhase {
+            cluster: now,
+            transition: None,
+        });
+    }
+    phases
+}
+
+/// Returns a cluster for each value of a setting in migration. Hosts must report facts for all.
+#[must_use]
+pub fn clusters_to_ask_about(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    facts: &BTreeMap<HostName, HostFacts>,
+) -> Vec<Cluster> {
+    let mut all = Vec::new();
+    for migrating in settings_in_migration(cluster, catalog, facts, &BTreeSet::new()) {
+        let between = migrating.migration.values().map(str::to_owned);
+        let cluster_at_value =
+            |value: String| cluster_with_value(cluster, catalog, facts, &migrating, &value);
+        all.extend(between.map(cluster_at_value));
+    }
+    all
+}
+
+/// Returns the cluster in which a migrated setting has `value`, with the roles and dependencies
+/// that follow from it. What the inventory no longer has comes from the records.
+fn cluster_with_value(
+    cluster: &Cluster,
+    catalog: &Catalog,
+    facts: &BTreeMap<HostName, HostFacts>,
+    migrating: &SettingInMigration<'_>,
+    value: &str,
+) -> Cluster {
+    let name = &migrating.service.name;
+    let mut cluster = cluster.clone();
+    let Some(folder) = catalog.service_folder(name) else {
+        return cluster;
+    };
+    let descriptor = &folder.descriptor;
+    let Some(wanted) = cluster.services.get_mut(name) else {
+        return cluster;
+    };
+    wanted
+        .settings
+        .insert(migrating.setting.to_owned(), Json::from(value));
+
+    // Fixed settings that only apply with this value are no longer in the inventory.
+    let host_records = || facts.values().filter_map(|f| f.record.as_ref());
+    for (other, setting) in &descriptor.settings {
+        let is_new = setting.when.holds_with(&wanted.settings)
+            && !setting.when.holds_with(&migrating.service.settings);
+        let known = host_records().find_map(|record| record.fixed.get(&setting_key(name, other)));
+        if let Some(known) = known
+            && is_new
+            && setting.fixed
+        {
+            wanted
+                .settings
+                .insert(other.clone(), setting_from_text(setting, known));
+        }
+    }
+
+    wanted.needs = descriptor.dependencies_with(&wanted.settings);
+    wanted.needs.extend(wanted.stand_ins.values().cloned());
+
+    // Neither are the roles that only exist with it.
+    let with = wanted.settings.clone();
+    for (role, _) in descriptor.roles_with(&with) {
+        if !wanted.roles.contains_key(role) {
+            let hosts = recorded_hosts_of_role(host_records(), name, role);
+            wanted
+                .roles
+                .insert(role.clone(), RolePlacement::Hosts(hosts));
+        }
+    }
+
+    let role_index = |role: &RoleName, _: &RolePlacement| descriptor.roles.get_index_of(role);
+    wanted.roles.sort_by_cached_key(role_index);
+    cluster.services = sort_by_dependency(cluster.services);
+    cluster
+}
+
+/// Returns the hosts that have a role according to the records.
+fn recorded_hosts_of_role<'a>(
+    records: impl Iterator<Item = &'a HostRecord>,
+    service: &ServiceName,
+    role: &RoleName,
+) -> Vec<HostName> {
+    let all = records.flat_map(|record| record.placement.keys());
+    let own_instances = all.filter(|id| &id.service == service && &id.role == role);
+    let hosts: BTreeSet<HostName> = own_instances.map(|id| id.host.clone()).collect();
+    hosts.into_iter().collect()
+}
+
+/// Converts a recorded text into the value of a setting: a text as it is, any other type from JSON.
+fn setting_from_text(setting: &SettingSpec, text: &str) -> Json {
+    match setting.kind {
+        SettingKind::Text | SettingKind::Uuid | SettingKind::Secret => Json::from(text),
+        _ => serde_json::from_str(text).unwrap_or_default(),
+    }
+}
+
+/// Returns the settings that no record has, and that drivers must read from migrating services:
+/// each with its service, its name and its definition.
+#[must_use]
+pub fn values_to_discover<'a>(
+    cluster: &'a Cluster,
+    catalog: &'a Catalog,
+    facts: &BTreeMap<HostName, HostFacts>,
+) -> Vec<(&'a ServiceName, &'a String, &'a SettingSpec)> {
+    let mut all = Vec::new();
+    for migrating in settings_in_migration(cluster, catalog, facts, &BTreeSet::new()) {
+        let name = &migrating.service.name;
+        let folder = catalog.service_folder(name);
+        let settings = folder.into_iter().flat_map(|f| &f.descriptor.settings);
+        for (setting_name, setting) in settings {
+            let key = setting_key(name, setting_name);
+            let is_recorded = facts
+                .values()
+                .filter_map(|host| host.record.as_ref())
+                .any(|record| record.fixed.contains_key(&key));
+            if setting.discovered_by.is_some()
+                && !is_recorded
+                && setting.when.holds_with(&migrating.service.settings)
+            {
+                all.push((name, setting_name, setting));
+            }
+        }
+    }
+    all
+}
+
+/// Returns what forbids the wanted migrations now, including a request to finalize one too early.
+#[must_use]
+pub fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut refused = Vec::new();
+    for migrating in settings_of_plan(input) {
+        refused.extend(setting_refusals(input, &migrating));
+    }
+
+    for name in &input.options.migrations_to_finalize {
+        let Some(service) = input.cluster.services.get(name) else {
+            continue;
+        };
+        for (setting_name, migration) in migratable_settings(input.catalog, service) {
+            let key = setting_key(name, setting_name);
+            let Some((at, from)) = recorded_migration_state(input.facts, &key, migration) else {
+                continue;
+            };
+            let is_complete =
+                at == migration.to || (at == migration.last_reversible_value() && from.is_none());
+            if !is_complete {
+                let cause = format!("`{key}` is `{at}`: there is nothing to finalize yet");
+                let help = format!(
+                    "run `sdtd migrate {}` first, watch the cluster under its usual load, then finalize",
+                    migration.name
+                );
+                refused.push(Problem::new(ErrorCode::FinalizeRefused, cause).with_help(help));
+            }
+        }
+    }
+    refused
+}
+
+fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) -> Vec<Problem> {
+    // The setting has reached this plan's target value, so no phase runs.
+    if migrating.at == migrating.goal && migrating.from.is_none() {
+        return Vec::new();
+    }
+
+    let name = &migrating.service.name;
+    let migration = migrating.migration;
+    let mut all = Vec::new();
+    let end = match migrating.goal == migration.from {
+        true => &migration.from,
+        false => &migration.to,
+    };
+    let SettingInMigration { setting, at, .. } = migrating;
+    let what = format!("{name} can't change from `{setting}: {at}` to `{end}`");
+    let mut add_refusal = |why: String, help: String| {
+        all.push(
+            Problem::new(ErrorCode::MigrationRefused, format!("{what}: {why}")).with_help(help),
+        )
+    };
+
+    let back = format!("or write `{}: {}` again", migrating.setting, migration.from);
+    let version = &migrating.service.version;
+    if !migration.supports_version(version) {
+        let known = migration.versions.join(" or ");
+        add_refusal(
+            format!("{name} {version} does not support this migration, {known} does"),
+            format!("run `sdtd upgrade {name} {known}` first, and finalize it; {back}"),
+        );
+    }
+    if !migration.when.holds_with(&migrating.service.settings) {
+        add_refusal(
+            format!("the migration needs `{}`", migration.when),
+            back.clone(),
+        );
+    }
+
+    let has_unfinished_upgrade = |record: &HostRecord| {
+        let finalized = record.finalized.contains_key(name.as_str());
+        finalized
+            || record
+                .versions
+                .get(name.as_str())
+                .is_some_and(|v| v != version)
+    };
+    if migration.supports_version(version) && input.records().any(has_unfinished_upgrade) {
+        add_refusal(
+            format!("another version of {name} is not finalized"),
+            format!("run `sdtd upgrade {name} --finalize` first; {back}"),
+        );
+    }
+
+    let away: Vec<&str> = input.unreachable_hosts().map(HostName::as_str).collect();
+    if !away.is_empty() {
+        add_refusal(
+            format!("{} unreachable", away.join(", ")),
+            "bring all hosts back first: every member must take part".to_owned(),
+        );
+    }
+
+    let options = input.options;
+    if !options.instances_to_reinitialize.is_empty()
+        || !options.upgrades_to_finalize.is_empty()
+        || options.is_rollback
+    {
+        add_refusal(
+            "the run would make other changes at the same time".to_owned(),
+            "make the changes one after the other".to_owned(),
+        );
+    }
+    all
+}
+
+/// Refuses to change the members of a role while a setting is migrated; `None` if no members
+/// change.
+#[must_use]
+pub fn resize_refusal_during_migration(
+    transition: &SettingTransition,
+    placement: &Placement,
+) -> Option<Problem> {
+    let role = placement.resized.iter().next()?;
+    let problem = Problem::new(
+        ErrorCode::OneChangeAtATime,
+        format!(
+            "`{}` is being migrated, and the members of {role} can't change at the same time",
+            transition.key
+        ),
+    );
+    Some(problem.with_help("undo the change of members in the inventory first"))
+}
+
+/// Describes the migrations that are not finalized when the plan is done.
+#[must_use]
+pub fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
+    let all = settings_of_plan(input);
+    let pending = all
+        .iter()
+        .filter(|migrating| migrating.goal == migrating.migration.last_reversible_value());
+    pending
+        .map(|migrating| {
+            finalizable_migration_note(migrating.service, migrating.setting, migrating.migration)
+        })
+        .collect()
+}
+
+/// Describes the unfinished migrations in the hosts' records, whatever the inventory wants.
+#[must_use]
+pub fn recorded_migration_notes(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut all = Vec::new();
+    for service in input.cluster.services.values() {
+        for (setting_name, migration) in migratable_settings(input.catalog, service) {
+            let key = setting_key(&service.name, setting_name);
+            let Some((at, from)) = recorded_migration_state(input.facts, &key, migration) else {
+                continue;
+            };
+            let is_intermediate =
+                at != migration.from && at != migration.to && migration.position_of(&at).is_some();
+            if from.is_none() && !is_intermediate {
+                continue;
+            }
+
+            if from.is_none() && at == migration.last_reversible_value() {
+                all.push(finalizable_migration_note(service, setting_name, migration));
+            } else {
+                all.push(interrupted_migration_note(&key, migration, &at));
+            }
+        }
+    }
+    all
+}
+
+/// Describes a migration that only has to be finalized, and can still go back.
+fn finalizable_migration_note(
+    service: &Service,
+    setting: &str,
+    migration: &SettingMigration,
+) -> Problem {
+    let key = setting_key(&service.name, setting);
+    let SettingMigration { name, from, to, .. } = migration;
+    let cause = format!(
+        "`{key}` has migrated to `{to}` but is not finalized: it can still return to `{from}`"
+    );
+    let help = format!(
+        "once the cluster is healthy, make it permanent with `sdtd migrate {name} --finalize`; \
+         `sdtd migrate {name} --undo` goes back"
+    );
+    Problem::new(ErrorCode::MigrationUnfinished, cause).with_help(help)
+}
+
+/// Describes a migration that stopped at an intermediate value, and can go on or back.
+fn interrupted_migration_note(key: &str, migration: &SettingMigration, at: &str) -> Problem {
+    let name = &migration.name;
+    Problem::new(
+        ErrorCode::MigrationUnfinished,
+        format!(
+            "the migration of `{key}` between `{}` and `{}` is not complete: it is `{at}` now",
+            migration.from, migration.to
+        ),
+    )
+    .with_help(format!(
+        "`sdtd migrate {name}` continues, `sdtd migrate {name} --undo` goes back"
+    ))
+}
+
+/// Warns of migrations that the plan finalizes, since they can't go back afterwards.
+#[must_use]
+pub fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+    let mut warnings = Vec::new();
+    for migrating in settings_of_plan(input) {
+        if migrating.goal == migrating.migration.to && migrating.at != migrating.goal {
+            let key = setting_key(&migrating.service.name, migrating.setting);
+            let cause = format!(
+                "`{key}` becomes `{}` permanently: it can't return to `{}` afterwards",
+                migrating.goal, migrating.migration.from
+            );
+            let help = "watch the cluster under its usual load first";
+            warnings.push(Problem::new(ErrorCode::FinalizeIsPermanent, cause).with_help(help));
+        }
+    }
+    warnings
+}

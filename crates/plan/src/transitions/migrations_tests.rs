@@ -1,0 +1,155 @@
+//! Several settings that migrate in the same plan.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde_json::Value as Json;
+
+use sdtd_catalog::Catalog;
+use sdtd_facts::{HostFacts, HostRecord, RECORD_FORMAT};
+use sdtd_inventory::{Cluster, load_inventory};
+use sdtd_model::id::CpuArchitecture;
+
+use crate::input::PlanInput;
+use crate::input::plan_options::PlanOptions;
+use crate::transitions::migrations::{MigrationPhase, migration_phases};
+
+/// A setting that goes from `old` to `new` by `both`, and waits there until it is finalized.
+const DESCRIPTOR: &str = "
+title: A service with a setting that migrates
+versions: { '1.0': {} }
+settings:
+  mode:
+    type: text
+    help: how it works
+    default: new
+    one_of: [old, new]
+    fixed: true
+    migrations:
+      - { name: MODE, from: old, to: new, through: [{ value: half }, { value: both }], versions: ['1.0'] }
+roles:
+  node: { count: { key: { name: nodes } }, run: { command: [node] } }
+";
+
+fn catalog() -> Catalog {
+    let folder = tempfile::tempdir().unwrap();
+    for name in ["left", "right"] {
+        let service = folder.path().join(name);
+        std::fs::create_dir(&service).unwrap();
+        std::fs::write(
+            service.join("service.yaml"),
+            DESCRIPTOR.replace("MODE", name),
+        )
+        .unwrap();
+    }
+    Catalog::load(&[folder.path().to_owned()]).unwrap()
+}
+
+/// The values of `left.mode` and `right.mode` at the end of each part of a plan, and the values before the change. The
+/// inventory wants `new` for both, and the records name these values.
+fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, String)> {
+    let catalog = catalog();
+    let text = "cluster: c\nhosts: { a: 10.0.0.1 }\nservices: { left: { nodes: 1 }, right: { nodes: 1 } }\n";
+    let path = std::path::Path::new("inventory.yaml");
+    let cluster = load_inventory(path, Some(text), &catalog, &BTreeMap::new())
+        .unwrap()
+        .cluster;
+    let mut facts = HostFacts::bare("a", CpuArchitecture::X86_64, 1024);
+    let keys = ["left.mode", "right.mode"].map(str::to_owned);
+    facts.record = Some(HostRecord {
+        release: String::new(),
+        security: sdtd_model::security::SecurityRecord::default(),
+        format: RECORD_FORMAT,
+        finalized: BTreeMap::new(),
+        cluster: "c".to_owned(),
+        host: "a".parse().unwrap(),
+        placement: Arc::default(),
+        numbers: BTreeMap::new(),
+        topic_keys: BTreeMap::new(),
+        versions: BTreeMap::new(),
+        fixed: Arc::new(keys.into_iter().zip(recorded.map(str::to_owned)).collect()),
+        has_ledger: false,
+        services: BTreeMap::new(),
+        owns: [].into(),
+        data: [].into(),
+        units: [].into(),
+        ports: [].into(),
+        prefix: None,
+        hosts: Arc::default(),
+        replaced: BTreeMap::new(),
+        renamed: BTreeMap::new(),
+        topics: std::collections::BTreeSet::new(),
+    });
+    let facts = BTreeMap::from([("a".parse().unwrap(), facts)]);
+    let options = PlanOptions {
+        migrations_to_finalize: finalized.iter().map(|name| name.parse().unwrap()).collect(),
+        ..PlanOptions::default()
+    };
+    let (packages, moves, live) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let jobs = BTreeMap::new();
+    let parts = migration_phases(PlanInput {
+        cluster: &cluster,
+        catalog: &catalog,
+        facts: &facts,
+        packages: &packages,
+        resources: &[],
+        jobs: &jobs,
+        moves: &moves,
+        options: &options,
+        seed: "",
+        transition: None,
+        live: &live,
+        heaps: None,
+    });
+    let values = |cluster: &Cluster| {
+        let value = |name: &str| {
+            cluster.services[name]
+                .settings
+                .get("mode")
+                .and_then(Json::as_str)
+        };
+        format!("{} {}", value("left").unwrap(), value("right").unwrap())
+    };
+    let part = |leg: MigrationPhase<'_>| {
+        let before = leg
+            .transition
+            .map(|passage| values(&passage.cluster_before));
+        (before.unwrap_or_default(), values(&leg.cluster))
+    };
+    parts.into_iter().map(part).collect()
+}
+
+fn pairs(all: &[(&str, &str)]) -> Vec<(String, String)> {
+    let pair = |(a, b): &(&str, &str)| ((*a).to_owned(), (*b).to_owned());
+    all.iter().map(pair).collect()
+}
+
+#[test]
+fn settings_migrate_one_after_the_other() {
+    let both = planned_values(["old", "old"], &[]);
+    let wanted = [
+        ("old old", "half old"),
+        ("half old", "both old"),
+        ("both old", "both half"),
+        ("both half", "both both"),
+    ];
+    assert_eq!(both, pairs(&wanted));
+}
+
+#[test]
+fn a_setting_that_waits_to_be_finalized_stays_while_another_one_migrates_or_ends() {
+    let second = planned_values(["both", "half"], &[]);
+    assert_eq!(
+        second,
+        pairs(&[("", "both half"), ("both half", "both both")])
+    );
+    let finalized = planned_values(["both", "both"], &["right"]);
+    assert_eq!(
+        finalized,
+        pairs(&[("", "both both"), ("both both", "both new")])
+    );
+    assert_eq!(
+        planned_values(["new", "new"], &[]),
+        pairs(&[("", "new new")])
+    );
+}

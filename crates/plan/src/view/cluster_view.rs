@@ -1,0 +1,114 @@
+//! Creates the view of the cluster that probes and drivers get: members, addresses, ports, and the
+//! probes of roles.
+
+use std::collections::BTreeMap;
+
+use sdtd_catalog::RoleSpec;
+use sdtd_inventory::Service;
+use sdtd_model::id::RoleName;
+use sdtd_plan_model::service_change::MonitorAccess;
+use sdtd_plan_model::{ClusterView, RoleRef, RoleView};
+
+use crate::hosts::paths::HostPaths;
+use crate::input::PlanInput;
+use crate::placement::Placement;
+use crate::planning_context::{package_trees, planned_placement, render_context};
+use crate::render::context::RenderContext;
+
+/// Returns the cluster as probes and drivers see it, from the inventory and the hosts' records.
+#[must_use]
+pub fn cluster_view(input: PlanInput<'_>) -> ClusterView {
+    let placement = planned_placement(input.cluster, input.catalog, input.facts);
+    view_of_placement(input, &placement)
+}
+
+/// Returns the cluster as probes and drivers see it, with the instances of this placement.
+pub(crate) fn view_of_placement(input: PlanInput<'_>, placement: &Placement) -> ClusterView {
+    let trees = package_trees(input, &placement.with_leaving());
+    view_of_context(&render_context(input, placement, &trees))
+}
+
+/// Returns the view with the instances for which a context renders files.
+pub(crate) fn view_of_context(context: &RenderContext<'_>) -> ClusterView {
+    let mut roles = Vec::new();
+    let mut verify = Vec::new();
+    for (service, wanted) in &context.cluster.services {
+        let Some(folder) = context.catalog.service_folder(service) else {
+            continue;
+        };
+        for (role, role_spec) in folder.descriptor.roles_with(&wanted.settings) {
+            roles.push(role_view(context, wanted, role, role_spec));
+        }
+        verify.push((service.clone(), folder.descriptor.verify.clone()));
+    }
+
+    let mut roots = BTreeMap::new();
+    for (name, host) in &context.cluster.hosts {
+        let root = HostPaths::new(context.cluster, host).root;
+        if !root.is_empty() {
+            roots.insert(name.clone(), root);
+        }
+    }
+
+    ClusterView {
+        cluster: context.cluster.name.clone(),
+        members: context.planned_instances().cloned().collect(),
+        leaving: context.leaving_instances(),
+        absent: context
+            .cluster
+            .hosts
+            .keys()
+            .filter(|h| !context.facts.contains_key(*h))
+            .cloned()
+            .collect(),
+        roles,
+        security: context.cluster.security.state.clone(),
+        roots,
+        verify,
+    }
+}
+
+fn role_view(
+    context: &RenderContext<'_>,
+    service: &Service,
+    role: &RoleName,
+    role_spec: &RoleSpec,
+) -> RoleView {
+    let monitor = role_spec
+        .monitor
+        .as_ref()
+        .map(|spec| match &spec.reads_messages_when {
+            Some(condition) if condition.holds_with(&service.settings) => MonitorAccess::Messages,
+            _ => MonitorAccess::Metadata,
+        });
+
+    // A load balancer's own ports come first, but its clients come for those of other services.
+    let client_port = if role_spec.load_balancer {
+        let endpoints = context.cluster.balanced_endpoints(context.catalog);
+        endpoints.first().map(|endpoint| endpoint.title())
+    } else {
+        None
+    };
+
+    RoleView {
+        monitor,
+        client_port,
+        role: RoleRef {
+            service: service.name.clone(),
+            role: role.clone(),
+        },
+        quorum: role_spec.lifecycle.quorum_state().cloned(),
+        status: role_spec.status.clone(),
+        verify: role_spec.verify.clone(),
+        verify_outside: role_spec
+            .outside
+            .as_ref()
+            .map(|access| access.verify.clone())
+            .unwrap_or_default(),
+        ready: role_spec.ready.clone(),
+        ready_within: role_spec.run.ready_within,
+        stop_within: role_spec.run.stop_within,
+        starts_once: role_spec.run.starts_once,
+        hidden_log_lines: role_spec.hidden_log_lines.clone(),
+    }
+}

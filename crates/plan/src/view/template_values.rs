@@ -1,0 +1,202 @@
+//! Collects the values that the templates of an instance can read. [`TemplateValues`] describes
+//! them.
+//!
+//! This belongs to rendering, but a monitor's values have the view of the cluster, which is made
+//! here.
+
+use std::collections::BTreeMap;
+
+use minijinja::context;
+use minijinja::value::{Serde, Value};
+
+use sdtd_catalog::template_values::{
+    ClusterValues, HostValues, InstanceValues, PathValues, SecurityValues, ServiceValues,
+    TemplateValues,
+};
+use sdtd_inventory::Host;
+use sdtd_model::security::SecurityPhase;
+use sdtd_plan_model::{InstanceView, RoleRef};
+
+use crate::hosts::paths::HostPaths;
+use crate::packages;
+use crate::render::certificates::certificate_paths;
+use crate::render::context::{RenderContext, ServiceContext, bind_address, own_address};
+use crate::transitions::finalization::pinned_settings;
+
+use super::cluster_description::describe_cluster;
+
+impl RenderContext<'_> {
+    /// Builds all values that the templates of an instance can read.
+    pub(crate) fn template_values(
+        &self,
+        service_context: &ServiceContext<'_>,
+        host: &Host,
+        member: &InstanceView,
+    ) -> Value {
+        let service = service_context.service;
+        let paths = HostPaths::new(self.cluster, host);
+        let unfinalized = self.unfinalized.get(service_context.name);
+        let values = TemplateValues {
+            cluster: ClusterValues {
+                name: self.cluster.name.to_string(),
+                description: self.description_for(member),
+            },
+            host: self.host_values(host),
+            service: self.service_values(service_context, host, member),
+            release: self.catalog.release_values(&service.name, &service.version),
+            pinned: pinned_settings(self.catalog, service, unfinalized),
+            instance: self.instance_values(service_context, &paths, member),
+            paths: self.path_values(service_context, &paths, member),
+            security: self.security_values(member),
+            members: self.role_members(&RoleRef::of_instance(&member.id)),
+            leaving: self.leaving_members(service_context),
+            endpoints: self.balanced_endpoints(),
+            services: self.other_services(service, host),
+        };
+        let present = Value::from(Serde(&values));
+        if !service_context.folder.has_earlier_keys {
+            return present;
+        }
+        // Templates of earlier versions know two of the values by other names.
+        let held = Value::from(Serde(&values.pinned));
+        context! { held, fronts => self.earlier_endpoints_value(), ..present }
+    }
+
+    /// Returns the description of the cluster as JSON if an instance is a monitor; else an empty
+    /// text.
+    fn description_for(&self, member: &InstanceView) -> String {
+        let role_spec = self.catalog.role_spec(&member.id.service, &member.id.role);
+        if role_spec.is_none_or(|role_spec| role_spec.monitor.is_none()) {
+            return String::new();
+        }
+        serde_json::to_string_pretty(&describe_cluster(self, &member.id.host)).unwrap_or_default()
+    }
+
+    fn security_values(&self, member: &InstanceView) -> SecurityValues {
+        let state = &self.cluster.security.state;
+        let paths = certificate_paths(self.cluster, member);
+        SecurityValues {
+            accepts_tls: state.phase.accepts_tls(),
+            uses_tls: state.phase >= SecurityPhase::Moved,
+            is_closed: state.phase == SecurityPhase::Closed,
+            key_file: paths.key,
+            trust_file: paths.trust,
+            trust_pem: state.trust_pem(),
+            plaintext_dependents: self.find_dependents_without_tls(),
+        }
+    }
+
+    /// Returns for each service those that need it but can't use TLS; nothing without security.
+    fn find_dependents_without_tls(&self) -> BTreeMap<String, Vec<String>> {
+        let mut dependents: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        if self.cluster.security.state.is_plain() {
+            return dependents;
+        }
+        for (name, service) in &self.cluster.services {
+            let mut roles = service
+                .roles
+                .keys()
+                .filter_map(|role| self.catalog.role_spec(name, role));
+            if roles.any(|role| role.tls.is_none()) {
+                for needed in &service.needs {
+                    dependents
+                        .entry(needed.to_string())
+                        .or_default()
+                        .push(name.to_string());
+                }
+            }
+        }
+        dependents
+    }
+
+    fn host_values(&self, host: &Host) -> HostValues {
+        let facts = self.facts.get(&host.name);
+        HostValues {
+            name: host.name.to_string(),
+            address: host.address.clone(),
+            bind: bind_address(host),
+            own: own_address(host),
+            rack: host.rack.clone().unwrap_or_default(),
+            arch: facts.map(|f| f.arch.to_string()).unwrap_or_default(),
+            memory_mb: self.host_memory_mb(&host.name),
+            cpus: facts.map_or(1, |f| f.cpus),
+        }
+    }
+
+    fn service_values(
+        &self,
+        service_context: &ServiceContext<'_>,
+        host: &Host,
+        member: &InstanceView,
+    ) -> ServiceValues {
+        let service = service_context.service;
+        let mut config = service.config.clone();
+        let host_override = service.hosts.get(&host.name);
+        config.extend(host_override.map(|o| o.config.clone()).unwrap_or_default());
+        if let Some(keys) = &service_context.folder.descriptor.config {
+            keys.add_required_values(&mut config);
+        }
+
+        // A value may name an added file as `{NAME}`.
+        let extra = self.extra_files(service_context, host);
+        for value in config.values_mut().filter(|value| value.contains('{')) {
+            *value = extra.insert_paths(value);
+        }
+
+        ServiceValues {
+            settings: service.settings.clone(),
+            name: service_context.name.to_string(),
+            version: service.version.clone(),
+            config,
+            user: member.user.clone().unwrap_or_default(),
+        }
+    }
+
+    fn instance_values(
+        &self,
+        service_context: &ServiceContext<'_>,
+        paths: &HostPaths,
+        member: &InstanceView,
+    ) -> InstanceValues {
+        let id = &member.id;
+        let size_mb = self.heap_size(id).map(|size| size.mb);
+        let has_cache = service_context.folder.descriptor.has_cache();
+        InstanceValues {
+            name: id.to_string(),
+            id: member.number,
+            unit: member.unit.clone(),
+            role: id.role.to_string(),
+            suffix: id.name_suffix(),
+            ports: member.ports.clone(),
+            outside: member.outside.clone().unwrap_or_default(),
+            data: self.data_folders(service_context, id, paths),
+            heap_mb: size_mb.filter(|_| !has_cache),
+            cache_mb: size_mb.filter(|_| has_cache),
+        }
+    }
+
+    fn path_values(
+        &self,
+        service_context: &ServiceContext<'_>,
+        paths: &HostPaths,
+        member: &InstanceView,
+    ) -> PathValues {
+        let name = service_context.name;
+        let folder = service_context.host_folder_name();
+        let home = self.homes.get(&(member.id.host.clone(), name.clone()));
+        let data = paths.data_folder(folder);
+        let extra_files = self.extra_files(service_context, &self.cluster.hosts[&member.id.host]);
+        PathValues {
+            root: paths.root.clone(),
+            home: home.cloned().unwrap_or_default(),
+            link: packages::package_link(self.catalog, name, paths).unwrap_or_default(),
+            config: paths.config_folder(folder),
+            tmp: format!("{data}/tmp"),
+            data,
+            logs: paths.log_folder(folder),
+            files: extra_files.opaque_folder(),
+            hooks: paths.hooks_folder(name),
+            state: paths.unit_state_folder(&member.unit),
+        }
+    }
+}
