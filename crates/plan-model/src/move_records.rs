@@ -62,21 +62,21 @@ pub struct MoveRecordLine {
 /// members that start empty.
 #[must_use]
 pub fn format_move_records(moves: &MovesByRole) -> String {
-    let format_record_line = |(role, moves): (&RoleRef, &RoleMoves)| {
-        let refill = moves.first.iter().chain(&moves.refill);
+    let mut text = String::new();
+    for (role, moves) in moves {
+        if moves.changes.is_empty() && moves.reinitialized.is_empty() {
+            continue;
+        }
         let line = MoveRecordLine {
             role: role.clone(),
             changes: moves.changes.clone(),
-            refill: refill.cloned().collect(),
+            refill: moves.first.iter().chain(&moves.refill).cloned().collect(),
             reinitialized: moves.reinitialized.clone(),
         };
-        serde_json::to_string(&line).unwrap_or_default() + "\n"
-    };
-    moves
-        .iter()
-        .filter(|(_, moves)| !moves.changes.is_empty() || !moves.reinitialized.is_empty())
-        .map(format_record_line)
-        .collect()
+        text += &serde_json::to_string(&line).unwrap_or_default();
+        text.push('\n');
+    }
+    text
 }
 
 /// Parses a host's list of unfinished moves, also one of an earlier version. It skips invalid

@@ -530,7 +530,9 @@ pub fn missing_marker_warnings(input: PlanInput<'_>) -> Vec<Problem> {
 ///
 /// # Errors
 /// Those of [`plan`], since it makes the plan without the finalization to find out.
-pub fn premature_finalization_refusals(input: PlanInput<'_>) -> Result<Vec<Problem>, PlanError> {
+pub(crate) fn premature_finalization_refusals(
+    input: PlanInput<'_>,
+) -> Result<Vec<Problem>, PlanError> {
     let options = input.options.without_upgrade_finalization();
     let deploy = PlanInput {
         options: &options,

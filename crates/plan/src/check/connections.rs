@@ -58,12 +58,12 @@ pub fn required_connections(
     files: &[(InstanceId, Vec<DesiredFile>)],
     concerns: impl Fn(&InstanceView) -> bool,
 ) -> Vec<RequiredConnection> {
-    let is_remote = |member: &&InstanceView| {
+    let mut members: Vec<&InstanceView> = view.members.iter().collect();
+    members.retain(|member| {
         let host = cluster.hosts.get(&member.id.host);
         let over_ssh = host.is_some_and(|host| matches!(host.connection, Reached::Ssh { .. }));
         over_ssh && view.is_host_reachable(member)
-    };
-    let members: Vec<&InstanceView> = view.members.iter().filter(is_remote).collect();
+    });
     let named = AddressIndex::new(&members);
 
     let mut all = BTreeSet::new();
@@ -111,14 +111,15 @@ fn needed_servers<'a>(
     let mut servers = Vec::new();
     let service = cluster.services.get(&client.id.service);
     for need in service.into_iter().flat_map(|service| &service.needs) {
-        let of_need = || {
-            members
-                .iter()
-                .filter(move |member| &member.id.service == need)
-        };
-        let roles: BTreeSet<_> = of_need().map(|member| &member.id.role).collect();
+        let mut of_need = members.to_vec();
+        of_need.retain(|member| &member.id.service == need);
+        let roles: BTreeSet<_> = of_need.iter().map(|member| &member.id.role).collect();
         if roles.len() == 1 {
-            servers.extend(of_need().filter_map(|server| Some((*server, server.client_port()?))));
+            servers.extend(
+                of_need
+                    .into_iter()
+                    .filter_map(|server| Some((server, server.client_port()?))),
+            );
         }
     }
     servers
@@ -132,13 +133,15 @@ struct AddressIndex<'a> {
 
 impl<'a> AddressIndex<'a> {
     fn new(members: &[&'a InstanceView]) -> Self {
-        let endpoints_of = |member: &&'a InstanceView| {
-            let member = *member;
-            let ports = member.ports.values();
-            ports.map(move |port| ((member.address.as_str(), *port), member))
-        };
+        let mut by_address = BTreeMap::new();
+        for &member in members {
+            for port in member.ports.values() {
+                by_address.insert((member.address.as_str(), *port), member);
+            }
+        }
         Self {
-            by_address: members.iter().flat_map(endpoints_of).collect(),
+            by_address,
+            // Several ports may follow one address, as in `host:2888:3888`.
             pattern: Regex::new(r"([A-Za-z0-9_.-]+)((?::[0-9]{1,5})+)").expect("a valid pattern"),
         }
     }
@@ -155,14 +158,12 @@ impl<'a> AddressIndex<'a> {
         let mut found = Vec::new();
         for file in files.filter(|file| file.on_change != FileChangeAction::Nothing) {
             for captures in self.pattern.captures_iter(&file.text) {
-                let captured_text = |group| captures.get(group).map_or("", |found| found.as_str());
-                let ports = captured_text(2)
-                    .split(':')
-                    .filter_map(|port| port.parse().ok());
-                let servers = ports.filter_map(|port: u16| {
-                    Some((*self.by_address.get(&(captured_text(1), port))?, port))
-                });
-                found.extend(servers);
+                let (_, [address, ports]) = captures.extract();
+                for port in ports.split(':').filter_map(|port| port.parse().ok()) {
+                    if let Some(server) = self.by_address.get(&(address, port)) {
+                        found.push((*server, port));
+                    }
+                }
             }
         }
         found

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use sdtd_facts::{HostFacts, NeighborCluster, PathClaim};
+use sdtd_facts::{HostFacts, PathClaim};
 use sdtd_inventory::Host;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::text_for_people;
@@ -99,34 +99,36 @@ fn claimed_ports_check<'a>(
     facts: &HostFacts,
     instances: impl Iterator<Item = &'a DesiredInstance>,
 ) -> Option<HostCheck> {
-    let ports = instances.flat_map(|one| one.member.ports.iter().map(move |port| (one, port)));
-    let ports: Vec<_> = ports.collect();
+    let mut needed = Vec::new();
+    for one in instances {
+        for (name, port) in &one.member.ports {
+            needed.push((&one.member.id.service, name, *port));
+        }
+    }
 
-    let check_neighbor_ports = |cluster: &str, other: &NeighborCluster| {
-        let taken: Vec<_> = ports
-            .iter()
-            .filter(|(_, (_, port))| other.ports.contains(*port))
-            .collect();
-        let (one, (name, port)) = taken.first()?;
-
-        let service = &one.member.id.service;
-        let free = if **port < 50_000 {
-            **port + 10_000
-        } else {
-            **port - 10_000
+    for (cluster, other) in &facts.neighbours {
+        let mut taken = needed.clone();
+        taken.retain(|(_, _, port)| other.ports.contains(port));
+        let Some(&(service, name, port)) = taken.first() else {
+            continue;
         };
-        let numbers: BTreeSet<u16> = taken.iter().map(|(_, (_, port))| **port).collect();
+
+        let numbers: BTreeSet<u16> = taken.iter().map(|(_, _, port)| *port).collect();
         let numbers = text_for_people::join_first(numbers.iter().map(u16::to_string), NAMED, ", ");
         let cause = format!("cluster {cluster} uses its ports {numbers}");
+
+        let free = if port < 50_000 {
+            port + 10_000
+        } else {
+            port - 10_000
+        };
         let help = format!(
             "give this cluster other ports, such as `services: {{ {service}: {{ ports: {{ {name}: {free} }} }} }}`"
         );
-        Some(HostCheck::pass(OWNERSHIP, &host.name, cause).fail(ErrorCode::ForeignThingFound, help))
-    };
-    facts
-        .neighbours
-        .iter()
-        .find_map(|(cluster, other)| check_neighbor_ports(cluster, other))
+        let check = HostCheck::pass(OWNERSHIP, &host.name, cause);
+        return Some(check.fail(ErrorCode::ForeignThingFound, help));
+    }
+    None
 }
 
 /// A file, folder, unit or marked block of somebody else, at a place that this cluster needs.

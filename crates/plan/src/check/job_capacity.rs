@@ -44,7 +44,9 @@ struct Processes<'a> {
 ///
 /// # Errors
 /// When a template of `jobs.capacity` can't be rendered.
-pub fn job_capacity_checks(context: &RenderContext<'_>) -> Result<Vec<HostCheck>, RenderError> {
+pub(crate) fn job_capacity_checks(
+    context: &RenderContext<'_>,
+) -> Result<Vec<HostCheck>, RenderError> {
     let mut checks = Vec::new();
     for name in context.cluster.services.keys() {
         if let Some(service) = context.service_context(name)

@@ -14,20 +14,23 @@ pub fn memory_budget<'a>(
     host: &HostName,
     ids: impl Iterator<Item = &'a InstanceId>,
 ) -> MemoryBudget {
-    let demand_of_instance = |id: &InstanceId| {
-        let memory = context.catalog.role_spec(&id.service, &id.role)?.memory?;
+    let mut parts = Vec::new();
+    for id in ids {
+        let role = context.catalog.role_spec(&id.service, &id.role);
+        let Some(memory) = role.and_then(|role| role.memory) else {
+            continue;
+        };
         let heap = context.heap_size(id);
-        Some(MemoryDemand {
+        parts.push(MemoryDemand {
             instance: id.clone(),
             heap_mb: heap.map_or(0, |heap| heap.mb),
             usual_heap_mb: heap
                 .filter(|heap| heap.usual_mb > heap.mb)
                 .map(|heap| heap.usual_mb),
             overhead_mb: memory.overhead,
-        })
-    };
+        });
+    }
 
-    let parts: Vec<MemoryDemand> = ids.filter_map(demand_of_instance).collect();
     let total_mb = context.host_memory_mb(host);
     MemoryBudget {
         host: host.clone(),
@@ -40,7 +43,7 @@ pub fn memory_budget<'a>(
 
 /// Returns the memory budget of each host that the inventory lists, with the planned instances.
 #[must_use]
-pub fn memory_budgets(context: &RenderContext<'_>) -> Vec<MemoryBudget> {
+pub(crate) fn memory_budgets(context: &RenderContext<'_>) -> Vec<MemoryBudget> {
     let hosts = context.cluster.listed_hosts().map(|(host, _)| host);
     let budget_of_host = |host| memory_budget(context, host, context.placement.instances_on(host));
     hosts.map(budget_of_host).collect()

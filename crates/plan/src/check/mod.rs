@@ -4,7 +4,7 @@
 //! The checks judge the facts, and ask no host themselves.
 //!
 //! A new check is a function that returns a [`HostCheck`], in the file of its subject. Call it from
-//! `host_checks` if it needs the facts of one host, or from [`all_checks`] if it compares hosts. If
+//! `host_checks` if it needs the facts of one host, or from `all_checks` if it compares hosts. If
 //! it needs another fact, `operations/facts_requests.rs` asks for it. Its test goes into the same
 //! file, or into a scenario in `tests/scenarios/cases/` if it needs a whole cluster.
 
@@ -32,7 +32,8 @@ pub use connections::{
 };
 pub use distribution_packages::{MissingAptPackages, apt_package_check, missing_apt_packages};
 pub use foreign_things::OWNERSHIP;
-pub use job_capacity::{JOBS, job_capacity_checks};
+pub use job_capacity::JOBS;
+pub(crate) use job_capacity::job_capacity_checks;
 pub use marked_blocks::damaged_block_checks;
 pub use system::{SUDO, sudo_password_check};
 
@@ -134,7 +135,10 @@ impl HostCheck {
 
 /// Returns all checks that follow from the facts. Connections between hosts are tested separately.
 #[must_use]
-pub fn all_checks(context: &RenderContext<'_>, desired: &[DesiredInstance]) -> Vec<HostCheck> {
+pub(crate) fn all_checks(
+    context: &RenderContext<'_>,
+    desired: &[DesiredInstance],
+) -> Vec<HostCheck> {
     let hosts = context.listed_hosts_with_facts();
     let by_host = parallel_map(&hosts, |(host, facts)| {
         host_checks(context, host, facts, desired)

@@ -71,20 +71,20 @@ fn needs_name_of(
     other: &Host,
     desired: &[DesiredInstance],
 ) -> bool {
-    let instances_on = |at| {
-        desired
-            .iter()
-            .filter(move |desired: &&DesiredInstance| &desired.member.id.host == at)
-    };
-    let affected = instances_on(&other.name).filter(|one| names_host(one, &other.address));
-    let affected: Vec<_> = affected.map(|one| &one.member.id.service).collect();
+    let servers: Vec<_> = desired
+        .iter()
+        .filter(|one| one.member.id.host == other.name && names_host(one, &other.address))
+        .map(|one| &one.member.id.service)
+        .collect();
 
-    instances_on(&host.name).any(|one| {
+    let mut here = desired.iter().filter(|one| one.member.id.host == host.name);
+    here.any(|one| {
         let service = &one.member.id.service;
         let wanted = context.cluster.services.get(service);
-        let is_same_or_needed =
-            |of: &_| of == service || wanted.is_some_and(|w| w.needs.contains(of));
-        names_host(one, &other.address) || affected.iter().any(|of| is_same_or_needed(*of))
+        let uses_server = servers.iter().any(|server| {
+            *server == service || wanted.is_some_and(|wanted| wanted.needs.contains(*server))
+        });
+        uses_server || names_host(one, &other.address)
     })
 }
 

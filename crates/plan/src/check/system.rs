@@ -145,26 +145,26 @@ fn least_free_mb<'a>(units: impl Iterator<Item = &'a UnitFact>) -> u64 {
 
 /// Checks the free space of each file system: fails below `least` MiB, and warns below 2 GiB.
 fn disk_checks(host: &Host, facts: &HostFacts, least: u64) -> Vec<HostCheck> {
-    let check_disk = |(path, disk): (&String, &sdtd_facts::DiskSpace)| {
+    let mut checks = Vec::new();
+    for (path, disk) in &facts.disks {
         let free = disk.free_mb;
-        let total = disk.total_mb;
-        let found = format!("{free} of {total} MiB are free below {path}");
+        let found = format!("{free} of {} MiB are free below {path}", disk.total_mb);
         let check = HostCheck::pass("disk", &host.name, found);
-        if free < least {
+
+        checks.push(if free < least {
             check.fail(
                 ErrorCode::DiskTooFull,
                 format!("free at least {NEEDED_MB} MiB"),
             )
         } else if free < LITTLE_MB {
-            check.warn(
-                ErrorCode::DiskTooFull,
-                "free disk space, keep less data (`log.retention.bytes`), or put `data:` on a larger disk",
-            )
+            let help = "free disk space, keep less data (`log.retention.bytes`), or put `data:` on \
+                        a larger disk";
+            check.warn(ErrorCode::DiskTooFull, help)
         } else {
             check
-        }
-    };
-    facts.disks.iter().map(check_disk).collect()
+        });
+    }
+    checks
 }
 
 #[cfg(test)]

@@ -18,23 +18,20 @@ use super::{DesiredFile, DesiredInstance};
 /// It is one line: the hash of all that requires a restart, that of all that requires a reload, the
 /// member lists, and the first hash without dynamic keys.
 pub(crate) fn config_fingerprint(files: &[DesiredFile], unit: &DesiredFile) -> String {
-    let files_and_unit = || files.iter().chain([unit]);
-    let lists = files.iter().flat_map(DesiredFile::member_list_lines);
-    let mut behind: String = lists
-        .map(|line| format!(" {}", line.replace(' ', "")))
-        .collect();
-    if files.iter().any(|file| !file.dynamic_keys.is_empty()) {
-        behind += &ConfigFingerprint::static_hash_word(&hash_files(
-            files_and_unit(),
-            FileChangeAction::Restart,
-            is_dynamic_line,
-        ));
-    }
+    let all = files.iter().chain([unit]);
+    let restart = hash_files(all.clone(), FileChangeAction::Restart, |_, _| false);
+    let reload = hash_files(all.clone(), FileChangeAction::Reload, |_, _| false);
+    let mut text = format!("{restart} {reload}");
 
-    let excludes_no_key = |_: &DynamicKeys, _: &str| false;
-    let restart = hash_files(files_and_unit(), FileChangeAction::Restart, excludes_no_key);
-    let reload = hash_files(files_and_unit(), FileChangeAction::Reload, excludes_no_key);
-    format!("{restart} {reload}{behind}\n")
+    for line in files.iter().flat_map(DesiredFile::member_list_lines) {
+        text.push(' ');
+        text += &line.replace(' ', "");
+    }
+    if files.iter().any(|file| !file.dynamic_keys.is_empty()) {
+        let hash = hash_files(all, FileChangeAction::Restart, is_dynamic_line);
+        text += &ConfigFingerprint::static_hash_word(&hash);
+    }
+    text + "\n"
 }
 
 /// Hashes the files whose change requires `action`, without member lists and the lines that

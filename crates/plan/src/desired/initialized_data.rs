@@ -87,22 +87,21 @@ impl InitializedData {
             .filter_map(|l| l.strip_prefix(&prefix))
             .collect();
 
-        let has_data = |guard: &&EmptyDataGuard| facts.markers.contains(&guard.marker);
-        let (old, new): (Vec<&EmptyDataGuard>, Vec<&EmptyDataGuard>) = desired
-            .guards
-            .iter()
-            .partition(|g| known.contains(g.folder.as_str()));
-        let empty = old.iter().filter(|guard| !runs && !has_data(guard));
-        let mut lost: Vec<String> = empty.map(|guard| guard.folder.clone()).collect();
+        let mut lost = Vec::new();
+        let mut new_with_data = 0;
+        for guard in &desired.guards {
+            let has_data = facts.markers.contains(&guard.marker);
+            if !known.contains(guard.folder.as_str()) {
+                new_with_data += usize::from(has_data);
+            } else if !runs && !has_data {
+                lost.push(guard.folder.clone());
+            }
+        }
 
-        let is_configured = |folder: &&str| old.iter().any(|guard| guard.folder == **folder);
-        let dropped: Vec<&str> = known
-            .iter()
-            .copied()
-            .filter(|f| !is_configured(f))
-            .collect();
         // If the user moved the data, there is a new folder with data for each dropped one.
-        if dropped.len() > new.iter().copied().filter(has_data).count() {
+        let mut dropped = known;
+        dropped.retain(|folder| desired.guards.iter().all(|guard| guard.folder != *folder));
+        if dropped.len() > new_with_data {
             lost.extend(dropped.into_iter().map(str::to_owned));
         }
         lost

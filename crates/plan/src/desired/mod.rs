@@ -152,7 +152,7 @@ fn listed_names(line: &str) -> BTreeSet<&str> {
 
 /// Returns the file that marks an initialization step as done. `state` is the unit's state folder.
 #[must_use]
-pub fn init_marker_path(state: &str, name: &str) -> String {
+pub(crate) fn init_marker_path(state: &str, name: &str) -> String {
     format!("{state}/once-{name}")
 }
 

@@ -8,7 +8,7 @@ use sdtd_model::id::InstanceId;
 
 /// Returns a recorded instance with its present host, in case its own was renamed or replaced.
 #[must_use]
-pub fn current_instance(cluster: &Cluster, id: &InstanceId) -> InstanceId {
+pub(crate) fn current_instance(cluster: &Cluster, id: &InstanceId) -> InstanceId {
     let mut host = cluster.renamed.get(&id.host).unwrap_or(&id.host);
     // A replacement may have been replaced in turn; such a chain has no cycles.
     for _ in 0..=cluster.replaced.len() {

@@ -14,7 +14,7 @@ pub(crate) const LEDGER: &str = "/ledger";
 
 /// Whether a path is the folder itself or lies in it.
 #[must_use]
-pub fn is_within(path: &str, folder: &str) -> bool {
+pub(crate) fn is_within(path: &str, folder: &str) -> bool {
     let rest = path.strip_prefix(folder);
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }

@@ -69,14 +69,17 @@ pub fn apply_new_names(
 
 /// Returns an instance with the new name of its host, if that was renamed.
 #[must_use]
-pub fn under_new_name(renamed: &BTreeMap<HostName, HostName>, id: &InstanceId) -> InstanceId {
+pub(crate) fn under_new_name(
+    renamed: &BTreeMap<HostName, HostName>,
+    id: &InstanceId,
+) -> InstanceId {
     let host = renamed.get(&id.host).unwrap_or(&id.host).clone();
     InstanceId { host, ..id.clone() }
 }
 
 /// Returns a notice for each renamed host whose own record does not list the renaming yet.
 #[must_use]
-pub fn describe_renamed_hosts(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
+pub(crate) fn describe_renamed_hosts(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
     let is_written = |old: &HostName, new: &HostName| {
         let record = facts.get(new).and_then(|facts| facts.record.as_ref());
         record.is_some_and(|record| record.renamed.contains_key(old))
@@ -94,7 +97,7 @@ pub fn describe_renamed_hosts(cluster: &Cluster, facts: &Facts) -> Vec<Problem> 
 /// Refuses hosts that have the record of another host: addresses were mixed up, or a disk was
 /// copied.
 #[must_use]
-pub fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
+pub(crate) fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> {
     let mut problems = Vec::new();
     for (name, record) in own_records(cluster, facts) {
         let old = &record.host;
@@ -123,7 +126,7 @@ pub fn mistaken_name_refusals(cluster: &Cluster, facts: &Facts) -> Vec<Problem> 
 /// Returns the root folder of a local host; `None` for an SSH host, or if it has none.
 /// A host with a new name could continue in it.
 #[must_use]
-pub fn local_folder(host: &Host) -> Option<String> {
+pub(crate) fn local_folder(host: &Host) -> Option<String> {
     match &host.connection {
         HostConnection::Local { root: Some(root) } => Some(root.display().to_string()),
         _ => None,

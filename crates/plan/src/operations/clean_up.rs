@@ -19,7 +19,7 @@ use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
 /// Adds an operation that waits for all that are scheduled before it.
-pub fn push_final_operation(
+pub(crate) fn push_final_operation(
     kind: OperationKind,
     title: &str,
     batches: Vec<Batch>,
@@ -30,7 +30,7 @@ pub fn push_final_operation(
 }
 
 /// Adds the operation that removes the hosts' lists of unfinished moves.
-pub fn push_move_record_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
+pub(crate) fn push_move_record_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let has_moves =
         !sdtd_plan_model::move_records::format_move_records(stage.input.moves).is_empty();
 
@@ -64,7 +64,7 @@ pub struct FinalRecordUpdate<'a> {
 }
 
 /// Adds the operation that updates the records and the lists of data folders, where they differ.
-pub fn push_final_records(
+pub(crate) fn push_final_records(
     stage: &StageContext<'_>,
     update: FinalRecordUpdate<'_>,
     lists: &mut DataFolderLists<'_>,
@@ -103,7 +103,7 @@ pub fn push_final_records(
 
 /// Adds the operation that deletes the packages which neither this cluster, nor a rollback, nor
 /// another cluster needs.
-pub fn push_unused_package_removal(
+pub(crate) fn push_unused_package_removal(
     stage: &StageContext<'_>,
     previous: &BTreeMap<HostName, PreviousHostState>,
     found: &mut FoundOperations,

@@ -82,7 +82,7 @@ impl<'a> DataFolderLists<'a> {
 }
 
 /// Adds the operation that records on all hosts which folders hold data, once a role runs.
-pub fn push_data_folder_records(
+pub(crate) fn push_data_folder_records(
     role: &RoleContext<'_>,
     initialized_data: &InitializedData,
     lists: &mut DataFolderLists<'_>,

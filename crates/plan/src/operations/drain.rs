@@ -21,7 +21,7 @@ const HAND_OVER: &str = "hand-over";
 /// Returns the marker files which say that an instance was drained, or that this has begun. `state`
 /// is the folder of its unit's state.
 #[must_use]
-pub fn drain_markers(hooks: &DrainHooks, state: &str) -> Vec<String> {
+pub(crate) fn drain_markers(hooks: &DrainHooks, state: &str) -> Vec<String> {
     let hand_over = hooks.before_removal.as_ref().map(|_| HAND_OVER);
     let mut markers = Vec::new();
     for step in hand_over.into_iter().chain([DRAIN]) {

@@ -129,13 +129,13 @@ impl RoleContext<'_> {
         changes: &[ResourceChange],
         found: &mut FoundOperations,
     ) {
-        let has_known_drift = |change: &&ResourceChange| match &change.change {
+        let mut changes = changes.to_vec();
+        changes.retain(|change| match &change.change {
             ServiceChange::BrokerSettings(config) => {
                 self.stage.input.live.contains_key(&config.member)
             }
             _ => false,
-        };
-        let changes = changes.iter().filter(has_known_drift).cloned().collect();
+        });
 
         let title = format!("prepare {} for its new files", self.role);
         let kind = OperationKind::PrepareForRestart;

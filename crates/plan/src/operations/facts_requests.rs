@@ -210,18 +210,22 @@ fn ask_for_apt_packages(request: &mut FactsRequest, catalog: &Catalog, wanted: &
 fn ask_for_inner_folders(request: &mut FactsRequest, desired: &DesiredInstance) {
     for folder in &desired.data {
         let inner = format!("{folder}/{}", desired.member.unit);
-        let moved = |path: &String| path.replacen(folder, &inner, 1);
-        let guards = desired
+        for guard in desired
             .guards
             .iter()
-            .filter(|guard| &guard.folder == folder);
-        request
-            .markers
-            .extend(guards.map(|guard| moved(&guard.marker)));
-        let files = desired.files.iter().map(|file| &file.path);
-        request
-            .paths
-            .extend(files.filter(|path| is_within(path, folder)).map(moved));
+            .filter(|guard| &guard.folder == folder)
+        {
+            request
+                .markers
+                .insert(guard.marker.replacen(folder, &inner, 1));
+        }
+        for file in desired
+            .files
+            .iter()
+            .filter(|file| is_within(&file.path, folder))
+        {
+            request.paths.insert(file.path.replacen(folder, &inner, 1));
+        }
         request.paths.insert(inner);
     }
 }

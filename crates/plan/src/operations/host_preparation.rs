@@ -30,7 +30,7 @@ pub type RecordTexts = BTreeMap<HostName, String>;
 ///
 /// # Errors
 /// [`PlanError::Render`] if a service's profile can't be rendered.
-pub fn push_host_preparation(
+pub(crate) fn push_host_preparation(
     stage: &StageContext<'_>,
     records: &RecordTexts,
     found: &mut FoundOperations,
@@ -186,7 +186,7 @@ fn services_on(stage: &StageContext<'_>, host: &HostName) -> BTreeSet<ServiceNam
 
 /// Returns each host's record as JSON text.
 #[must_use]
-pub fn record_texts(records: &BTreeMap<HostName, HostRecord>) -> RecordTexts {
+pub(crate) fn record_texts(records: &BTreeMap<HostName, HostRecord>) -> RecordTexts {
     let all: Vec<_> = records.iter().collect();
     let texts = parallel::parallel_map(&all, |(name, record)| {
         ((*name).clone(), record_text(record))

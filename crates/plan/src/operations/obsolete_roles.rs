@@ -14,7 +14,7 @@ use super::stage_context::{StageContext, unit_batch};
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
 /// Adds the operations that stop and delete all members of such roles, and then run the undo hook.
-pub fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
+pub(crate) fn push_obsolete_role_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let leaving = stage.leaving.iter();
     let roles = leaving.map(|one| RoleRef::of_instance(&one.member.id));
     let obsolete: BTreeSet<RoleRef> = roles.filter(|role| !stage.context.has_role(role)).collect();

@@ -25,7 +25,7 @@ use super::{Dependency, FoundOperations, Operation, OperationKind};
 ///
 /// # Errors
 /// [`PlanError::Render`] if the starter of a tool can't be rendered.
-pub fn push_package_installation(
+pub(crate) fn push_package_installation(
     stage: &StageContext<'_>,
     found: &mut FoundOperations,
 ) -> Result<(), PlanError> {

@@ -11,7 +11,7 @@ use super::{Dependency, FoundOperations, Operation, OperationKind};
 const WITHIN: u64 = 30;
 
 /// Adds the operation that disables the units on replaced hosts which are reachable again.
-pub fn push_replaced_host_shutdown(stage: &StageContext<'_>, found: &mut FoundOperations) {
+pub(crate) fn push_replaced_host_shutdown(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let cluster = stage.context.cluster;
     let mut batches = Vec::new();
     for (name, _) in cluster.leaving_hosts() {

@@ -18,7 +18,7 @@ use super::stage_context::RoleContext;
 use super::{Dependency, EarlyConfiguration, FoundOperations, Operation, OperationKind};
 
 /// Adds a role's starts, joins, reloads, restarts, changes of votes, data moves and removals.
-pub fn push_role_changes(
+pub(crate) fn push_role_changes(
     role: &RoleContext<'_>,
     lists: &mut DataFolderLists<'_>,
     found: &mut FoundOperations,

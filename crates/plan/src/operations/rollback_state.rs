@@ -14,7 +14,7 @@ use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 
 /// Adds the operation that writes each host's `previous` state, unless it has that already.
-pub fn push_rollback_state_saving(
+pub(crate) fn push_rollback_state_saving(
     stage: &StageContext<'_>,
     previous: &BTreeMap<HostName, PreviousHostState>,
     found: &mut FoundOperations,
@@ -47,7 +47,7 @@ pub fn push_rollback_state_saving(
 }
 
 /// Adds the operation that deletes the saved states, for a change that can't be rolled back.
-pub fn push_rollback_state_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
+pub(crate) fn push_rollback_state_removal(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let mut batches = Vec::new();
     for (name, paths, facts) in stage.context.asked_hosts() {
         let path = paths.previous_state_file();

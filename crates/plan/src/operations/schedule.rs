@@ -37,7 +37,7 @@ pub fn schedule(
 
 /// Appends waves that were scheduled by themselves, such as those of a stage. They wait for all
 /// waves before them.
-pub fn append_waves(all: &mut Vec<Wave>, waves: Vec<Wave>) {
+pub(crate) fn append_waves(all: &mut Vec<Wave>, waves: Vec<Wave>) {
     let before = all.len();
     for mut wave in waves {
         for index in wave.after.iter_mut().chain(&mut wave.after_on_host) {

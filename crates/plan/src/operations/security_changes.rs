@@ -45,7 +45,10 @@ pub(super) fn certificate_step(
 
 /// Adds, if the security phase changes, the operation that runs the services' hooks and updates the
 /// addresses of voters.
-pub fn push_security_phase_completion(stage: &StageContext<'_>, found: &mut FoundOperations) {
+pub(crate) fn push_security_phase_completion(
+    stage: &StageContext<'_>,
+    found: &mut FoundOperations,
+) {
     let cluster = stage.input.cluster;
     let previous = cluster.security.previous.as_ref().map(|state| state.phase);
     let Some(previous) = previous.filter(|phase| *phase != cluster.security.state.phase) else {
@@ -119,7 +122,7 @@ fn hook_batch(
 
 /// Puts the security step, if there is one, before the titles of all operations, and gives them the
 /// view with which their probes connect.
-pub fn mark_security_step(stage: &StageContext<'_>, found: &mut FoundOperations) {
+pub(crate) fn mark_security_step(stage: &StageContext<'_>, found: &mut FoundOperations) {
     let input = stage.input;
     let placement = stage.context.placement;
     let Some(title) = step_title(&input.cluster.security) else {

@@ -369,6 +369,7 @@ fn wave_on_hosts(
             });
         }
     }
+
     (!batches.is_empty()).then(|| Wave {
         title: title.into(),
         batches,
@@ -611,6 +612,7 @@ impl HostCleaner<'_> {
         let Some(ledger) = &self.facts.ledger else {
             return Vec::new();
         };
+
         let is_taken = |path: &str| {
             places.iter().any(|place| is_within(path, place))
                 && !kept
@@ -622,6 +624,7 @@ impl HostCleaner<'_> {
                     .values()
                     .any(|other| other.ledger.owns_path(path))
         };
+
         let is_emptied = |folder: &str| {
             let mut below = ledger
                 .paths
@@ -633,6 +636,7 @@ impl HostCleaner<'_> {
                 && !is_within(&self.paths.package_store(), folder)
                 && below.all(|(path, claim)| *claim == PathClaim::Folder || is_taken(path))
         };
+
         ledger_removals(ledger, |path| is_taken(path) || is_emptied(path))
     }
 }

@@ -158,7 +158,7 @@ impl<'a> RoleContext<'a> {
 }
 
 /// Creates the batch that changes the state of an instance's unit.
-pub fn unit_batch(desired: &DesiredInstance, to: UnitChange, because: &str) -> Batch {
+pub(crate) fn unit_batch(desired: &DesiredInstance, to: UnitChange, because: &str) -> Batch {
     Batch {
         host: desired.member.id.host.clone(),
         instance: Some(desired.member.id.clone()),

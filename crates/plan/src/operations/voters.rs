@@ -115,7 +115,7 @@ impl<'a> RoleContext<'a> {
 
 /// Adds the operations in which leaving voters give up their votes and are removed, one after
 /// another. All who connect to them know the other voters by then.
-pub fn push_leaving_voter_removal(role: &RoleContext<'_>, found: &mut FoundOperations) {
+pub(crate) fn push_leaving_voter_removal(role: &RoleContext<'_>, found: &mut FoundOperations) {
     if role.spec.scalable_dynamic_quorum().is_none() {
         return;
     }

@@ -157,9 +157,11 @@ pub fn removed_extra_files(
         let recorded_paths = facts.ledger.iter().flat_map(|ledger| ledger.paths.keys());
         let recorded = recorded.chain(recorded_paths);
 
-        let is_extra = |path: &&String| folders.iter().any(|folder| path.starts_with(folder));
-        let unasked = |path: &&String| !facts.files.contains_key(*path);
-        let paths: BTreeSet<String> = recorded.filter(is_extra).filter(unasked).cloned().collect();
+        let paths: BTreeSet<String> = recorded
+            .filter(|path| folders.iter().any(|folder| path.starts_with(folder)))
+            .filter(|path| !facts.files.contains_key(*path))
+            .cloned()
+            .collect();
         if !paths.is_empty() {
             removed.insert(name.clone(), paths);
         }

@@ -51,7 +51,7 @@ pub type PackageKey = (ServiceName, HostPlatform);
 
 /// Returns the key of a service's package for a host. Its Python only matters for wheels.
 #[must_use]
-pub fn package_key(catalog: &Catalog, service: &Service, facts: &HostFacts) -> PackageKey {
+pub(crate) fn package_key(catalog: &Catalog, service: &Service, facts: &HostFacts) -> PackageKey {
     let platform = match uses_wheels(catalog, service) {
         true => host_platform(facts),
         false => facts.arch.into(),
@@ -95,7 +95,7 @@ impl AptPackages {
 
 /// Returns the two files of dpkg of which one exists as long as a package is installed.
 #[must_use]
-pub fn dpkg_marker_files(package: &str, arch: CpuArchitecture) -> [String; 2] {
+pub(crate) fn dpkg_marker_files(package: &str, arch: CpuArchitecture) -> [String; 2] {
     let base = format!("/var/lib/dpkg/info/{package}");
     [
         format!("{base}.md5sums"),
@@ -114,7 +114,7 @@ pub const UNFETCHED: &str = "unfetched";
 /// `<service>-<version>-<hash>`. A number follows if it replaces a damaged one. `1.0-rc1` is not
 /// `1.0`.
 #[must_use]
-pub fn is_package_of_version(tree: &str, service: &ServiceName, version: &str) -> bool {
+pub(crate) fn is_package_of_version(tree: &str, service: &ServiceName, version: &str) -> bool {
     let rest = tree.strip_prefix(&format!("{service}-{version}-"));
     rest.is_some_and(|rest| is_name_suffix(rest.trim_start_matches(|c: char| c != '-')))
 }
@@ -142,7 +142,7 @@ pub enum MissingPackage {
 /// Returns the services whose packages a host needs: those of its instances, what these need that
 /// has no roles, such as Java, and the packages that no service needs.
 #[must_use]
-pub fn packages_needed_on(
+pub(crate) fn packages_needed_on(
     host: &HostName,
     cluster: &Cluster,
     catalog: &Catalog,
@@ -192,7 +192,11 @@ fn standalone_packages<'a>(
 
 /// Returns the path of the link to a service's package on a host; `None` if it has no package.
 #[must_use]
-pub fn package_link(catalog: &Catalog, service: &ServiceName, paths: &HostPaths) -> Option<String> {
+pub(crate) fn package_link(
+    catalog: &Catalog,
+    service: &ServiceName,
+    paths: &HostPaths,
+) -> Option<String> {
     let package = catalog
         .service_folder(service)?
         .descriptor
@@ -203,21 +207,21 @@ pub fn package_link(catalog: &Catalog, service: &ServiceName, paths: &HostPaths)
 
 /// Returns the packages in a host's store that belong to this cluster's services and that no other
 /// cluster uses.
-pub fn cluster_packages_in_store<'a>(
+pub(crate) fn cluster_packages_in_store<'a>(
     cluster: &'a Cluster,
     catalog: &'a Catalog,
     facts: &'a HostFacts,
 ) -> impl Iterator<Item = &'a String> {
-    let is_own_package = move |tree: &&String| {
-        service_of_package(catalog, facts, tree).is_some_and(|name| {
-            cluster.services.contains_key(name)
-                || facts.record.iter().any(|record| record.has_deployed(name))
-        })
-    };
-    let unused = facts.store.difference(&facts.used);
-    unused
+    facts
+        .store
+        .difference(&facts.used)
         .filter(|tree| is_package_name(tree))
-        .filter(is_own_package)
+        .filter(move |tree| {
+            service_of_package(catalog, facts, tree).is_some_and(|name| {
+                cluster.services.contains_key(name)
+                    || facts.record.iter().any(|record| record.has_deployed(name))
+            })
+        })
 }
 
 /// Returns the service, of the catalog or of the host's record, to which a package in the host's
@@ -286,7 +290,7 @@ pub struct PackageHost<'a> {
 /// Chooses a service's package on a host, by the rules at the top of this file; `None` if the
 /// service has no package.
 #[must_use]
-pub fn package_for_host(
+pub(crate) fn package_for_host(
     catalog: &Catalog,
     wanted: &Service,
     host: PackageHost<'_>,
@@ -377,7 +381,7 @@ fn is_intact(facts: &HostFacts, tree: &str) -> bool {
 
 /// Whether a service is installed from wheels, which fit only one version of Python.
 #[must_use]
-pub fn uses_wheels(catalog: &Catalog, service: &Service) -> bool {
+pub(crate) fn uses_wheels(catalog: &Catalog, service: &Service) -> bool {
     let folder = catalog.service_folder(&service.name);
     let package = folder.and_then(|folder| folder.descriptor.package.as_ref());
     service.package.is_none()
@@ -434,6 +438,7 @@ pub fn apt_packages(
         .descriptor
         .package
         .as_ref()?;
+
     allowed_sources(package, service).find_map(|source| match source {
         descriptor::PackageSourceSpec::Distribution { packages, home, .. } => {
             let values = package_template_values(catalog, service, arch);
@@ -458,7 +463,7 @@ pub fn apt_packages(
 /// Returns the systemd units in a service's apt packages that must not start when these are
 /// installed.
 #[must_use]
-pub fn units_to_keep_stopped(catalog: &Catalog, service: &Service) -> Vec<String> {
+pub(crate) fn units_to_keep_stopped(catalog: &Catalog, service: &Service) -> Vec<String> {
     let folder = catalog.service_folder(&service.name);
     let package = folder.and_then(|folder| folder.descriptor.package.as_ref());
     let mut sources = package

@@ -31,7 +31,7 @@ const STEP: u64 = 16;
 
 /// Returns how much of a host's memory services may use, in MiB.
 #[must_use]
-pub fn usable_memory_mb(memory_mb: u64) -> u64 {
+pub(crate) fn usable_memory_mb(memory_mb: u64) -> u64 {
     memory_mb - memory_mb * SYSTEM_PERCENT / 100
 }
 

@@ -100,7 +100,7 @@ fn describe_hosts_with_instances(removed: &BTreeMap<HostName, Vec<InstanceId>>) 
 
 /// Places all instances. What forbids the result is in [`Placement::refused`].
 #[must_use]
-pub fn place_instances(
+pub(crate) fn place_instances(
     cluster: &Cluster,
     catalog: &Catalog,
     records: &[&HostRecord],

@@ -75,14 +75,14 @@ impl ScalingStage {
 /// Source: the proof sketch of "Dynamic Reconfiguration of Primary/Backup Clusters" (Shraer et al.,
 /// USENIX ATC 2012) for the change of one member, enumerated by the test below.
 #[must_use]
-pub fn is_safe_member_change<T: Ord>(old: &BTreeSet<T>, new: &BTreeSet<T>) -> bool {
+pub(crate) fn is_safe_member_change<T: Ord>(old: &BTreeSet<T>, new: &BTreeSet<T>) -> bool {
     let majority_of = |of: &BTreeSet<T>| of.len() / 2 + 1;
     majority_of(old) + majority_of(new) > old.union(new).count()
 }
 
 /// Returns the stages that lead to a placement, in order.
 #[must_use]
-pub fn scaling_stages(
+pub(crate) fn scaling_stages(
     wanted_placement: &Placement,
     cluster: &Cluster,
     catalog: &Catalog,
@@ -218,13 +218,8 @@ fn leave_and_join_stage(
 
     next.joining = wanted_placement.joining.clone();
     next.joining.retain(|id| role.includes(id));
-    let is_joining = |(id, _): &&(InstanceId, _)| next.joining.contains(id);
-    let joining: Vec<_> = wanted_placement
-        .instances
-        .iter()
-        .filter(is_joining)
-        .cloned()
-        .collect();
+    let mut joining = wanted_placement.instances.clone();
+    joining.retain(|(id, _)| next.joining.contains(id));
     let place = end_of_role(&next, role);
     next.instances.splice(place..place, joining);
 

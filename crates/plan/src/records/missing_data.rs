@@ -14,7 +14,7 @@ use crate::render::context::RenderContext;
 /// Refuses to start instances that lost their data, unless they are to be reinitialized. It also
 /// refuses to reinitialize those that did not.
 #[must_use]
-pub fn empty_start_refusals(
+pub(crate) fn empty_start_refusals(
     context: &RenderContext<'_>,
     desired: &[DesiredInstance],
     initialized_data: &InitializedData,

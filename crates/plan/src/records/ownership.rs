@@ -138,22 +138,24 @@ pub fn taken_host_refusals(
         }
     }
 
-    let taken_hosts_problem = |(other, hosts): (&str, Vec<&str>)| {
+    let mut problems = Vec::new();
+    for (other, hosts) in taken {
         let verb = if hosts.len() == 1 {
             "belongs"
         } else {
             "belong"
         };
         let cause = format!("{} {verb} to cluster {other}", hosts.join(", "));
-        Problem::new(ErrorCode::HostTaken, cause).with_help(help_for_taken_host(other))
-    };
-    taken.into_iter().map(taken_hosts_problem).collect()
+        problems
+            .push(Problem::new(ErrorCode::HostTaken, cause).with_help(help_for_taken_host(other)));
+    }
+    problems
 }
 
 /// Returns another cluster with the same prefix on a host, if any; `None` if this one has a record
 /// or ledger there.
 #[must_use]
-pub fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a str> {
+pub(crate) fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a str> {
     if facts.record.is_some() || facts.ledger.is_some() {
         return None;
     }
@@ -165,7 +167,7 @@ pub fn owning_cluster<'a>(cluster: &Cluster, facts: &'a HostFacts) -> Option<&'a
 
 /// Describes what the user can do about a host that belongs to another cluster.
 #[must_use]
-pub fn help_for_taken_host(other: &str) -> String {
+pub(crate) fn help_for_taken_host(other: &str) -> String {
     format!(
         "if this is that cluster, write `cluster: {other}` again: a cluster can't be renamed. Otherwise use other hosts, or destroy {other} first (`sdtd destroy` with its inventory); to run both on the same hosts, write `prefix: NAME` at the top of this inventory, and give its services their own `ports:`"
     )

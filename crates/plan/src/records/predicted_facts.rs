@@ -19,7 +19,7 @@ use crate::packages::dpkg_marker_files;
 
 /// Predicts the facts of the hosts after these waves, once all that they start is ready.
 #[must_use]
-pub fn facts_after_waves(
+pub(crate) fn facts_after_waves(
     facts: &BTreeMap<HostName, HostFacts>,
     waves: &[Wave],
     desired: &[DesiredInstance],

@@ -139,7 +139,10 @@ impl PreviousHostState {
 
 /// Reads the state before the last change that a host keeps; `None` if it keeps none.
 #[must_use]
-pub fn read_previous_state(paths: &HostPaths, facts: &HostFacts) -> Option<PreviousHostState> {
+pub(crate) fn read_previous_state(
+    paths: &HostPaths,
+    facts: &HostFacts,
+) -> Option<PreviousHostState> {
     let file = facts.files.get(&paths.previous_state_file())?;
     Some(PreviousHostState::parse(&file.text))
 }
@@ -147,7 +150,7 @@ pub fn read_previous_state(paths: &HostPaths, facts: &HostFacts) -> Option<Previ
 /// Returns the state that each host should keep: the present files and links that the plan changes,
 /// or the state that it has saved if the plan changes none.
 #[must_use]
-pub fn states_to_keep(
+pub(crate) fn states_to_keep(
     context: &RenderContext<'_>,
     desired: &[DesiredInstance],
     trees: &PackageTrees,
@@ -260,7 +263,7 @@ pub fn cluster_before_last_change(input: PlanInput<'_>) -> Result<Cluster, Probl
 /// Gives the desired files their texts from before the last change, or else their present ones.
 ///
 /// It also brings back added files that were removed. Certificates stay as they are.
-pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [DesiredInstance]) {
+pub(crate) fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [DesiredInstance]) {
     for one in desired {
         let Some(facts) = context.facts.get(&one.member.id.host) else {
             continue;
@@ -285,7 +288,7 @@ pub fn restore_previous_state(context: &RenderContext<'_>, desired: &mut [Desire
 /// Refuses a rollback that would leave out data folders which the last change added and which hold
 /// data.
 #[must_use]
-pub fn lost_folder_refusals(
+pub(crate) fn lost_folder_refusals(
     context: &RenderContext<'_>,
     restored: &[DesiredInstance],
     initialized_data: &InitializedData,
@@ -324,7 +327,7 @@ pub fn lost_folder_refusals(
 
 /// Refuses a rollback if the last change gave a service another version or finalized it.
 #[must_use]
-pub fn irreversible_change_refusals(
+pub(crate) fn irreversible_change_refusals(
     context: &RenderContext<'_>,
     restored: &[DesiredInstance],
     previous_trees: &PackageTrees,
@@ -385,7 +388,11 @@ pub fn irreversible_change_refusals(
 /// Returns the folder of the package to which a link pointed before the last change, else the
 /// present one.
 #[must_use]
-pub fn previous_package_tree(paths: &HostPaths, facts: &HostFacts, link: &str) -> Option<String> {
+pub(crate) fn previous_package_tree(
+    paths: &HostPaths,
+    facts: &HostFacts,
+    link: &str,
+) -> Option<String> {
     let previous = read_previous_state(paths, facts).unwrap_or_default();
     let before = previous.links.get(link).cloned();
     let there = |home: &String| {

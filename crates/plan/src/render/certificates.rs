@@ -36,7 +36,7 @@ pub fn certificate_paths(cluster: &Cluster, member: &InstanceView) -> Certificat
 /// Returns what the certificate of an instance on its host says; `None` if it or its description is
 /// missing.
 #[must_use]
-pub fn installed_certificate(
+pub(crate) fn installed_certificate(
     cluster: &Cluster,
     member: &InstanceView,
     facts: &HostFacts,
@@ -161,6 +161,7 @@ impl RenderContext<'_> {
         let Some(spec) = &certificate.spec else {
             return Vec::new();
         };
+
         let trust = DesiredFile {
             template: None,
             path: certificate.paths.trust.clone(),
@@ -177,6 +178,7 @@ impl RenderContext<'_> {
             member_list: None,
             dynamic_keys: DynamicKeys::default(),
         };
+
         let description = DesiredFile {
             path: certificate.paths.description.clone(),
             text: serde_json::to_string(spec).unwrap_or_default() + "\n",

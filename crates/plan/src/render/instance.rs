@@ -164,8 +164,10 @@ impl RenderContext<'_> {
             cause: cause.to_owned(),
             source_line: None,
         };
+
         let text = service_context.folder.text_file(file);
         let text = text.ok_or_else(|| line_error(1, "the file does not exist"))?;
+
         let syntax_error = |line| line_error(line, "the line must be `key` or `key other factor`");
         self.shared
             .live_keys

@@ -107,10 +107,12 @@ pub fn lost_voters_problem(role: &RoleRef, changed: &[ChangedAddress]) -> Proble
     let help = if numbers.is_empty() {
         "make the old names resolve to the hosts until `sdtd deploy` has finished".to_owned()
     } else {
-        let format_command = |(host, old): &(&HostName, &str)| {
-            format!("`sdtd exec --only {host} -- ip address add {old}/24 dev eth0`")
-        };
-        let lines: Vec<String> = numbers.iter().map(format_command).collect();
+        let mut lines = Vec::new();
+        for (host, old) in numbers {
+            lines.push(format!(
+                "`sdtd exec --only {host} -- ip address add {old}/24 dev eth0`"
+            ));
+        }
         format!(
             "add the old addresses to the hosts again: {} (with the name of their network device); wait half a minute, then run the same command again; a reboot removes the old addresses",
             lines.join(", ")

@@ -81,7 +81,7 @@ pub fn versions_not_finalized(input: PlanInput<'_>) -> BTreeMap<ServiceName, Str
 /// Returns the settings that stay at the values of the finalized version `at` until the new one is
 /// finalized. Empty without such a version.
 #[must_use]
-pub fn pinned_settings(
+pub(crate) fn pinned_settings(
     catalog: &Catalog,
     service: &Service,
     at: Option<&String>,
@@ -99,7 +99,7 @@ pub fn pinned_settings(
 
 /// Returns the keys of the settings that a service pins until a new version is finalized.
 #[must_use]
-pub fn pinned_keys<'a>(catalog: &'a Catalog, service: &Service) -> Vec<&'a String> {
+pub(crate) fn pinned_keys<'a>(catalog: &'a Catalog, service: &Service) -> Vec<&'a String> {
     let finalization = finalization_spec(catalog, service);
     finalization
         .into_iter()

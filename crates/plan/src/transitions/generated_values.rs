@@ -21,7 +21,7 @@ use super::secret_settings::{fixed_secret_entries, secret_settings};
 /// Of an ID, a recorded value comes first, then that of the inventory. Else a new one is derived
 /// from `seed`, which is unique to the cluster. `secret_settings.rs` has the rules for secrets.
 #[must_use]
-pub fn with_generated_values(
+pub(crate) fn with_generated_values(
     cluster: &Cluster,
     catalog: &Catalog,
     facts: &BTreeMap<HostName, HostFacts>,
@@ -69,7 +69,7 @@ pub fn with_generated_values(
 ///
 /// For a fixed secret there is only an entry that says that it exists.
 #[must_use]
-pub fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<String, String> {
+pub(crate) fn fixed_values(cluster: &Cluster, catalog: &Catalog) -> BTreeMap<String, String> {
     let mut fixed = fixed_secret_entries(cluster, catalog);
     for (name, service) in &cluster.services {
         for (setting_name, _) in applicable_settings(catalog, service)

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tracing::debug;
 
 use sdtd_catalog::descriptor::CountRule;
-use sdtd_facts::{Facts, HostAccess, HostFacts, HostRecord};
+use sdtd_facts::{Facts, HostAccess, HostFacts};
 use sdtd_inventory::{Cluster, HostReplacement};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -87,13 +87,11 @@ pub fn hosts_being_replaced(cluster: &Cluster, facts: &Facts) -> BTreeSet<HostNa
         .map(|id| id.host)
         .collect();
 
-    let host_if_under_way = |(host, next): (&HostName, &HostReplacement)| {
-        (known.contains(host) || begun.contains(&next.by)).then(|| host.clone())
-    };
     cluster
         .replaced
         .iter()
-        .filter_map(host_if_under_way)
+        .filter(|(host, next)| known.contains(*host) || begun.contains(&next.by))
+        .map(|(host, _)| host.clone())
         .collect()
 }
 
@@ -275,7 +273,7 @@ pub(crate) fn replacements_to_record(
 /// Refuses to replace a host that no record knows, or that another host has already replaced.
 #[must_use]
 pub fn unknown_host_refusal(cluster: &Cluster, facts: &Facts) -> Option<Problem> {
-    let replacement_refusal = |(host, next): (&HostName, &HostReplacement)| {
+    for (host, next) in &cluster.replaced {
         let other = recorded_replacements(facts).find(|(old, by)| *old == host && **by != next.by);
         if let Some((_, by)) = other {
             let cause = format!("{by} has already replaced {host}");
@@ -288,24 +286,22 @@ pub fn unknown_host_refusal(cluster: &Cluster, facts: &Facts) -> Option<Problem>
 
         // The records drop a host that is clean already, or that this run cleans.
         if next.gone || cluster.hosts.get(host).is_some_and(|own| own.leaving) {
-            return None;
+            continue;
         }
 
-        let names_host = |record: &HostRecord| {
-            let mut all = record.placement.keys();
-            record.replaced.contains_key(host) || all.any(|id| &id.host == host)
-        };
-        let instances_with_data = instances_with_data(cluster, facts);
-        let known = valid_records(cluster, facts).any(names_host)
-            || instances_with_data.iter().any(|id| &id.host == host);
-        (!known).then(|| {
+        let is_recorded = valid_records(cluster, facts).any(|record| {
+            record.replaced.contains_key(host) || record.placement.keys().any(|id| &id.host == host)
+        });
+        let has_data = instances_with_data(cluster, facts)
+            .iter()
+            .any(|id| &id.host == host);
+        if !is_recorded && !has_data {
             let cause = format!("the cluster has no recorded instances on {host}");
-            Problem::new(ErrorCode::NothingToReplace, cause).with_help(
-                "remove it from `hosts:`, add the other host there, and run `sdtd deploy`",
-            )
-        })
-    };
-    cluster.replaced.iter().find_map(replacement_refusal)
+            let help = "remove it from `hosts:`, add the other host there, and run `sdtd deploy`";
+            return Some(Problem::new(ErrorCode::NothingToReplace, cause).with_help(help));
+        }
+    }
+    None
 }
 
 #[cfg(test)]

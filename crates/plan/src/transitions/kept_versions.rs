@@ -19,7 +19,11 @@ use crate::input::PlanInput;
 
 /// Gives each service the version in the hosts' records, as far as the inventory leaves that open.
 /// Returns whether a version changed; the facts may then lack the files of that version.
-pub fn keep_recorded_versions(cluster: &mut Cluster, catalog: &Catalog, facts: &Facts) -> bool {
+pub(crate) fn keep_recorded_versions(
+    cluster: &mut Cluster,
+    catalog: &Catalog,
+    facts: &Facts,
+) -> bool {
     let mut versions = BTreeMap::new();
     for (name, folder) in catalog.folders_of(cluster.services.keys()) {
         let service = &cluster.services[name];

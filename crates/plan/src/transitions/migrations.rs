@@ -47,7 +47,7 @@ struct SettingInMigration<'a> {
 
 /// Returns the key under which records keep the previous value of a setting during a phase.
 #[must_use]
-pub fn earlier_value_key(key: &str) -> String {
+pub(crate) fn earlier_value_key(key: &str) -> String {
     format!("{key} from")
 }
 
@@ -184,7 +184,7 @@ fn settings_of_plan(input: PlanInput<'_>) -> Vec<SettingInMigration<'_>> {
 
 /// Returns the phases of a plan in order: one for each new value of a setting, else a single one.
 #[must_use]
-pub fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> {
+pub(crate) fn migration_phases(input: PlanInput<'_>) -> Vec<MigrationPhase<'_>> {
     let PlanInput { catalog, facts, .. } = input;
     let all = settings_of_plan(input);
 
@@ -359,7 +359,7 @@ pub fn values_to_discover<'a>(
 
 /// Returns what forbids the wanted migrations now, including a request to finalize one too early.
 #[must_use]
-pub fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn migration_refusals(input: PlanInput<'_>) -> Vec<Problem> {
     let mut refused = Vec::new();
     for migrating in settings_of_plan(input) {
         refused.extend(setting_refusals(input, &migrating));
@@ -465,7 +465,7 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
 /// Refuses to change the members of a role while a setting is migrated; `None` if no members
 /// change.
 #[must_use]
-pub fn resize_refusal_during_migration(
+pub(crate) fn resize_refusal_during_migration(
     transition: &SettingTransition,
     placement: &Placement,
 ) -> Option<Problem> {
@@ -482,7 +482,7 @@ pub fn resize_refusal_during_migration(
 
 /// Describes the migrations that are not finalized when the plan is done.
 #[must_use]
-pub fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let all = settings_of_plan(input);
     let pending = all
         .iter()
@@ -555,7 +555,7 @@ fn interrupted_migration_note(key: &str, migration: &SettingMigration, at: &str)
 
 /// Warns of migrations that the plan finalizes, since they can't go back afterwards.
 #[must_use]
-pub fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn migration_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     let mut warnings = Vec::new();
     for migrating in settings_of_plan(input) {
         if migrating.goal == migrating.migration.to && migrating.at != migrating.goal {

@@ -2,7 +2,7 @@
 //!
 //! One version of a service can come from several sources, which give different files.
 //!
-//! 1. A host keeps an intact package of the wanted version ([`package_for_host`]).
+//! 1. A host keeps an intact package of the wanted version (`packages/mod.rs`).
 //! 2. For a host that lacks it, the package of the other hosts is searched first. Its folder in
 //!    their stores is named after its SHA-256, so nothing else has to be recorded.
 //! 3. If the host gets another one after all, the plan says so.

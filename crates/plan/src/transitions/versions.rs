@@ -43,7 +43,7 @@ pub fn feature_raise_after_finalization<'a>(
 
 /// Refuses the changes of versions that break the rules at the top of this file.
 #[must_use]
-pub fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
+pub(crate) fn version_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Problem> {
     let mut refused: Vec<Problem> = Vec::new();
     for (name, service) in &input.cluster.services {
         let Some(folder) = input.catalog.service_folder(name) else {
@@ -206,7 +206,7 @@ fn unreachable_during_finalization(input: PlanInput<'_>) -> Vec<Problem> {
 
 /// Describes the upgrades that are not finalized when the plan is done.
 #[must_use]
-pub fn finalization_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn finalization_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
     let mut notes = Vec::new();
     for (name, old) in versions_not_finalized(input) {
         let service = &input.cluster.services[&name];
@@ -266,7 +266,7 @@ fn finalization_note(
 
 /// Returns the warnings about the versions that a plan changes or finalizes.
 #[must_use]
-pub fn version_warnings(input: PlanInput<'_>) -> Vec<Problem> {
+pub(crate) fn version_warnings(input: PlanInput<'_>) -> Vec<Problem> {
     let mut all = version_change_notes(input);
     all.extend(finalization_warnings(input));
     all

@@ -113,20 +113,22 @@ fn list_diagram_services(
     let names = view.members.iter().map(|m| &m.id.service);
     let names: Vec<&ServiceName> = names.filter(|name| seen.insert(*name)).collect();
 
-    let to_diagram_service = |name: &&ServiceName| {
-        let service = cluster.services.get(*name);
+    let mut services = Vec::new();
+    for &name in &names {
         let mut talks_to = list_dependency_links(cluster, view, &names, name);
         let folder = catalog.service_folder(name);
         if folder.is_some_and(|folder| folder.descriptor.is_load_balancer()) {
             talks_to.extend(list_load_balancer_links(cluster, catalog, &names));
         }
-        DiagramService {
+
+        let service = cluster.services.get(name);
+        services.push(DiagramService {
             name: name.to_string(),
-            version: service.map(|w| w.version.clone()).unwrap_or_default(),
+            version: service.map(|one| one.version.clone()).unwrap_or_default(),
             talks_to,
-        }
-    };
-    names.iter().map(to_diagram_service).collect()
+        });
+    }
+    services
 }
 
 /// Returns the connections from service `name` to those in `names` that it needs.
@@ -137,21 +139,22 @@ fn list_dependency_links(
     name: &ServiceName,
 ) -> Vec<DiagramLink> {
     let service = cluster.services.get(name);
-    let needs = service.into_iter().flat_map(|spec| &spec.needs);
-    let link_to_service = |need| {
-        let ports = view
+    let mut links = Vec::new();
+    for need in service.into_iter().flat_map(|service| &service.needs) {
+        let Some(to) = names.iter().position(|name| *name == need) else {
+            continue;
+        };
+        let ports: BTreeSet<u16> = view
             .instances_of_service(need)
-            .map(InstanceView::client_port);
-        let ports: BTreeSet<u16> = ports.flatten().collect();
-        Some(DiagramLink {
-            to: names.iter().position(|name| *name == need)?,
-            ports: match ports.first() {
-                Some(port) if ports.len() == 1 => vec![port.to_string()],
-                _ => Vec::new(),
-            },
-        })
-    };
-    needs.filter_map(link_to_service).collect()
+            .filter_map(InstanceView::client_port)
+            .collect();
+        let ports = match ports.first() {
+            Some(port) if ports.len() == 1 => vec![port.to_string()],
+            _ => Vec::new(),
+        };
+        links.push(DiagramLink { to, ports });
+    }
+    links
 }
 
 /// Returns the connections from the load balancer to the services behind it, with the ports on both

@@ -252,6 +252,7 @@ fn deletion_lines(plan: &Plan) -> Vec<String> {
             }
             _ => continue,
         };
+
         let loss = without_root(plan, host, &loss);
         let measured = plan.deleted_bytes.get(host).and_then(|all| all.get(path));
         if let Some(bytes) = measured {
@@ -259,6 +260,7 @@ fn deletion_lines(plan: &Plan) -> Vec<String> {
         }
         hosts_by_loss.insert(loss, host);
     }
+
     let losses = hosts_by_loss.into_lists();
     losses
         .map(|(loss, hosts)| match bytes_by_loss.get(&loss) {
