@@ -14,7 +14,7 @@ use sdtd_catalog::{CatalogError, DESCRIPTOR_FILE, RoleSpec, ServiceDescriptor};
 use sdtd_inventory::yaml_tree::SourceSpan;
 use sdtd_inventory::{COMMON_SERVICE_KEYS, Finding, TOPIC_KEYS_FILE};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_plan::host_paths::is_hook_path;
+use sdtd_plan::hosts::paths::is_hook_path;
 
 use super::descriptor_shape::{DescriptorEntry, suggest_name};
 use super::folder_check::{BuiltInNames, FolderCheck, span_in_line};

@@ -9,7 +9,7 @@ use tracing::debug;
 use sdtd_catalog::hook_environment::{HOOK_VARIABLES, members_variable, port_variable};
 use sdtd_inventory::Finding;
 use sdtd_model::error_code::ErrorCode;
-use sdtd_plan::host_paths::is_hook_path;
+use sdtd_plan::hosts::paths::is_hook_path;
 
 use super::descriptor_shape::suggest_name;
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};

@@ -16,7 +16,7 @@ use sdtd_packages::PackageSource;
 use sdtd_plan::desired::DesiredFile;
 use sdtd_plan::packages::package_request;
 use sdtd_plan::planner::{assumed_facts, rendered_files};
-use sdtd_plan::secret_settings::secrets_to_mask;
+use sdtd_plan::transitions::secret_settings::secrets_to_mask;
 use sdtd_plan::{PlanError, PlanInput, plan};
 
 use super::folder_check::{FolderCheck, span_in_line, span_of_text};

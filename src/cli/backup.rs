@@ -10,7 +10,7 @@ use sdtd_backup::{
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::unfinished_restores::find_unfinished_restores;
+use sdtd_plan::records::unfinished_restores::find_unfinished_restores;
 use sdtd_run::observe::observe_majority;
 use sdtd_traffic::quantities::format_local_time;
 

@@ -15,9 +15,10 @@ use sdtd_model::id::CpuArchitecture;
 use sdtd_packages::bundle::{WrittenBundle, write_bundle};
 use sdtd_packages::wheels::{HostPlatform, USUAL_PYTHON};
 use sdtd_packages::{PackageCache, PackageError, PackageRequest};
-use sdtd_plan::host_platform::release_with_python;
 use sdtd_plan::host_releases::choose_versions;
-use sdtd_plan::{packages, packages_in_use, planning_context};
+use sdtd_plan::hosts::platform::release_with_python;
+use sdtd_plan::transitions::packages_in_use;
+use sdtd_plan::{packages, planning_context};
 use sdtd_run::prepare::fetch_packages;
 
 use crate::exit_code::exit_code;

@@ -6,7 +6,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{HostSummary, Problem, RunSummary};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::plan_text::{PlanDetail, plan_text};
+use sdtd_plan::view::plan_text::{PlanDetail, plan_text};
 use sdtd_run::apply::{
     AutomaticRollback, CompleteRun, FollowUp, IncompleteRun, RollbackResult, RunOutcome,
     Verification, apply,

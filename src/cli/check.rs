@@ -11,9 +11,9 @@ use sdtd_model::id::HostName;
 use sdtd_plan::check::{
     CheckVerdict, HostCheck, SUDO, foreign_thing_problems, group_equal_checks, sudo_password_check,
 };
+use sdtd_plan::hosts::sudoers::{SudoUsers, sudoers_rule};
 use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::planner;
-use sdtd_plan::sudoers::{SudoUsers, sudoers_rule};
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::observe::security::check_certificates;
 use sdtd_run::prepare::connections::check_connections;

@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 
 use sdtd_model::error::CommandFailure;
 
-use sdtd_plan::diagram::Diagram;
+use sdtd_plan::view::diagram::Diagram;
 
 use crate::diagram::{to_mermaid, to_svg};
 

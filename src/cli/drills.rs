@@ -16,7 +16,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::text_for_people::group_digits;
-use sdtd_plan::host_paths::HostPaths;
+use sdtd_plan::hosts::paths::HostPaths;
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::observe::observe_all;
 

@@ -17,7 +17,7 @@ use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_monitor::instance_logs::{READ_FACTOR, log_choice_script, log_tail_script};
-use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan::operations::start_stop::InstanceSelection;
 use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::apply::shell_line;
 use sdtd_run::exec::log_excerpt::compile_patterns;

@@ -71,7 +71,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_plan::plan_text::PlanDetail;
+use sdtd_plan::view::plan_text::PlanDetail;
 use sdtd_run::exec::RelayPolicy;
 use sdtd_traffic::message_text::MessageFormat;
 

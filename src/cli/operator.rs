@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
-use sdtd_plan::plan_text::changes_text;
+use sdtd_plan::view::plan_text::changes_text;
 use sdtd_plan_model::Plan;
 use sdtd_run::apply::{Answer, Confirmation, Operator};
 use sdtd_security::ClusterSecrets;

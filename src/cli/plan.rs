@@ -16,8 +16,8 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan::plan_of_facts;
-use sdtd_plan::plan_text::{PlanDetail, mask_plan, memory_text, plan_text};
 use sdtd_plan::planner::assumed_facts;
+use sdtd_plan::view::plan_text::{PlanDetail, mask_plan, memory_text, plan_text};
 use sdtd_plan_model::{Plan, Step};
 use sdtd_run::prepare::{
     DeployOptions, OutagePolicy, PackagePolicy, PreparedPlan, Request, RequestedAction,

@@ -10,7 +10,7 @@ use sdtd_model::StopSignal;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::{EventKind, RunSummary};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::unfinished_restores::{UnfinishedRestores, find_unfinished_restores};
+use sdtd_plan::records::unfinished_restores::{UnfinishedRestores, find_unfinished_restores};
 use sdtd_plan_model::job_model::JobStart;
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_all;

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use sdtd_plan::roll_options::RollOptions;
+use sdtd_plan::input::roll_options::RollOptions;
 use sdtd_run::prepare::{Request, RequestedAction};
 
 /// The option `--accept-unavailable`, by which the user accepts that some data are unavailable for a while.

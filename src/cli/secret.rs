@@ -6,7 +6,7 @@ use serde_json::json;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_plan::secret_settings::{SecretSetting, secret_settings};
+use sdtd_plan::transitions::secret_settings::{SecretSetting, secret_settings};
 use sdtd_run::observe::observe_reachable;
 
 use crate::report::{count_noun, standard_output};

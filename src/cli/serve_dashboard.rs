@@ -20,7 +20,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{HostName, InstanceId};
 use sdtd_monitor::Collector;
-use sdtd_plan::cluster_description::ClusterDescription;
+use sdtd_plan::view::cluster_description::ClusterDescription;
 use sdtd_run::verify::Prober;
 use sdtd_security::{ClientIdentity, Credentials, IssuedCertificate};
 

@@ -30,7 +30,7 @@ use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
 use sdtd_packages::PackageCache;
 use sdtd_plan::PlanInput;
-use sdtd_plan::secret_settings::secrets_to_mask;
+use sdtd_plan::transitions::secret_settings::secrets_to_mask;
 use sdtd_run::fleet::sudo::become_root_if_free;
 use sdtd_run::fleet::{
     ConnectOptions, ConnectResult, Fleet, HostConnector, accept_host_keys, assign_local_roots,
@@ -53,9 +53,8 @@ use super::{GlobalArgs, InventoryArg, sockets, sudo_prompt};
 /// # Errors
 /// When a folder can't be read or a descriptor is wrong.
 pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
-    Catalog::load(&global.templates).map_err(|e| {
-        CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
-    })
+    Catalog::load(&global.templates)
+        .map_err(|e| CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e))
 }
 
 /// A checked inventory with the catalog that it was checked against, the operator's secrets, and sdtd's own folders.

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan::operations::start_stop::InstanceSelection;
 use sdtd_run::prepare::{Request, RequestedAction};
 
 use super::change::apply_request;

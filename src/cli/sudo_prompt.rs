@@ -6,7 +6,7 @@ use std::io;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
-use sdtd_plan::sudoers::SudoUsers;
+use sdtd_plan::hosts::sudoers::SudoUsers;
 use sdtd_run::fleet::ConnectResult;
 use sdtd_run::fleet::sudo::{AskPassword, Variables, is_password_variable};
 use sdtd_security::SecretStore;

@@ -11,7 +11,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary, SCHEMA};
 use sdtd_model::id::ServiceName;
 use sdtd_model::{DesiredTopic, TopicKeys};
-use sdtd_plan::unlisted_topics::recorded_topic_keys;
+use sdtd_plan::records::unlisted_topics::recorded_topic_keys;
 use sdtd_plan_model::{ClusterView, ResourceChange};
 use sdtd_run::Observed;
 use sdtd_run::observe::observe_all;

@@ -15,7 +15,7 @@ use sdtd_monitor::alerts::{Alert, AlertTracker};
 use sdtd_monitor::instance_logs::{ExitDiagnosis, diagnose_exit};
 use sdtd_monitor::timeline::ClusterTimeline;
 use sdtd_monitor::{ClusterSnapshot, Collector};
-use sdtd_plan::diagram::Diagram;
+use sdtd_plan::view::diagram::Diagram;
 
 use sdtd_run::verify::Prober;
 

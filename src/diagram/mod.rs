@@ -1,4 +1,4 @@
-//! Draws a cluster's [`Diagram`](sdtd_plan::diagram::Diagram) as SVG or as Mermaid.
+//! Draws a cluster's [`Diagram`](sdtd_plan::view::diagram::Diagram) as SVG or as Mermaid.
 
 mod mermaid;
 mod svg;
@@ -8,7 +8,9 @@ pub use svg::{DiagramOverlay, InstanceBadge, to_svg};
 
 #[cfg(test)]
 mod tests {
-    use sdtd_plan::diagram::{Diagram, DiagramHost, DiagramInstance, DiagramLink, DiagramService};
+    use sdtd_plan::view::diagram::{
+        Diagram, DiagramHost, DiagramInstance, DiagramLink, DiagramService,
+    };
 
     use super::*;
 

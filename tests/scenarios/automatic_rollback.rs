@@ -1,8 +1,8 @@
 //! A service with `roll_back_on_failure` returns to its earlier files when its change fails.
 
 use sdtd_catalog::Catalog;
-use sdtd_testkit::fake_host::StepFaultKind;
 use sdtd_run::apply::RollbackResult;
+use sdtd_testkit::fake_host::StepFaultKind;
 
 use crate::support::golden::project_path;
 use crate::support::simulator::step_observer::FaultRule;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use sdtd_facts::{FileFact, HostFacts};
 use sdtd_model::id::CpuArchitecture;
-use sdtd_plan::host_paths::HostPaths;
-use sdtd_plan::role_moves::interrupted_moves;
+use sdtd_plan::hosts::paths::HostPaths;
+use sdtd_plan::hosts::role_moves::interrupted_moves;
 use sdtd_plan_model::service_change::ServiceChange;
 
 use crate::support::simulator::Simulator;

@@ -1,14 +1,14 @@
 //! Changes on simulated hosts between planning and applying are detected.
 
-use sdtd_testkit::fake_host::FakeCluster;
 use sdtd_model::error::FailureKind;
 use sdtd_model::id::{JobName, ServiceName};
 use sdtd_plan::PlanInput;
-use sdtd_plan::job_planner::plan_job_action;
-use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan::operations::jobs::plan_job_action;
+use sdtd_plan::operations::start_stop::InstanceSelection;
 use sdtd_plan_model::job_model::{JobAction, JobState, JobStatus, JobsByEngine, ObservedJob};
 use sdtd_run::apply::Answer;
 use sdtd_run::prepare::{Request, RequestedAction};
+use sdtd_testkit::fake_host::FakeCluster;
 use std::collections::BTreeMap;
 
 use crate::support::plans::{catalog, cluster};

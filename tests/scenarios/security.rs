@@ -7,7 +7,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::security::{CertificateSpec, SecurityPhase};
 use sdtd_model::units::DAY;
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::plan_options::SecurityAction;
+use sdtd_plan::input::plan_options::SecurityAction;
 use sdtd_security::ClusterSecrets;
 use sdtd_testkit::fake_host::StepFaultKind;
 

@@ -10,7 +10,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
 use sdtd_model::id::{ClusterName, ServiceName};
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::unfinished_restores::UnfinishedRestores;
+use sdtd_plan::records::unfinished_restores::UnfinishedRestores;
 use sdtd_run::Session;
 use sdtd_run::verify::Prober;
 

@@ -17,8 +17,8 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Outcome, Problem};
 use sdtd_model::format::shell::quote;
-use sdtd_plan::host_paths::HostPaths;
-use sdtd_plan::unfinished_restores::{UnfinishedRestore, UnfinishedRestores};
+use sdtd_plan::hosts::paths::HostPaths;
+use sdtd_plan::records::unfinished_restores::{UnfinishedRestore, UnfinishedRestores};
 
 use crate::backup_folder::BackupFolder;
 use crate::backup_run::BackupDraft;

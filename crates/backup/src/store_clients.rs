@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::{JobName, ServiceName};
-use sdtd_plan::start_stop::InstanceSelection;
+use sdtd_plan::operations::start_stop::InstanceSelection;
 use sdtd_plan_model::job_model::{JobAction, JobStart, JobState};
 use sdtd_run::observe::jobs::observe_jobs;
 use sdtd_run::prepare::{PackagePolicy, RequestedAction, prepare_plan};

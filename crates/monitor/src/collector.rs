@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
 use sdtd_model::id::{HostName, InstanceId};
-use sdtd_plan::cluster_description::{HostDescription, RoleMetrics};
+use sdtd_plan::view::cluster_description::{HostDescription, RoleMetrics};
 use sdtd_run::fleet::host_state_paths;
 use sdtd_run::verify::{InstanceStatus, Prober};
 use sdtd_run::{Observed, Session};

@@ -14,7 +14,7 @@ use sdtd_host::{HostError, InteractiveScript, RemoteHost};
 use sdtd_inventory::Host;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_plan::cluster_description::RoleMetrics;
+use sdtd_plan::view::cluster_description::RoleMetrics;
 use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::fleet::HostConnector;
 use sdtd_run::verify::Prober;

@@ -6,6 +6,8 @@
 //! 3. Each host's record has its release, so that the plan after an upgrade of the host can say
 //!    which packages changed with it. sdtd itself never upgrades a package of the distribution.
 
+use tracing::debug;
+
 use sdtd_catalog::Catalog;
 use sdtd_catalog::release_line::version_numbers;
 use sdtd_facts::Facts;
@@ -14,11 +16,11 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
 
-use crate::host_paths::HostPaths;
-use crate::kept_versions::keep_recorded_versions;
+use crate::hosts::paths::HostPaths;
+use crate::input::PlanInput;
 use crate::packages::{apt_packages, package_link, packages_needed_on};
-use crate::plan_input::PlanInput;
 use crate::planning_context::planned_placement;
+use crate::transitions::kept_versions::keep_recorded_versions;
 
 /// Settles the versions that the inventory leaves open: the recorded ones, else those of the hosts'
 /// release. Then it adds the older packages that these versions need.
@@ -67,6 +69,7 @@ fn take_versions_of_releases(cluster: &mut Cluster, catalog: &Catalog, facts: &F
             .filter_map(|(_, host)| folder.descriptor.version_in_release(&host.release))
             .min_by_key(|version| version_numbers(version));
         if let Some(version) = oldest {
+            debug!(service = %name, %version, "a new service gets the version of its hosts' release");
             version.clone_into(&mut cluster.services[name].version);
         }
     }

@@ -6,11 +6,11 @@ use sdtd_facts::{DirFact, FileFact, ListeningPort};
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::Problem;
 use sdtd_plan::check::CheckVerdict;
-use sdtd_plan::plan_text::{PlanDetail, mask_plan, plan_text};
+use sdtd_plan::operations::start_stop::InstanceSelection;
 use sdtd_plan::planner;
-use sdtd_plan::removed_services::removed_service_notes;
-use sdtd_plan::start_stop::InstanceSelection;
-use sdtd_plan::version_advice::newer_versions;
+use sdtd_plan::records::removed_services::removed_service_notes;
+use sdtd_plan::transitions::version_advice::newer_versions;
+use sdtd_plan::view::plan_text::{PlanDetail, mask_plan, plan_text};
 use sdtd_plan_model::{Plan, Step, UnitChange};
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::prepare::{DataRemoval, PackagePolicy, RequestedAction, prepare_plan};
@@ -473,7 +473,7 @@ async fn deploy_with_max_unavailable(simulator: &mut Simulator, text: &str) -> S
     allow_unavailable(simulator, usize::from(number));
     let output = deploy(simulator).await;
     simulator.observer.lock().unwrap().max_unavailable = 1;
-    simulator.roll = sdtd_plan::roll_options::RollOptions::default();
+    simulator.roll = sdtd_plan::input::roll_options::RollOptions::default();
 
     let peak_unavailable = simulator.observer.lock().unwrap().peak_unavailable;
     assert!(

@@ -35,8 +35,8 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_packages::PackageCache;
-use sdtd_plan::plan_options::SecurityAction;
-use sdtd_plan::roll_options::RollOptions;
+use sdtd_plan::input::plan_options::SecurityAction;
+use sdtd_plan::input::roll_options::RollOptions;
 use sdtd_plan_model::Plan;
 use sdtd_run::apply::{
     self, Answer, MaintenanceOutcome, MaintenanceTask, RollbackResult, RunOutcome, Verification,
@@ -534,7 +534,10 @@ impl Simulator {
         assert!(
             next.plan.is_empty(),
             "the next plan is not empty:\n{}",
-            sdtd_plan::plan_text::plan_text(&next.plan, sdtd_plan::plan_text::PlanDetail::Full)
+            sdtd_plan::view::plan_text::plan_text(
+                &next.plan,
+                sdtd_plan::view::plan_text::PlanDetail::Full
+            )
         );
 
         self.assert_data_placed(&next.plan);

@@ -4,12 +4,12 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 
-use sdtd_testkit::fake_host::FakeCluster;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::id::InstanceId;
 use sdtd_plan_model::Plan;
 use sdtd_run::apply::{Answer, Confirmation, Operator};
 use sdtd_security::ClusterSecrets;
+use sdtd_testkit::fake_host::FakeCluster;
 
 use super::services::SimulatedServices;
 use super::step_observer::StepObserver;

@@ -298,7 +298,11 @@ fn phases_without_proof(evidence: &LoadEvidence<'_>, phases: &[LoadPhase]) -> Ve
         if evidence.stalls && phase.name == DURING {
             continue;
         }
-        let LoadPhase { name, min_acked: least, .. } = phase;
+        let LoadPhase {
+            name,
+            min_acked: least,
+            ..
+        } = phase;
         let wanted = evidence.least;
         if *least < wanted {
             wrong.push(format!(

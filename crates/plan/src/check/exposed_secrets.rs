@@ -4,11 +4,10 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::id::HostName;
 
 use crate::desired::DesiredInstance;
-use crate::render_context::RenderContext;
+use crate::render::context::RenderContext;
 
 use super::HostCheck;
 
-/// Warns of each instance on a host whose unit file, which all users can read, contains a value from the secrets.
 pub(super) fn exposed_secret_checks(
     context: &RenderContext<'_>,
     host: &HostName,

@@ -3,8 +3,8 @@
 //! 1. A job whose processes can't all be placed on idle workers fails the check.
 //! 2. Jobs that together take more than all workers offer only get a warning: one of them may end
 //!    before the next one starts.
-//! 3. What is not known is left to the engine: a worker on a host that does not answer, or an amount
-//!    that is no number.
+//! 3. What is not known is left to the engine: a worker on a host that does not answer, or an
+//!    amount that is no number.
 
 use minijinja::context;
 use minijinja::value::{Serde, Value};
@@ -17,7 +17,7 @@ use sdtd_model::id::{HostName, ServiceName};
 use sdtd_model::text_for_people::count_noun;
 use sdtd_model::units::parse_mebibytes;
 
-use crate::render_context::{RenderContext, ServiceContext};
+use crate::render::context::{RenderContext, ServiceContext};
 
 use super::HostCheck;
 
@@ -45,7 +45,9 @@ struct Processes<'a> {
 ///
 /// # Errors
 /// When a template of `jobs.capacity` can't be rendered.
-pub fn job_capacity_checks(context: &RenderContext<'_>) -> Result<Vec<HostCheck>, RenderError> {
+pub(crate) fn job_capacity_checks(
+    context: &RenderContext<'_>,
+) -> Result<Vec<HostCheck>, RenderError> {
     let mut checks = Vec::new();
     for name in context.cluster.services.keys() {
         if let Some(service) = context.service_context(name)

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use sdtd_catalog::descriptor::Probe;
 use sdtd_model::id::InstanceId;
-use sdtd_plan_model::{Batch, ResourceChange, Wave};
+use sdtd_plan_model::{Batch, Wave};
 
 use super::OperationKind;
 use super::stage_context::RoleContext;
 
-/// What an instance needs: only new files, a start, join, empty start, reload, restart, or a record of live changes.
+/// What happens to an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum InstanceChange {
     /// Only files change that it does not read while it runs.
@@ -29,7 +29,6 @@ pub(super) enum InstanceChange {
 }
 
 impl InstanceChange {
-    /// All changes.
     pub(super) const ALL: [Self; 7] = [
         Self::Tidy,
         Self::Start,
@@ -40,7 +39,6 @@ impl InstanceChange {
         Self::Restart,
     ];
 
-    /// Returns the kind of the operation that makes this change.
     pub(super) fn operation_kind(self) -> OperationKind {
         match self {
             Self::Tidy => OperationKind::TidyInstances,
@@ -53,7 +51,7 @@ impl InstanceChange {
         }
     }
 
-    /// Returns the verb phrase for this change in the title of a wave, such as `restart` or `add members to`.
+    /// Returns how the title of a wave begins.
     pub(super) fn title(self) -> &'static str {
         match self {
             Self::Tidy => "update files of",
@@ -68,7 +66,7 @@ impl InstanceChange {
 }
 
 impl RoleContext<'_> {
-    /// Creates the wave that changes instances in this way, with its gates, readiness conditions and driver changes.
+    /// Creates the wave that changes instances in this way, with its gates and readiness probes.
     pub(super) fn wave_for_change(&self, change: InstanceChange, batches: Vec<Batch>) -> Wave {
         let wave = Wave {
             batches,
@@ -84,12 +82,11 @@ impl RoleContext<'_> {
                 ..wave
             },
             InstanceChange::Reinitialize => self.with_reinitialization_rules(wave),
-            InstanceChange::Restart => self.with_restart_rules(wave),
+            InstanceChange::Restart => self.restart_gates().rolling_restart(wave),
         };
         self.with_vote_changes(change, wave)
     }
 
-    /// Returns the wave with its width, gates, readiness probes and time limit set for members that join.
     /// A single member that joins at least two others waits until these agree.
     fn with_join_rules(&self, wave: Wave) -> Wave {
         let is_alone = wave.batches.len() == 1;
@@ -107,7 +104,6 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Returns the wave with its width, gates, readiness probes and time limit set for members that start empty.
     fn with_reinitialization_rules(&self, wave: Wave) -> Wave {
         let before = self.spec.data.as_ref().map(|data| &data.may_reinitialize);
         let ready = self.probes_before_refill();
@@ -120,34 +116,13 @@ impl RoleContext<'_> {
         }
     }
 
-    /// Returns the wave with the width, order, gates, probes, time limit and final action of a rolling restart.
-    fn with_restart_rules(&self, wave: Wave) -> Wave {
-        let (restart, lifecycle) = (&self.spec.restart, &self.spec.lifecycle);
-        let after_restart = lifecycle
-            .after_restart()
-            .filter(|_| !wave.batches.is_empty())
-            .map(|action| ResourceChange::after_restart(self.role, action));
-        let transition_gate = self.transition_gate();
-        // While members come and go one at a time, some of them serve nobody for a moment by design.
-        let allows_unhealthy_first = self.stage.stage.is_final() && transition_gate.is_empty();
-        let unhealthy_first = restart.unhealthy_first.clone();
-        Wave {
-            width: Some(self.rolling_width()),
-            before_next: lifecycle.before_next().cloned(),
-            resources: after_restart.into_iter().collect(),
-            before: [transition_gate, &self.probes_before_restart()].concat(),
-            unhealthy_first: unhealthy_first.filter(|_| allows_unhealthy_first),
-            ready: self.ready_probes(),
-            restarted_last: lifecycle.restarted_last(),
-            within: restart.within,
-            ..wave
-        }
-    }
-
-    /// Returns the role's members while a change is made; `None` unless the stage adds or removes a single member.
+    /// Returns the role's members while a change is made; `None` unless the stage adds or removes a
+    /// single member.
     pub(super) fn members_during(&self, change: InstanceChange) -> Option<BTreeSet<InstanceId>> {
         let mut members = self.stage.stage.members_after()?;
-        // A leaving member stays a follower until all others have restarted, unless only one member remains.
+
+        // A leaving member stays a follower until all others have restarted, unless only one member
+        // remains.
         if change == InstanceChange::Restart && members.len() > 1 {
             let leaving = self.leaving_members().into_iter();
             members.extend(leaving.map(|one| one.member.id.clone()));

@@ -1,47 +1,71 @@
 //! The operations of a plan: one file for each kind of change that a cluster can need.
 //!
-//! Functions named `push_…` compare the facts with the inventory, and add the operations that the difference needs to
-//! [`FoundOperations`]. An [`Operation`] says what is done on which hosts, what must hold before and after, and which
-//! other operations come first. [`schedule`](schedule::schedule) orders them. `docs/design/planning.md` shows it on one
-//! page.
+//! 1. Functions named `push_…` add the operations that are needed to `FoundOperations`, in any
+//!    order. An `Operation` says what is done on which hosts, what must hold before and after,
+//!    and which other operations come first.
+//! 2. `schedule.rs` orders them into waves.
+//! 3. `restart_gates.rs` says when a member may go down, whatever the command.
+//!
+//! A deploy finds its operations by comparing the facts with the inventory, stage by stage
+//! (`stage_context.rs`). `role_changes.rs` leads to all that concerns the members of a role, and
+//! `instance_comparison.rs` decides whether an instance restarts.
+//!
+//! `start_stop.rs`, `maintenance.rs`, `destroy.rs` and `host_fixes.rs` have the operations of
+//! commands that do what they are told (`command_plan.rs`).
+//!
+//! `jobs.rs` and `service_removal.rs` have the waves before and after all stages. What must be asked
+//! before there can be a plan is in `facts_requests.rs` and `dynamic_config_questions.rs`.
+//!
+//! `docs/design/planning.md` shows it on one page.
 
-pub(super) mod clean_up;
-pub(super) mod data_lists;
-pub(super) mod data_moves;
+pub(crate) mod clean_up;
+mod command_plan;
+pub(crate) mod data_lists;
+pub(crate) mod data_moves;
+pub mod destroy;
 mod drain;
 mod dynamic_changes;
-pub(super) mod host_preparation;
+pub mod dynamic_config_questions;
+pub mod facts_requests;
+pub mod host_fixes;
+pub(crate) mod host_preparation;
 mod instance_changes;
 mod instance_comparison;
+pub mod jobs;
 mod joint_initialization;
+pub mod maintenance;
 mod member_removal;
-pub(super) mod obsolete_roles;
-pub(super) mod package_installation;
-pub(super) mod replaced_hosts;
+pub(crate) mod obsolete_roles;
+pub(crate) mod package_installation;
+pub(crate) mod replaced_hosts;
 mod restart_gates;
-pub(super) mod role_changes;
-pub(super) mod rollback_state;
-pub(super) mod schedule;
-pub(super) mod security_changes;
-pub(super) mod stage_context;
-pub(super) mod voters;
-
-pub use drain::{InstanceDrain, drain_markers};
+pub(crate) mod role_changes;
+pub(crate) mod rollback_state;
+pub(crate) mod schedule;
+pub(crate) mod security_changes;
+pub(crate) mod service_removal;
+pub(crate) mod stage_context;
+pub mod start_stop;
+pub(crate) mod voters;
 
 use std::collections::BTreeSet;
 
 use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_plan_model::{Batch, Step, Wave};
 
-use crate::compare::StepCollector;
+use crate::desired::compare::StepCollector;
 
-/// The kind of an operation, such as a rolling restart. Plans show operations in the order of these kinds.
-/// Those between [`Self::TidyInstances`] and [`Self::RecordDataFolders`] are repeated for each role.
+/// The kind of an operation, such as a rolling restart.
+///
+/// The order matters: an operation can only wait for those that are sorted before it. The kinds
+/// from [`Self::StopInstances`] to [`Self::RecordDataFolders`] are repeated for each role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum OperationKind {
+pub(crate) enum OperationKind {
     /// Save the state to which a rollback returns, if the change adds services. Once the records
     /// name these, an interrupted run could no longer tell that they are new.
     SaveAddedServices,
+    /// Fix small problems of hosts, for `sdtd check --apply`.
+    FixHosts,
     /// Create users, folders, records and hooks.
     PrepareHosts,
     /// Keep replaced hosts from running what their replacement runs.
@@ -50,10 +74,16 @@ pub enum OperationKind {
     UpdateRollbackState,
     /// Install the package of a service.
     InstallPackage,
+    /// Stop services that have left the inventory, before the cluster is destroyed.
+    StopRemovedServices,
     /// Stop the members of a role that no longer exists.
     RemoveObsoleteRole,
     /// Undo what a migration did outside of files.
     UndoMigration,
+    /// Check that the members on a host may go down, before any of them stops.
+    CheckGates,
+    /// Stop instances because a command says so.
+    StopInstances,
     /// Change files that require neither a restart nor a reload.
     TidyInstances,
     /// Write the files of instances that start later.
@@ -92,6 +122,10 @@ pub enum OperationKind {
     RemoveMembers,
     /// Record on all hosts which data folders are in use.
     RecordDataFolders,
+    /// Restart instances because a command says so, one after another.
+    RestartOnRequest,
+    /// Wait until a role is healthy with the members of a host that is back.
+    WaitUntilHealthy,
     /// Remove leaving voters, one after another.
     RemoveVoters,
     /// Tell services that all instances have another security phase.
@@ -106,19 +140,25 @@ pub enum OperationKind {
     UpdateLastRecords,
     /// Delete packages that nothing uses.
     RemoveUnusedPackages,
+    /// Remove the cluster from the hosts of the inventory.
+    RemoveCluster,
 }
 
-/// The sections of a plan, in order: hosts, packages, obsolete roles, roles, voters, and cluster-wide changes.
+/// The sections of a plan, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PlanSection {
+pub(crate) enum PlanSection {
     /// Preparation of hosts before any service changes.
     Hosts,
     /// Installation of packages.
     Packages,
-    /// Removal of roles that no longer exist.
+    /// Removal of roles and services that no longer exist.
     ObsoleteRoles,
+    /// Checks of all roles, before the first one changes.
+    BeforeRoles,
     /// Changes of instances, role by role.
     Roles,
+    /// What needs all roles to be started.
+    AfterRoles,
     /// Removal of voters, once all roles are changed.
     Voters,
     /// What drivers change once all services run, such as topics.
@@ -134,17 +174,23 @@ impl OperationKind {
     pub fn section(self) -> PlanSection {
         match self {
             Self::SaveAddedServices
+            | Self::FixHosts
             | Self::PrepareHosts
             | Self::SwitchOffReplacedHosts
             | Self::UpdateRollbackState => PlanSection::Hosts,
             Self::InstallPackage => PlanSection::Packages,
-            Self::RemoveObsoleteRole | Self::UndoMigration => PlanSection::ObsoleteRoles,
+            Self::StopRemovedServices | Self::RemoveObsoleteRole | Self::UndoMigration => {
+                PlanSection::ObsoleteRoles
+            }
+            Self::CheckGates => PlanSection::BeforeRoles,
+            Self::RestartOnRequest | Self::WaitUntilHealthy => PlanSection::AfterRoles,
             Self::RemoveVoters => PlanSection::Voters,
             Self::CompleteSecurityPhase | Self::ChangeResources => PlanSection::Resources,
             Self::ClearMoveRecords
             | Self::CleanLeavingHosts
             | Self::UpdateLastRecords
-            | Self::RemoveUnusedPackages => PlanSection::Cluster,
+            | Self::RemoveUnusedPackages
+            | Self::RemoveCluster => PlanSection::Cluster,
             _ => PlanSection::Roles,
         }
     }
@@ -161,10 +207,9 @@ impl OperationKind {
     }
 }
 
-/// What an operation waits for: host preparation or shutdown, a package, service changes, data records, or everything.
-/// Only those count that the plan has, and that belong before the dependent one.
+/// What an operation waits for. Only operations that are sorted before it count.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Dependency {
+pub(crate) enum Dependency {
     /// Everything that prepares hosts.
     HostPreparation,
     /// [`OperationKind::SwitchOffReplacedHosts`].
@@ -181,6 +226,8 @@ pub enum Dependency {
     DataRecords(ServiceName),
     /// The operations that record data folders, of all services.
     AllDataRecords,
+    /// The operation that is sorted directly before, whatever it is.
+    Previous,
     /// All operations.
     Everything,
 }
@@ -201,14 +248,16 @@ impl Dependency {
                 kind == OperationKind::RecordDataFolders && is_of(service)
             }
             Self::AllDataRecords => kind == OperationKind::RecordDataFolders,
+            // Only the scheduler knows which one that is.
+            Self::Previous => false,
             Self::Everything => true,
         }
     }
 }
 
-/// When the files of starting instances get a wave of their own before the start: never, if it must wait, or always.
+/// Whether the files of starting instances are written in a wave of their own, before the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum EarlyConfiguration {
+pub(crate) enum EarlyConfiguration {
     /// No: together with the start.
     #[default]
     Never,
@@ -218,16 +267,16 @@ pub enum EarlyConfiguration {
     Always,
 }
 
-/// A change of the cluster: its steps on hosts, its conditions, and the operations that must come first.
+/// A change of the cluster: steps on hosts, their conditions, and the operations that come first.
 #[derive(Debug, Clone)]
-pub struct Operation {
+pub(crate) struct Operation {
     /// What kind of change it is.
     pub kind: OperationKind,
     /// Its part of the plan; usually that of its kind.
     pub section: PlanSection,
     /// The service that it changes.
     pub service: Option<ServiceName>,
-    /// Its place among the operations of its section: the position of its service or role, then of its member.
+    /// Its place in its section: the position of its service or role, then that of its member.
     pub position: [usize; 2],
     /// What must be done on all hosts before.
     pub after: Vec<Dependency>,
@@ -235,7 +284,7 @@ pub struct Operation {
     pub after_on_host: Vec<Dependency>,
     /// Whether its files are written in a wave of their own before it.
     pub early_configuration: EarlyConfiguration,
-    /// Its steps with their gates and readiness conditions. The scheduler adds which waves it follows.
+    /// Its steps with their gates and readiness probes. The scheduler adds which waves it follows.
     pub wave: Wave,
 }
 
@@ -279,7 +328,7 @@ impl Operation {
 
 /// The operations collected for a stage so far, and the number of things that need no change.
 #[derive(Debug, Default)]
-pub struct FoundOperations {
+pub(crate) struct FoundOperations {
     /// The operations, in any order.
     pub operations: Vec<Operation>,
     /// The number of things that need no change.
@@ -287,7 +336,7 @@ pub struct FoundOperations {
 }
 
 impl FoundOperations {
-    /// Makes the operations that change an app's instances wait for, and sort after, changes of topics and users.
+    /// Makes the changes of an app's instances wait for the topics and users, which the app uses.
     pub fn move_behind_resources(&mut self, app: &ServiceName) {
         let of_app = Dependency::Service(app.clone());
         for operation in &mut self.operations {
@@ -298,19 +347,15 @@ impl FoundOperations {
         }
     }
 
-    /// Drops all batches except those of these instances, and those that install their packages on their hosts.
+    /// Drops all batches but those of these instances, and those that install their packages.
     pub fn retain_changes_of(&mut self, instances: &BTreeSet<InstanceId>) {
-        for operation in &mut self.operations {
-            let service = operation.service.as_ref();
-            operation
-                .wave
-                .batches
-                .retain(|batch| match &batch.instance {
-                    Some(id) => instances.contains(id),
-                    None => instances
-                        .iter()
-                        .any(|id| Some(&id.service) == service && id.host == batch.host),
-                });
+        for Operation { service, wave, .. } in &mut self.operations {
+            wave.batches.retain(|batch| match &batch.instance {
+                Some(id) => instances.contains(id),
+                None => instances
+                    .iter()
+                    .any(|id| Some(&id.service) == service.as_ref() && id.host == batch.host),
+            });
         }
         self.operations
             .retain(|operation| !operation.wave.batches.is_empty());
@@ -324,7 +369,8 @@ impl FoundOperations {
         }
     }
 
-    /// Turns collected steps into a host's batch (`None` without steps), and adds their `unchanged` count to the total.
+    /// Turns collected steps into a host's batch, and counts what is unchanged; `None` without
+    /// steps.
     pub fn batch_on(&mut self, host: &HostName, steps: StepCollector) -> Option<Batch> {
         self.unchanged += steps.unchanged;
         let StepCollector { steps, .. } = steps;

@@ -16,7 +16,7 @@ use sdtd_facts::Facts;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::EventKind;
 use sdtd_model::id::{InstanceId, ServiceName};
-use sdtd_plan::plan_text::{PlanDetail, changes_text};
+use sdtd_plan::view::plan_text::{PlanDetail, changes_text};
 use sdtd_plan::{PlanInput, PlanOptions};
 use sdtd_plan_model::{Plan, Step};
 

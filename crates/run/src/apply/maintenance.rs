@@ -11,10 +11,11 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
-use sdtd_plan::plan_text::warning_text;
-use sdtd_plan::start_stop;
-use sdtd_plan::start_stop::InstanceSelection;
-use sdtd_plan::{maintenance, planning_context};
+use sdtd_plan::operations::maintenance;
+use sdtd_plan::operations::start_stop;
+use sdtd_plan::operations::start_stop::InstanceSelection;
+use sdtd_plan::planning_context;
+use sdtd_plan::view::plan_text::warning_text;
 
 use crate::exec::ExecutionReport;
 use crate::observe::observe_all;

@@ -24,7 +24,7 @@ use sdtd_host::lock::ClusterLock;
 use sdtd_model::error::CommandFailure;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan::client_addresses::client_addresses;
+use sdtd_plan::view::client_addresses::client_addresses;
 
 use crate::prepare::{
     DriftPolicy, PackagePolicy, PreparedPlan, Request, RequestedAction, check_outage, prepare_plan,

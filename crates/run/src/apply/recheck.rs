@@ -10,7 +10,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::text_for_people::join_first;
-use sdtd_plan::drift::describe_drift;
+use sdtd_plan::records::drift::describe_drift;
 
 use crate::fleet::host_state_paths;
 use crate::observe::observe_reachable;

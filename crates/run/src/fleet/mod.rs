@@ -18,7 +18,7 @@ use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{ConnectedHosts, HostError};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::HostName;
-use sdtd_plan::host_paths::HostPaths;
+use sdtd_plan::hosts::paths::HostPaths;
 
 pub use connect::{
     ConnectOptions, ConnectResult, HostErrors, accept_host_keys, connect_hosts, ssh_options,

@@ -16,7 +16,7 @@ use futures_util::future::join_all;
 
 use sdtd_host::{HostError, RemoteHost, ShellHost, SudoPassword};
 use sdtd_model::id::HostName;
-use sdtd_plan::sudoers::SudoUsers;
+use sdtd_plan::hosts::sudoers::SudoUsers;
 
 use super::connect::ConnectResult;
 

@@ -8,7 +8,7 @@ use tracing::debug;
 use sdtd_facts::{Facts, HostAccess, HostFacts};
 use sdtd_inventory::{Cluster, Host, HostConnection};
 use sdtd_model::id::HostName;
-use sdtd_plan::facts_requests::facts_requests;
+use sdtd_plan::operations::facts_requests::facts_requests;
 
 use crate::observed::Observed;
 use crate::session::Session;

@@ -10,8 +10,8 @@ use tracing::debug;
 use sdtd_facts::HostFacts;
 use sdtd_inventory::Host;
 use sdtd_model::id::HostName;
-use sdtd_plan::facts_requests::facts_requests;
-use sdtd_plan::renamed_hosts::{apply_new_names, find_renamed_hosts};
+use sdtd_plan::hosts::renamed::{apply_new_names, find_renamed_hosts};
+use sdtd_plan::operations::facts_requests::facts_requests;
 
 use crate::observed::Observed;
 use crate::session::Session;

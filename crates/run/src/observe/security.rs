@@ -12,11 +12,11 @@ use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::ServiceName;
 use sdtd_model::unix_time_seconds;
-use sdtd_plan::certificates::certificate_paths;
 use sdtd_plan::check::certificate_validity::certificate_checks;
+use sdtd_plan::check::security_notes::pending_security_notes;
 use sdtd_plan::check::{CheckVerdict, HostCheck, problems_with_verdict};
-use sdtd_plan::security_notes::pending_security_notes;
-use sdtd_plan::security_steps::recorded_security;
+use sdtd_plan::render::certificates::certificate_paths;
+use sdtd_plan::transitions::security_steps::recorded_security;
 use sdtd_plan_model::InstanceView;
 
 use crate::fleet::sudo::is_password_variable;

@@ -13,11 +13,11 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
 use sdtd_model::retry::Retry;
-use sdtd_plan::addresses::lost_voters_problem;
-use sdtd_plan::free_space;
+use sdtd_plan::check::free_space;
+use sdtd_plan::hosts::role_moves::{InterruptedMoves, interrupted_moves};
 use sdtd_plan::placement::Placement;
-use sdtd_plan::records::changed_addresses;
-use sdtd_plan::role_moves::{InterruptedMoves, interrupted_moves};
+use sdtd_plan::records::host_records::changed_addresses;
+use sdtd_plan::transitions::addresses::lost_voters_problem;
 use sdtd_plan_model::move_records::{MovesByRole, RoleMoves};
 use sdtd_plan_model::{ClusterView, InstanceView, ResourceChange, RoleRef};
 
@@ -268,7 +268,10 @@ pub(super) async fn add_vote_repairs(
             // A majority kept its addresses, so it will soon elect a leader again.
             let can_elect = !changed.is_empty() && 2 * changed.len() < running_members.len();
             let mut retry = Retry::new("ask for the voters", TRY_EVERY).within(ELECTION);
-while can_elect && let Err(problem) = &answer && retry.pause_after(&problem.cause).await {
+            while can_elect
+                && let Err(problem) = &answer
+                && retry.pause_after(&problem.cause).await
+            {
                 answer = driver.voter_status(driver_request, &running_members).await;
             }
             if answer.is_err() && !changed.is_empty() {

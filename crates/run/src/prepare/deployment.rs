@@ -10,11 +10,11 @@ use std::path::PathBuf;
 use sdtd_inventory::HostReplacement;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_plan::PlanInput;
+use sdtd_plan::input::plan_options::SecurityAction;
 use sdtd_plan::packages::{PackageOffers, missing_packages};
-use sdtd_plan::packages_in_use::different_package_warnings;
 use sdtd_plan::placement::Placement;
-use sdtd_plan::plan_options::SecurityAction;
 use sdtd_plan::planner::removal_refusals;
+use sdtd_plan::transitions::packages_in_use::different_package_warnings;
 use sdtd_plan_model::Plan;
 
 use crate::observe::jobs::observe_jobs;

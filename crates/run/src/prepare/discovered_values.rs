@@ -8,7 +8,7 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::ServiceName;
-use sdtd_plan::migrations::values_to_discover;
+use sdtd_plan::transitions::migrations::values_to_discover;
 
 use crate::observed::Observed;
 use crate::session::Session;

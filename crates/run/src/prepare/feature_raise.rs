@@ -4,7 +4,7 @@ use tracing::debug;
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::ServiceName;
-use sdtd_plan::{finalization, versions};
+use sdtd_plan::transitions::{finalization, versions};
 use sdtd_plan_model::ResourceChange;
 
 use crate::verify::Prober;

@@ -10,8 +10,8 @@ use sdtd_packages::{LocalTool, PackageObstacle, PackageRequest, PackageSource};
 use sdtd_plan::PlanInput;
 use sdtd_plan::check::{CheckVerdict, HostCheck};
 use sdtd_plan::packages::missing_packages;
-use sdtd_plan::packages_in_use::{hosts_lacking, remove_incomplete_sources};
 use sdtd_plan::planning_context::planned_placement;
+use sdtd_plan::transitions::packages_in_use::{hosts_lacking, remove_incomplete_sources};
 
 use crate::session::Session;
 

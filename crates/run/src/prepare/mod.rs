@@ -38,12 +38,14 @@ use tracing::debug;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_plan::PlanInput;
 use sdtd_plan::check::{CheckVerdict, damaged_block_checks, problems_with_verdict};
-use sdtd_plan::fix_planner::{plan_fixes, plan_sudoers_rules};
-use sdtd_plan::job_planner::plan_job_action;
+use sdtd_plan::input::roll_options;
+use sdtd_plan::operations::host_fixes::{plan_fixes, plan_sudoers_rules};
+use sdtd_plan::operations::jobs::plan_job_action;
+use sdtd_plan::operations::start_stop::InstanceSelection;
+use sdtd_plan::operations::{destroy, start_stop};
 use sdtd_plan::planner::host_checks;
-use sdtd_plan::start_stop::InstanceSelection;
-use sdtd_plan::{PlanInput, roll_options, start_stop};
 
 use crate::observe::{observe_all, observe_majority};
 use crate::observed::Observed;
@@ -186,7 +188,7 @@ async fn prepare_destruction(
     CommandFailure::if_any(FailureKind::Refused, damaged)?;
 
     warn_of_removed_hosts(session, &observed);
-    let plan = start_stop::plan_destroy(session.plan_input(&observed), removal);
+    let plan = destroy::plan_destroy(session.plan_input(&observed), removal);
     Ok(PreparedPlan::new(session, request, observed, plan))
 }
 

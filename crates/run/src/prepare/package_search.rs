@@ -12,11 +12,11 @@ use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::event_sink::EventSink;
 use sdtd_packages::{PackageArchive, PackageCache, PackageError, PackageProgress, PackageRequest};
 use sdtd_plan::PlanInput;
-use sdtd_plan::extra_files;
 use sdtd_plan::packages;
+use sdtd_plan::packages::extra_files;
 use sdtd_plan::packages::{AptPackages, PackageFile, PackageKey, PackageOffer, PackageOffers};
-use sdtd_plan::packages_in_use::{hashes_in_use, remove_incomplete_sources};
 use sdtd_plan::placement::Placement;
+use sdtd_plan::transitions::packages_in_use::{hashes_in_use, remove_incomplete_sources};
 
 use crate::observed::Observed;
 use crate::session::Session;

@@ -14,7 +14,7 @@ use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
 use sdtd_packages as artifact;
 use sdtd_packages::PackageArchive;
-use sdtd_plan::host_platform::host_platform;
+use sdtd_plan::hosts::platform::host_platform;
 use sdtd_plan::packages;
 use sdtd_plan::packages::PackageKey;
 

@@ -2,7 +2,7 @@
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_plan::cluster_view::cluster_view;
+use sdtd_plan::view::cluster_view::cluster_view;
 use sdtd_plan::{PlanError, PlanInput, PlanOptions};
 use sdtd_plan_model::{ClusterView, InstanceView};
 

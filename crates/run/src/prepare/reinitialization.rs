@@ -5,10 +5,11 @@ use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::InstanceId;
+use sdtd_plan::PlanInput;
+use sdtd_plan::hosts::role_moves::instances_to_reinitialize;
 use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::planner::instances_with_lost_data;
-use sdtd_plan::role_moves::instances_to_reinitialize;
-use sdtd_plan::{PlanInput, host_replacement};
+use sdtd_plan::transitions::host_replacement;
 
 use crate::observed::Observed;
 

@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use sdtd_model::id::{HostName, InstanceId, JobName, ServiceName};
 use sdtd_plan::PlanOptions;
-use sdtd_plan::plan_options::SecurityAction;
-use sdtd_plan::roll_options::RollOptions;
-use sdtd_plan::start_stop::InstanceSelection;
-use sdtd_plan::sudoers::SudoUsers;
+use sdtd_plan::hosts::sudoers::SudoUsers;
+use sdtd_plan::input::plan_options::SecurityAction;
+use sdtd_plan::input::roll_options::RollOptions;
+use sdtd_plan::operations::start_stop::InstanceSelection;
 use sdtd_plan_model::job_model::JobAction;
 
-pub use sdtd_plan::start_stop::DataRemoval;
+pub use sdtd_plan::operations::destroy::DataRemoval;
 
 /// A command's action on a cluster, its options for rolling restarts, and whether the user accepts an outage.
 #[derive(Debug, Clone, Default)]

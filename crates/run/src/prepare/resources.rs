@@ -1,7 +1,7 @@
 //! Compares what a running cluster stores itself with the inventory: topics, settings and feature levels.
 
 use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_plan::unlisted_topics::recorded_topic_keys;
+use sdtd_plan::records::unlisted_topics::recorded_topic_keys;
 use sdtd_plan_model::ResourceChange;
 
 use super::feature_raise::find_feature_raises;

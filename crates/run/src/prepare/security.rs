@@ -7,8 +7,10 @@ use sdtd_model::event::Problem;
 use sdtd_model::security::{SecurityPhase, SecurityRecord};
 use sdtd_model::unix_time_seconds;
 use sdtd_plan::check::{CheckVerdict, problems_with_verdict};
-use sdtd_plan::plan_options::SecurityAction;
-use sdtd_plan::security_steps::{final_security_state, recorded_security, security_change_refusal};
+use sdtd_plan::input::plan_options::SecurityAction;
+use sdtd_plan::transitions::security_steps::{
+    final_security_state, recorded_security, security_change_refusal,
+};
 use sdtd_plan_model::service_change::MonitorAccess;
 use sdtd_plan_model::{ResourceChange, ServiceChange};
 

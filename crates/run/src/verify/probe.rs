@@ -105,7 +105,7 @@ impl Prober {
     pub fn with_view(&self, view: ClusterView) -> Self {
         Self::new(
             Arc::new(view),
-            Arc::clone(&self.connected_hosts),
+            self.connected_hosts.clone(),
             self.drivers.clone(),
             self.credentials.secrets.clone(),
         )

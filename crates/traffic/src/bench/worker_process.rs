@@ -9,13 +9,14 @@ use sha2::{Digest, Sha256};
 use tracing::debug;
 
 use sdtd_host::step_script::HostStatePaths;
-use sdtd_host::{ConnectedHosts,
-    CommandChannel, InteractiveScript, LocalMachine, PackageUpload, RemoteHost, ShellHost,
+use sdtd_host::{
+    CommandChannel, ConnectedHosts, InteractiveScript, LocalMachine, PackageUpload, RemoteHost,
+    ShellHost,
 };
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::{CpuArchitecture, HostName};
-use sdtd_run::fleet::host_state_paths;
 use sdtd_run::Observed;
+use sdtd_run::fleet::host_state_paths;
 
 use super::worker_protocol::{WorkerReport, WorkerSetup};
 

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::id::HostName;
-use sdtd_plan::relay_chains::RelayChain;
+use sdtd_plan::packages::relay_chains::RelayChain;
 
 /// What a host reports about itself before packages are passed on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use sdtd_model::id::HostName;
-use sdtd_plan::relay_chains::RelayChain;
+use sdtd_plan::packages::relay_chains::RelayChain;
 
 /// How long a host may take to connect to a peer that has something for it. Small hosts are slow.
 const LOGIN: Duration = Duration::from_secs(12);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use sdtd_model::id::HostName;
-use sdtd_plan::relay_chains::RelayChain;
+use sdtd_plan::packages::relay_chains::RelayChain;
 
 use super::host_answer::{
     RelayHostAnswer, RelayPublicKey, authorized_key_line, choose_upstream_peers,
