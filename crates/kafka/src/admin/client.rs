@@ -70,12 +70,12 @@ impl KafkaClient {
     pub fn librdkafka_settings(&self) -> Vec<(String, String)> {
         let bootstrap = self.bootstrap_servers();
         let mut settings = vec![("bootstrap.servers", bootstrap.as_str())];
-        if let Some(ClientIdentity { own, trust }) = &self.identity {
+        if let Some(ClientIdentity { issued, trust }) = &self.identity {
             settings.extend([
                 ("security.protocol", "ssl"),
                 ("ssl.ca.pem", trust),
-                ("ssl.certificate.pem", &own.certificate),
-                ("ssl.key.pem", &own.key),
+                ("ssl.certificate.pem", &issued.certificate),
+                ("ssl.key.pem", &issued.key),
             ]);
         }
         settings

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 };
 
 use super::client::KafkaClient;
-use super::metadata::{ClusterMetadata, TopicMetadata};
+use super::metadata::ClusterMetadata;
 use crate::wire::{
     BrokerError, BrokerRefusal, Result, check_error_code, check_refusals, to_str_bytes, topic_name,
 };
