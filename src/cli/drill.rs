@@ -153,7 +153,7 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> CommandResult {
         setup::RootNeed::IfFree,
     )
     .await?;
-    let ready = prepare_load(&mut run, args).await;
+    let ready = prepare_load(&run, args).await;
     // The load needs only the service. Close the SSH connections, so that a fault can't affect it through them.
     run.close().await;
     let loader = ready?;

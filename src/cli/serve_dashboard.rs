@@ -211,7 +211,7 @@ fn read_credentials(
         certificate: pem,
     };
     Ok(Credentials::from_identity(Some(ClientIdentity {
-        own,
+        issued: own,
         trust: security.trust_pem(),
     })))
 }

@@ -180,7 +180,7 @@ fn anonymize_facts(facts: &HostFacts) -> HostFacts {
         file.text = format!("({} bytes, see files/)", file.text.len());
     }
     if !facts.machine_id.is_empty() {
-        facts.machine_id = to_hex(&Sha256::digest(&observed.facts.machine_id))[..12].to_owned();
+        facts.machine_id = to_hex(&Sha256::digest(&facts.machine_id))[..12].to_owned();
     }
     facts
 }

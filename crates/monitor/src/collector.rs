@@ -18,7 +18,6 @@ use crate::broker_sampler::BrokerSampler;
 use crate::host_sampler::{HostSampler, connect_prober_to_host};
 use crate::host_usage::{HostUsage, ProcessState, ProcessUsage};
 use crate::sample_history::MissingSource;
-use crate::service_metrics::MetricsSampler;
 use crate::status_sampler::StatusSampler;
 use crate::topic_snapshots::{BrokerWindows, GroupSnapshot, PartitionSnapshot, TopicSnapshot};
 

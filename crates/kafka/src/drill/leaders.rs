@@ -49,7 +49,7 @@ pub async fn make_first_replicas_lead(
     let now = replicas_of_topic(client, topic).await?;
     let moves: Vec<ReplicaMove> = wanted
         .iter()
-        .filter(|(index, ids)| now.get(index) != Some(ids))
+        .filter(|&(index, ids)| now.get(index) != Some(ids))
         .map(|(index, ids)| ReplicaMove {
             topic: topic.to_owned(),
             partition: *index,

@@ -77,7 +77,9 @@ pub fn unsuitable_settings(have: &BTreeMap<String, String>, replication: usize) 
 
 fn is_acceptable(key: &str, value: &str, wanted: &str) -> bool {
     match key {
-        "min.insync.replicas" => value.parse::<i64>().unwrap_or(0) >= wanted.parse().unwrap_or(0),
+        "min.insync.replicas" => {
+            value.parse::<i64>().unwrap_or(0) >= wanted.parse::<i64>().unwrap_or(0)
+        }
         _ => value == wanted,
     }
 }

@@ -87,10 +87,8 @@ impl LeaderLog<'_> {
             if let Some(producer) = batch.transactional_producer {
                 let ranges = committed.get(&producer).map_or(&[][..], Vec::as_slice);
                 let next = ranges.partition_point(|range| range.end <= batch.first_offset);
-                if !ranges
-                    .get(next)
-                    .is_some_and(|range| range.contains(&batch.first_offset))
-                {
+                let range = ranges.get(next);
+                if range.is_none_or(|range| !range.contains(&batch.first_offset)) {
                     return ControlFlow::Continue(());
                 }
             }
