@@ -1,4 +1,5 @@
-//! `sdtd backup`: saves the data of the cluster's stores in a folder, or lists or rehearses the backups there.
+//! `sdtd backup`: saves the data of the cluster's stores in a folder, or lists or rehearses the
+//! backups there.
 
 use clap::Args;
 use serde_json::json;
@@ -22,7 +23,6 @@ use super::questions::usage_error;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd backup`: the inventory, the folder to write to or to list, the stores, and how many to keep.
 #[derive(Debug, Args)]
 pub struct BackupArgs {
     #[command(flatten)]
@@ -51,12 +51,14 @@ pub struct BackupArgs {
 /// When the folder or a store fails, a rehearsal fails, or another run holds the cluster's lock.
 pub(crate) async fn run_backup_command(global: &GlobalArgs, args: &BackupArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
+
     if let Some(location) = &args.list {
         let run = begin_silent_run(global, opened, "backup").await?;
         let listed = print_backups(global, &run, location).await;
         run.close().await;
         return Ok(listed?);
     }
+
     let location = match (&args.to, args.verify.as_ref().and_then(Option::as_ref)) {
         (Some(location), None) | (None, Some(location)) => location,
         _ => {
@@ -98,8 +100,8 @@ pub(crate) async fn run_backup_command(global: &GlobalArgs, args: &BackupArgs) -
     }
 }
 
-/// Saves the stores' data as a new backup in `location`, using the reachable hosts. Also returns why
-/// it lacks what it should have had.
+/// Saves the stores' data as a new backup in `location`, using the reachable hosts. Also returns
+/// the problems that left it incomplete.
 ///
 /// # Errors
 /// When another run holds the cluster's lock, or the folder or all stores fail.
@@ -172,7 +174,7 @@ fn describe_backup(backup: &StoredBackup, location: &BackupLocation) -> String {
     )
 }
 
-/// Returns the end of a sentence about a backup that says what it lacks; empty if it lacks nothing.
+/// Returns the end of a sentence that says what a backup lacks; empty if it lacks nothing.
 pub(super) fn describe_gaps(manifest: &Manifest) -> String {
     let failed = Vec::from_iter(
         manifest
@@ -188,7 +190,6 @@ pub(super) fn describe_gaps(manifest: &Manifest) -> String {
     }
 }
 
-/// Prints the backups in a folder, oldest first: as a table, or with their manifests as JSON.
 async fn print_backups(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -201,6 +202,7 @@ async fn print_backups(
         let document = json!({ "v": SCHEMA, "backups": backups, "problems": problems });
         return output.write_json(&document).map_err(output_error);
     }
+
     for problem in &problems {
         output.write_note(problem).map_err(output_error)?;
     }
@@ -212,7 +214,6 @@ async fn print_backups(
     written.map_err(output_error)
 }
 
-/// Returns the name, local time, size and stores of a backup.
 fn backup_row(backup: &StoredBackup) -> Vec<String> {
     let manifest = &backup.manifest;
     let mut stores = Vec::from_iter(manifest.stores.iter().map(|dump| dump.service.as_str()));

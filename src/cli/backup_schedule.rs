@@ -1,7 +1,9 @@
 //! The backups that `sdtd watch` makes.
 //!
-//! 1. A backup is due when the folder's newest complete one of the whole cluster is older than the interval, whoever made it.
-//! 2. A failure is kept in a file, from which the checks raise the alert, until the folder has a recent backup.
+//! 1. A backup is due when the folder's newest complete one of the whole cluster is older than the
+//!    interval, whoever made it.
+//! 2. A failure is kept in a file, from which the checks raise the alert, until the folder has a
+//!    recent backup.
 //! 3. A failed backup is tried again after 30 minutes, or after the interval if that is shorter.
 
 use std::path::{Path, PathBuf};
@@ -9,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::Args;
+use tracing::debug;
 
 use sdtd_backup::{BackupFolder, BackupLocation, BackupOptions};
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -28,7 +31,6 @@ use super::{GlobalArgs, InventoryArg, print_text};
 /// The longest pause after a failed backup.
 const RETRY_AFTER: Duration = Duration::from_secs(1800);
 
-/// The options of `sdtd watch` for backups: their folder, their interval, and how many are kept.
 #[derive(Debug, Args)]
 pub struct BackupSchedule {
     /// Also make backups into this folder, and raise an alert if one fails.
@@ -46,10 +48,11 @@ pub struct BackupSchedule {
 }
 
 impl BackupSchedule {
-    /// Makes a backup if one is due, and saves or clears the failure alert; does nothing without `--backup-to`.
+    /// Makes a backup if one is due, and saves or clears the alert. Does nothing without
+    /// `--backup-to`.
     ///
     /// # Errors
-    /// When the inventory is wrong, or the record can't be written. A failed backup is no error here.
+    /// When the inventory is wrong, or the alert can't be saved. A failed backup is no error here.
     pub(crate) async fn back_up_if_due(
         &self,
         global: &GlobalArgs,
@@ -61,6 +64,7 @@ impl BackupSchedule {
         let opened = setup::open_inventory(global, inventory)?;
         let state_folder = state_folder_of(&opened);
         let mut run = begin_silent_run(global, opened, "watch").await?;
+
         let retry_after_s = self.backup_every.min(RETRY_AFTER).as_secs();
         let has_just_failed = self
             .read_alert(&state_folder)
@@ -72,6 +76,7 @@ impl BackupSchedule {
             Err(failure) => Some(Err(failure)),
         };
         run.close().await;
+
         let alert = match result {
             None => return Ok(()),
             Some(Ok(())) => None,
@@ -85,6 +90,7 @@ impl BackupSchedule {
                 }),
             },
         };
+
         let path = alert_file(&state_folder);
         let text = serde_json::to_string(&alert).unwrap_or_default();
         std::fs::create_dir_all(&state_folder)
@@ -93,13 +99,18 @@ impl BackupSchedule {
         Ok(())
     }
 
-    /// Reads the saved alert about a failed scheduled backup; `None` if there is none, or without `--backup-to`.
+    /// Reads the alert about a failed backup; `None` if there is none, or without `--backup-to`.
     pub fn read_alert(&self, state_folder: &Path) -> Option<Alert> {
         self.backup_to.as_ref()?;
-        serde_json::from_slice(&std::fs::read(alert_file(state_folder)).ok()?).ok()
+        let bytes = std::fs::read(alert_file(state_folder))
+            .inspect_err(|error| debug!(%error, "could not read the alert of the last backup"))
+            .ok()?;
+        serde_json::from_slice::<Option<Alert>>(&bytes)
+            .inspect_err(|error| debug!(%error, "the alert of the last backup is damaged"))
+            .ok()?
     }
 
-    /// Whether the folder has a backup of the whole cluster that is younger than 95 % of the interval.
+    /// Whether the folder has a complete backup that is younger than 95 % of the interval.
     async fn has_recent_backup(
         &self,
         run: &CommandRun,
@@ -119,7 +130,6 @@ impl BackupSchedule {
         }))
     }
 
-    /// Backs up all stores, deletes backups beyond `--backup-keep`, and prints a line unless output is quiet or JSON.
     async fn back_up(
         &self,
         global: &GlobalArgs,
@@ -135,13 +145,15 @@ impl BackupSchedule {
             // The run would print its warnings as text.
             run.session = run.session.without_events();
         }
+
         let (backup, problems) = back_up_cluster(run, location, &options).await?;
         CommandFailure::if_any(FailureKind::Failed, problems)?;
+
         if global.quiet || global.json {
             return Ok(());
         }
-        let (time, size) = (format_local_time(now_ms()), backup.manifest.size());
-        let size = format_bytes(size);
+        let time = format_local_time(now_ms());
+        let size = format_bytes(backup.manifest.size());
         print_text(&format!(
             "{time}  backed up {size} as {}{}",
             backup.name,
@@ -150,7 +162,6 @@ impl BackupSchedule {
     }
 }
 
-/// Returns the folder on this machine for the state of an inventory's cluster.
 fn state_folder_of(opened: &OpenedInventory) -> PathBuf {
     let cluster = opened.loaded.cluster.name.as_str();
     opened.dirs.cluster_state_folder(cluster)

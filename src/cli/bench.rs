@@ -34,7 +34,6 @@ const MAX_MESSAGE_BYTES: u64 = 10_000_000;
 /// The shortest step in which hosts can be sampled.
 const MIN_DURATION: Duration = Duration::from_secs(3);
 
-/// Arguments of `sdtd bench`: the rate, duration, messages and replicas of the load, where it runs, or list history.
 #[derive(Debug, Args)]
 pub struct BenchArgs {
     #[command(flatten)]
@@ -72,7 +71,6 @@ pub struct BenchArgs {
 }
 
 impl BenchArgs {
-    /// Returns the workload for a cluster with this many brokers; fails if an argument is out of range.
     fn build_workload(&self, broker_count: usize) -> Result<Workload, CommandFailure> {
         let replicas = self.replication.unwrap_or(broker_count.min(3));
         if !(1..=broker_count).contains(&replicas) {
@@ -93,6 +91,7 @@ impl BenchArgs {
                 "it counts bytes, not messages: write 1M for 1 MB/s",
             ));
         }
+
         Ok(Workload {
             bytes_per_s: self.rate,
             payload: self
@@ -109,10 +108,11 @@ impl BenchArgs {
     }
 }
 
-/// Runs `sdtd bench`: a benchmark after confirmation, or only lists earlier results with `--history`.
+/// Runs `sdtd bench`.
 ///
 /// # Errors
-/// When a broker is down, a disk could fill up, or the load fails. A rate that is not reached is no error.
+/// When a broker is down, a disk could fill up, or the load fails. A rate that is not reached is no
+/// error.
 pub(crate) async fn run_bench_command(global: &GlobalArgs, args: &BenchArgs) -> CommandResult {
     if !args.history {
         return with_reachable_hosts(global, &args.inventory, "bench", async |run, observed| {
@@ -125,6 +125,7 @@ pub(crate) async fn run_bench_command(global: &GlobalArgs, args: &BenchArgs) -> 
         })
         .await;
     }
+
     let opened = setup::open_inventory(global, &args.inventory)?;
     let results = BenchResult::read_all(
         &opened
@@ -141,7 +142,6 @@ pub(crate) async fn run_bench_command(global: &GlobalArgs, args: &BenchArgs) -> 
     Ok(())
 }
 
-/// Prints the expected load per host, refuses it if a disk could fill, asks the user, and runs the benchmark.
 async fn confirm_and_measure(
     global: &GlobalArgs,
     args: &BenchArgs,
@@ -155,6 +155,7 @@ async fn confirm_and_measure(
         hosts if hosts.is_empty() => LoadPlacement::Automatic,
         hosts => LoadPlacement::Hosts(hosts),
     };
+
     let mut collector = service.start_collector();
     collector.watch_hosts(&run.session, observed, &service.handle.prober);
     let forecast = LoadForecast::new(
@@ -163,6 +164,7 @@ async fn confirm_and_measure(
         &service.handle.prober.view,
         &collector.first_snapshot().await,
     )?;
+
     if !global.json {
         print_text(&bench_text::format_forecast(&workload, &forecast))?;
     }
@@ -197,7 +199,7 @@ async fn confirm_and_measure(
         })
 }
 
-/// Prints, as text or JSON, a result beside the last one of the same workload in `file`, and appends it there.
+/// Prints a result beside the last one of the same workload in `file`, and appends it there.
 fn print_and_keep_result(
     global: &GlobalArgs,
     result: &BenchResult,
@@ -213,13 +215,14 @@ fn print_and_keep_result(
     } else {
         print_text(&bench_text::format_result(result, previous.as_ref()))?;
     }
+
     Ok(result
         .append_to(file)
         .with_context(|| format!("can't keep the result in {}", file.display()))?)
 }
 
-/// Runs the hidden `sdtd bench-worker`, which generates a benchmark's load and reports on standard output.
-/// It uses a single-threaded runtime, which has the least overhead per message.
+/// Runs the hidden `sdtd bench-worker`, which generates a benchmark's load. It uses a
+/// single-threaded runtime, which has the least overhead per message.
 ///
 /// # Errors
 /// When the runtime can't be started. The worker reports its own failures on standard output.

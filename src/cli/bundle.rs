@@ -28,7 +28,6 @@ use super::error::{CommandError, CommandResult};
 use super::setup::{self, OpenedInventory, RunReporters, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd bundle`: the inventory, the file to write, and the hosts' architectures and version of Python.
 #[derive(Debug, Args)]
 pub struct BundleArgs {
     #[command(flatten)]
@@ -44,14 +43,14 @@ pub struct BundleArgs {
     python: String,
 }
 
-/// Runs `sdtd bundle`: packs all packages that the inventory needs into one file, and downloads missing ones.
-/// Contacts no host.
+/// Runs `sdtd bundle`. It downloads what the cache lacks, and contacts no host.
 ///
 /// # Errors
 /// When the inventory is wrong, a package is found nowhere, or the file can't be written.
 pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let archs = requested_architectures(args)?;
+
     let cluster = &opened.loaded.cluster.name;
     let usual = || PathBuf::from(format!("sdtd-packages-{cluster}.tar"));
     let out = args.out.clone().unwrap_or_else(usual);
@@ -66,6 +65,7 @@ pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -
         )
         .into());
     }
+
     let requests = package_requests(&opened, &archs, &args.python)?;
     let cache = Arc::new(setup::package_cache(global, &opened.dirs));
     let reporters = setup::start_reporting(global, &opened, "bundle", UnreachablePolicy::Ignore);
@@ -78,6 +78,7 @@ pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -
         let problem = Problem::new(ErrorCode::WrongArchitecture, text);
         reporters.events.emit_warning(problem.with_help(help));
     }
+
     let result = create_bundle(&reporters, &cache, requests, &out).await;
     let summary = run_summary(&result, &out, &archs);
     let kind = result.err().map(|_| FailureKind::Failed);
@@ -85,39 +86,32 @@ pub(crate) async fn run_bundle_command(global: &GlobalArgs, args: &BundleArgs) -
     kind.map_or(Ok(()), |kind| Err(CommandError::Reported(kind)))
 }
 
-/// Returns the architectures of `--arch`, by default that of this machine; fails if sdtd does not support that one.
 fn requested_architectures(args: &BundleArgs) -> Result<BTreeSet<CpuArchitecture>, CommandFailure> {
     if !args.arch.is_empty() {
         return Ok(args.arch.iter().copied().collect());
     }
-    let problem = Problem::new(
-        ErrorCode::InvalidArgument,
-        "hosts can't have this machine's architecture",
-    );
-    let unknown = || {
-        CommandFailure::new(
-            FailureKind::Usage,
-            problem.with_help("name the architecture of the hosts with `--arch`"),
-        )
-    };
-    CpuArchitecture::current()
-        .map(|arch| BTreeSet::from([arch]))
-        .ok_or_else(unknown)
+    if let Some(arch) = CpuArchitecture::current() {
+        return Ok(BTreeSet::from([arch]));
+    }
+
+    let cause = "hosts can't have this machine's architecture";
+    let problem = Problem::new(ErrorCode::InvalidArgument, cause)
+        .with_help("name the architecture of the hosts with `--arch`");
+    Err(CommandFailure::new(FailureKind::Usage, problem))
 }
 
-/// Joins the names of architectures with "and", for messages.
 fn list_architectures(archs: &BTreeSet<CpuArchitecture>) -> String {
     let names: Vec<String> = archs.iter().map(CpuArchitecture::to_string).collect();
     names.join(" and ")
 }
 
-/// Whether the inventory has a host that is reached over SSH.
 fn has_remote_hosts(opened: &OpenedInventory) -> bool {
     let mut hosts = opened.loaded.cluster.hosts.values();
     hosts.any(|host| !matches!(host.connection, HostConnection::Local { .. }))
 }
 
-/// Lists the packages to deploy on empty hosts of `archs`; fails if one comes only from the Linux distribution.
+/// Lists the packages for a first deploy on hosts of `archs`. Fails if one comes only from the
+/// Linux distribution.
 fn package_requests(
     opened: &OpenedInventory,
     archs: &BTreeSet<CpuArchitecture>,
@@ -155,15 +149,11 @@ fn package_requests(
             }
         }
     }
-    if problems.is_empty() {
-        Ok(requests)
-    } else {
-        let kind = FailureKind::Usage;
-        Err(CommandFailure::of_problems(kind, problems))
-    }
+
+    CommandFailure::if_any(FailureKind::Usage, problems)?;
+    Ok(requests)
 }
 
-/// Returns the problem that a bundle can't contain a package, since it comes from the hosts' Linux distribution.
 fn only_in_distribution_problem(request: &PackageRequest) -> Problem {
     let (name, version) = (&request.name, &request.version);
     let cause = format!(
@@ -175,7 +165,6 @@ fn only_in_distribution_problem(request: &PackageRequest) -> Problem {
     Problem::new(ErrorCode::PackageNotFound, cause).with_help(help)
 }
 
-/// Downloads the packages that the cache lacks, and writes all requested packages to the bundle file `out`.
 async fn create_bundle(
     reporters: &RunReporters,
     package_cache: &Arc<PackageCache>,
@@ -185,6 +174,7 @@ async fn create_bundle(
     let events = &reporters.events;
     events.emit_phase("packages");
     let found = fetch_packages(package_cache, requests, events).await?;
+
     events.emit_phase("bundle");
     write_bundle(out, found).await.map_err(|error| {
         let problem = Problem::new(error.code(), error.to_string());
@@ -197,7 +187,6 @@ async fn create_bundle(
     })
 }
 
-/// Returns the summary of the run: the bundle's file, packages and size, or why there is none.
 fn run_summary(
     result: &Result<WrittenBundle, Vec<Problem>>,
     out: &Path,

@@ -29,7 +29,6 @@ use super::history::TimingsArg;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd check`: the inventory, and whether to fix the problems that are safe to fix.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
     #[command(flatten)]
@@ -39,7 +38,7 @@ pub struct CheckArgs {
     apply: bool,
 }
 
-/// The JSON output of `sdtd check`: the cluster, the worst verdict, all checks, and the unreachable hosts.
+/// The JSON output of `sdtd check`.
 #[derive(Serialize)]
 struct CheckDocument<'a> {
     v: u32,
@@ -52,10 +51,11 @@ struct CheckDocument<'a> {
     refused: Vec<Problem>,
 }
 
-/// Runs `sdtd check`: prints the results of all checks. With `--apply` it asks, fixes what it can, and checks again.
+/// Runs `sdtd check`. With `--apply` it fixes what it can, and checks again.
 ///
 /// # Errors
-/// 1 when a check failed, 6 when something on a host conflicts with the cluster, 3 when a host can't be reached.
+/// `Failed` for a failed check, `Refused` if something on a host conflicts with the cluster, and
+/// `Unreachable`.
 pub(crate) async fn run_check_command(global: &GlobalArgs, args: &CheckArgs) -> CommandResult {
     let mut found = check_hosts(global, args).await?;
     found
@@ -78,7 +78,6 @@ pub(crate) async fn run_check_command(global: &GlobalArgs, args: &CheckArgs) -> 
     check_hosts(global, args).await?.result
 }
 
-/// The result of the host checks: whether sdtd can fix any problem, and how the command ends without a fix.
 struct HostFindings {
     /// Whether sdtd can fix any of the problems.
     can_fix: bool,
@@ -88,7 +87,7 @@ struct HostFindings {
     result: CommandResult,
 }
 
-/// Connects to the hosts, checks them, prints the results and disconnects; failed checks are returned inside `Ok`.
+/// Checks the hosts and prints the results. Failed checks are returned inside `Ok`.
 async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindings, CommandError> {
     let run = setup::begin_unlogged_run(global, &args.inventory, "check").await?;
     let observed = observe_reachable(&run.session).await;
@@ -114,6 +113,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
             .iter()
             .map(|(host, user)| sudo_password_check(host, user)),
     );
+
     let (unreachable, refused) = setup::split_host_errors(&observed.missing);
     let verdict = checks.iter().map(|check| check.verdict).max();
     let document = CheckDocument {
@@ -125,6 +125,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
         refused,
     };
     print_checks(global, args, &document).map_err(output_error)?;
+
     Ok(HostFindings {
         can_fix: checks.iter().any(|check| check.fix.is_some()),
         sudo_users,
@@ -132,7 +133,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     })
 }
 
-/// Fails if a host was unreachable or a check failed; as a refusal if something on a host conflicts with the cluster.
+/// An unreachable host takes precedence over a failed check.
 fn fail_by_verdict(
     global: &GlobalArgs,
     document: &CheckDocument<'_>,
@@ -149,7 +150,6 @@ fn fail_by_verdict(
     }
 }
 
-/// Connects to the hosts, plans fixes for the failed host checks, asks the user, and applies them.
 async fn apply_fixes(
     global: &GlobalArgs,
     args: &CheckArgs,
@@ -172,7 +172,6 @@ async fn apply_fixes(
     .await
 }
 
-/// Prints the host checks grouped by kind, with remedies, or as JSON; `--apply` marks those that sdtd can't fix.
 fn print_checks(
     global: &GlobalArgs,
     args: &CheckArgs,
@@ -182,6 +181,7 @@ fn print_checks(
     if global.json {
         return out.write_json(document);
     }
+
     let mut kinds: Vec<&str> = Vec::new();
     for check in document.checks {
         if !kinds.contains(&check.what) {
@@ -189,6 +189,7 @@ fn print_checks(
         }
     }
     let width = kinds.iter().map(|what| what.len()).max().unwrap_or(0);
+
     for what in kinds {
         let of_kind = || document.checks.iter().filter(|check| check.what == what);
         let passed: Vec<&HostCheck> = of_kind()
@@ -202,6 +203,7 @@ fn print_checks(
                 out.write_wrapped(&format!("    {}: {}", check.host, check.found))?;
             }
         }
+
         for (hosts, check) in
             group_equal_checks(of_kind().filter(|c| c.verdict != CheckVerdict::Pass))
         {

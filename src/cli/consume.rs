@@ -8,15 +8,18 @@ use clap::builder::NonEmptyStringValueParser;
 use sdtd_driver::messaging::{ConsumerOptions, LogPosition, PartitionSelection};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
 use sdtd_model::id::LoginName;
+use sdtd_run::Observed;
 use sdtd_traffic::message_filter::MessageFilter;
 use sdtd_traffic::message_text::MessageFormat;
 use sdtd_traffic::quantities::{parse_duration, parse_position};
 
-use crate::report::{MessagePrinter, Output, PrinterOptions};
+use crate::report::{MessagePrinter, Output, PrinterOptions, print_note};
 
 use super::error::CommandResult;
 use super::live_cluster::{MessageService, with_services};
+use super::setup::CommandRun;
 use super::{GlobalArgs, InventoryArg, output_error};
 
 /// The messages per second that `--follow` shows on a terminal.
@@ -24,7 +27,6 @@ const TERMINAL_RATE: u64 = 200;
 /// The bytes of a value that are shown on a terminal.
 const TERMINAL_BYTES: usize = 2000;
 
-/// Arguments of `sdtd consume`: topic, login, start position, group or partitions, following, filter, format, limits.
 #[derive(Debug, Args)]
 pub struct ConsumeArgs {
     /// The topic.
@@ -67,7 +69,6 @@ pub struct ConsumeArgs {
 }
 
 impl ConsumeArgs {
-    /// Returns how messages are filtered and shown; on a terminal with limits, unless `--full` is given.
     fn printer_options(&self, global: &GlobalArgs) -> PrinterOptions {
         let is_limited = Output::is_terminal() && !self.full;
         PrinterOptions {
@@ -86,13 +87,30 @@ impl ConsumeArgs {
         }
     }
 
-    /// Whether the user follows a topic without a group, so that nobody relies on seeing every message.
+    fn selected_partitions(&self) -> PartitionSelection {
+        match &self.group {
+            Some(group) => PartitionSelection::Group(group.clone()),
+            None if self.partition.is_empty() => PartitionSelection::All,
+            None => PartitionSelection::Given(self.partition.clone()),
+        }
+    }
+
+    fn start_position(&self) -> LogPosition {
+        match self.from {
+            Some(position) => position,
+            None if self.is_tailing() => LogPosition::End,
+            None => LogPosition::Start,
+        }
+    }
+
+    /// Whether the user follows a topic without a group, so that nobody relies on seeing every
+    /// message.
     fn is_tailing(&self) -> bool {
         self.follow && self.group.is_none()
     }
 }
 
-/// Runs `sdtd consume`: prints messages to standard output, and notes and a summary to standard error.
+/// Runs `sdtd consume`. Standard output gets only messages; notes go to standard error.
 ///
 /// # Errors
 /// When the topic does not exist, partitions can't be read, or it is interrupted before the end.
@@ -100,45 +118,52 @@ pub(crate) async fn run_consume_command(global: &GlobalArgs, args: &ConsumeArgs)
     let (mut name, mut inventory) = (args.topic.clone(), args.inventory.clone());
     inventory.separate_from_subject("topic", &mut name)?;
     with_services(global, &inventory, "consume", async |run, observed| {
-        let mut service = MessageService::find(run, observed)?;
-        let topic = service.find_topic(&name, &args.partition).await?;
-        if let Some(login) = &args.user {
-service.use_login(login, &name).await?;
-}
-        let options = ConsumerOptions {
-            partitions: match &args.group {
-                Some(group) => PartitionSelection::Group(group.clone()),
-                None if args.partition.is_empty() => PartitionSelection::All,
-                None => PartitionSelection::Given(args.partition.clone()),
-            },
-            topic: topic.name,
-            from: args.from.unwrap_or(if args.is_tailing() {
-                LogPosition::End
-            } else {
-                LogPosition::Start
-            }),
-            is_following: args.follow,
-            timeout: args.timeout * global.patience,
-            stop: run.session.stop.clone(),
-        };
-        let mut printer = MessagePrinter::new(args.printer_options(global));
-        if args.follow && !global.quiet {
-            crate::report::print_note(&format!("following {name}; Ctrl-C stops"));
-        }
-if args.group.is_some() && args.from.is_some() {
-crate::report::print_note("--from applies only where the group has no offset yet; `sdtd groups reset` moves its offsets");
-}
-        let result = service.client.consume(&options, &mut printer).await;
-        printer.finish().map_err(output_error)?;
-        result?;
-        if options.stop.is_requested() && !args.follow {
-            return Err(CommandFailure::from_cause(
-                FailureKind::Interrupted,
-                ErrorCode::Interrupted,
-                "interrupted before the end of the topic",
-            ).into());
-        }
-        Ok(())
+        print_messages(global, args, &name, run, observed).await
     })
     .await
+}
+
+async fn print_messages(
+    global: &GlobalArgs,
+    args: &ConsumeArgs,
+    name: &str,
+    run: &CommandRun,
+    observed: &Observed,
+) -> CommandResult {
+    let mut service = MessageService::find(run, observed)?;
+    let topic = service.find_topic(name, &args.partition).await?;
+    if let Some(login) = &args.user {
+        service.use_login(login, name).await?;
+    }
+
+    let options = ConsumerOptions {
+        partitions: args.selected_partitions(),
+        topic: topic.name,
+        from: args.start_position(),
+        is_following: args.follow,
+        timeout: args.timeout * global.patience,
+        stop: run.session.stop.clone(),
+    };
+    let mut printer = MessagePrinter::new(args.printer_options(global));
+    if args.follow && !global.quiet {
+        print_note(&format!("following {name}; Ctrl-C stops"));
+    }
+    if args.group.is_some() && args.from.is_some() {
+        print_note(
+            "--from applies only where the group has no offset yet; \
+             `sdtd groups reset` moves its offsets",
+        );
+    }
+
+    let result = service.client.consume(&options, &mut printer).await;
+    printer.finish().map_err(output_error)?;
+    result?;
+
+    // Ctrl-C is the usual end of following.
+    if options.stop.is_requested() && !args.follow {
+        let cause = "interrupted before the end of the topic";
+        let problem = Problem::new(ErrorCode::Interrupted, cause);
+        return Err(CommandFailure::new(FailureKind::Interrupted, problem).into());
+    }
+    Ok(())
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use tokio::net::TcpListener;
+use tracing::debug;
 
 use sdtd_drill::drill_spec::{DrillSpec, FaultSpec};
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -38,10 +39,9 @@ use super::{GlobalArgs, InventoryArg, output_error, print_text};
 const PASSWORD_VARIABLE: &str = "DASHBOARD_PASSWORD";
 /// The fewest characters of that password.
 pub(super) const SHORTEST_PASSWORD: usize = 12;
-/// How long the first samples may take before pages show the rest; a frozen instance answers no probe.
+/// How long pages wait for the first samples: a frozen instance answers no probe.
 pub(super) const FIRST_SAMPLES_WITHIN: Duration = Duration::from_secs(2);
 
-/// Arguments of `sdtd dashboard`: its address and names, whether it offers actions and messages, or a file to print.
 #[derive(Debug, Args)]
 pub struct DashboardArgs {
     #[command(flatten)]
@@ -69,7 +69,6 @@ pub struct DashboardArgs {
     alert_after: Option<Duration>,
 }
 
-/// The files that `sdtd dashboard --print` prints: alerting rules for Prometheus, or a dashboard for Grafana.
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum MonitoringFile {
     /// Alerting rules for Prometheus.
@@ -78,7 +77,7 @@ enum MonitoringFile {
     GrafanaDashboard,
 }
 
-/// Runs `sdtd dashboard`: serves the web page until Ctrl-C, whichever hosts are down; with `--print` only prints a file.
+/// Runs `sdtd dashboard`: serves the web page until Ctrl-C, whichever hosts are down.
 ///
 /// # Errors
 /// When the inventory is wrong, the address is taken, or a needed password is missing.
@@ -94,6 +93,7 @@ pub(crate) async fn run_dashboard_command(
             args.alert_after,
         ))?);
     }
+
     let is_loopback = args.listen.ip().is_loopback();
     let password = find_password(&opened, args.listen.ip())?;
     let listener = TcpListener::bind(args.listen).await.map_err(|error| {
@@ -101,6 +101,7 @@ pub(crate) async fn run_dashboard_command(
         Problem::new(ErrorCode::DashboardCannotListen, cause)
             .with_help("choose another address with `--listen`")
     })?;
+
     let guard = AccessGuard::new(AccessOptions {
         place: DashboardPlace::Operator,
         address: listener.local_addr().map_err(output_error)?,
@@ -115,22 +116,25 @@ pub(crate) async fn run_dashboard_command(
         state_folder: opened.dirs.cluster_state_folder(&cluster),
     };
     let dashboard = Arc::new(Dashboard::new(cluster, guard, Some(operator)));
+
     print_link(global, &dashboard.guard, &listener)?;
     tokio::spawn(Arc::clone(&dashboard).refresh_forever());
     let server = tokio::spawn(serve_requests(listener, Arc::clone(&dashboard)));
     let global = global.without_questions();
     let result = tokio::select! {
         result = stay_connected(&global, &args.inventory, opened, &dashboard) => result,
-        Ok(Err(error)) = server => Err(Problem::new(ErrorCode::DashboardCannotListen, error.to_string()).into()),
+        Ok(Err(error)) = server => {
+            Err(Problem::new(ErrorCode::DashboardCannotListen, error.to_string()).into())
+        }
         _ = tokio::signal::ctrl_c() => Ok(()),
     };
+
     if dashboard.has_running_action() {
         print_note("an action that was confirmed runs on to its end; `sdtd history show` shows it");
     }
     result
 }
 
-/// Formats the rules for Prometheus or the dashboard for Grafana, with the names of this cluster.
 fn format_monitoring_file(
     opened: &OpenedInventory,
     file: MonitoringFile,
@@ -149,8 +153,8 @@ fn format_monitoring_file(
     }
 }
 
-/// Returns the dashboard's password from the secrets or environment; fails if too short, or missing beyond loopback.
-/// The password is masked in all later output.
+/// Returns the password from the secrets or the environment, and masks it in all later output. Only
+/// a dashboard on loopback may have none.
 fn find_password(
     opened: &OpenedInventory,
     listen_address: std::net::IpAddr,
@@ -172,6 +176,7 @@ fn find_password(
             return Ok(Some(password));
         }
     };
+
     let help = format!(
         "set {PASSWORD_VARIABLE} under `variables:` in {}, or in the environment",
         opened.secret_store.source()
@@ -182,7 +187,6 @@ fn find_password(
     ))
 }
 
-/// Prints, as text or JSON, the address to open: with a one-time token on loopback, else without.
 fn print_link(
     global: &GlobalArgs,
     guard: &AccessGuard,
@@ -204,8 +208,8 @@ fn print_link(
     print_text(&format!("Open {url}\n{login} Ctrl-C ends the dashboard."))
 }
 
-/// Connects the dashboard, and rereads the inventory and reconnects whenever it is outdated, in an endless loop.
-/// Returns only if the first attempt can't begin.
+/// Reads the inventory again and reconnects whenever the dashboard is outdated. Returns only if the
+/// first attempt can't begin.
 async fn stay_connected(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -214,8 +218,14 @@ async fn stay_connected(
 ) -> CommandResult {
     let mut run = begin_silent_run(global, opened, "dashboard").await?;
     let connection = open_connection(&run).await;
-    let _ = tokio::time::timeout(FIRST_SAMPLES_WITHIN, connection.collector.first_snapshot()).await;
+    if tokio::time::timeout(FIRST_SAMPLES_WITHIN, connection.collector.first_snapshot())
+        .await
+        .is_err()
+    {
+        debug!("the first samples are late");
+    }
     dashboard.replace_connection(connection);
+
     loop {
         dashboard.wait_until_outdated().await;
         match setup::open_inventory(global, inventory) {
@@ -225,7 +235,8 @@ async fn stay_connected(
             )),
         }
         let connection = open_connection(&run).await;
-        // The previous connection serves until the new one knows its rates, so that the charts have no gap.
+        // The previous connection serves until the new one knows its rates, so that the charts have
+        // no gap.
         connection.collector.snapshot_with_rates().await;
         dashboard.replace_connection(connection);
     }
@@ -249,11 +260,11 @@ async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
     };
 }
 
-/// Queries the reachable hosts, starts background sampling, and returns the dashboard's live view of the cluster.
 async fn open_connection(run: &CommandRun) -> ClusterConnection {
     let observed = observe_reachable(&run.session).await;
     let session = &run.session;
     let prober = create_deployed_prober(run, &observed);
+
     let roles = prober.view.roles.iter().map(|role| &role.role);
     let scalable = roles.filter(|role| {
         session
@@ -262,13 +273,18 @@ async fn open_connection(run: &CommandRun) -> ClusterConnection {
             .role_spec(&role.service, &role.role)
             .is_some_and(|spec| spec.scale.is_some())
     });
-    let mut drills = DrillSpec::load_all(&session.config.catalog).unwrap_or_default();
+
+    let mut drills = DrillSpec::load_all(&session.config.catalog)
+        .inspect_err(|problem| debug!(?problem, "could not load the drills"))
+        .unwrap_or_default();
     drills.retain(|drill| session.inventory.drills && drill.fault != FaultSpec::Lose);
+
     let budgets = planned_memory_budgets(session.plan_input(&observed)).into_iter();
     ClusterConnection {
         collector: start_health_collector(run, &observed),
         peers: PeerDashboards::default(),
         client: MessageService::find(run, &observed)
+            .inspect_err(|failure| debug!(%failure, "the dashboard shows no messages"))
             .ok()
             .map(|service| service.client),
         absent_hosts: observed

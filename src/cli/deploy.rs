@@ -21,7 +21,6 @@ use super::roll_args::RollArgs;
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd deploy`: a saved plan, instances to reinitialize, comparing packages, rolling options, timings.
 #[derive(Debug, Args)]
 pub struct DeployArgs {
     #[command(flatten)]

@@ -10,7 +10,6 @@ use super::history::TimingsArg;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd destroy`: the inventory, and whether to keep the data.
 #[derive(Debug, Args)]
 pub struct DestroyArgs {
     #[command(flatten)]
@@ -20,10 +19,7 @@ pub struct DestroyArgs {
     keep_data: bool,
 }
 
-/// Runs `sdtd destroy`: removes the cluster, by default with its data, after the user has typed the cluster's name.
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd destroy`. The user confirms it by typing the cluster's name.
 pub(crate) async fn run_destroy_command(global: &GlobalArgs, args: &DestroyArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "destroy", UnreachablePolicy::Fatal).await?;

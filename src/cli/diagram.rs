@@ -10,7 +10,6 @@ use crate::diagram::{to_mermaid, to_svg};
 
 use super::{GlobalArgs, InventoryArg, plan, print_text, setup};
 
-/// Arguments of `sdtd diagram`: the inventory and the output format.
 #[derive(Debug, Args)]
 pub struct DiagramArgs {
     #[command(flatten)]
@@ -20,7 +19,6 @@ pub struct DiagramArgs {
     format: DiagramFormat,
 }
 
-/// The output formats of `sdtd diagram`: Mermaid (the default) or SVG.
 #[derive(Debug, Clone, Copy, Default, ValueEnum)]
 enum DiagramFormat {
     /// Text that GitHub and others draw in a fenced `mermaid` block.
@@ -30,10 +28,7 @@ enum DiagramFormat {
     Svg,
 }
 
-/// Runs `sdtd diagram`: prints a diagram of the cluster as planned. Contacts no host.
-///
-/// # Errors
-/// When there is no plan.
+/// Runs `sdtd diagram`. It draws the cluster as planned, and contacts no host.
 pub fn run_diagram_command(global: &GlobalArgs, args: &DiagramArgs) -> Result<(), CommandFailure> {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let planned = plan::plan_offline(&opened)?;

@@ -10,7 +10,7 @@ use sdtd_run::fleet::ssh_options;
 
 use super::{GlobalArgs, InventoryArg, setup, sockets};
 
-/// Arguments of `sdtd disconnect`: only an optional inventory, which limits the connections that are closed.
+/// Arguments of `sdtd disconnect`.
 #[derive(Debug, Args)]
 #[command(mut_arg("inventory", |arg| arg.help("Close only connections to the hosts of this inventory; by default all")))]
 pub struct DisconnectArgs {
@@ -18,7 +18,7 @@ pub struct DisconnectArgs {
     inventory: InventoryArg,
 }
 
-/// Runs `sdtd disconnect`: closes the persistent SSH connections to an inventory's hosts, or all of them.
+/// Runs `sdtd disconnect`.
 ///
 /// # Errors
 /// When the inventory is wrong, or the folder of connections can't be read.
@@ -30,6 +30,7 @@ pub(crate) async fn run_disconnect_command(
         Some(_) => Some(connection_names(global, &args.inventory)?),
         None => None,
     };
+
     let folder = sockets::persistent_socket_folder();
     let ended = if folder.exists() {
         let ended = async {
@@ -43,6 +44,7 @@ pub(crate) async fn run_disconnect_command(
     } else {
         0
     };
+
     super::print_text(&match ended {
         _ if global.json => json!({ "ended": ended }).to_string(),
         0 => "there are no open connections".to_owned(),
@@ -51,7 +53,7 @@ pub(crate) async fn run_disconnect_command(
     })
 }
 
-/// Reads the inventory, and returns the persistent connection's name for each SSH host, whether it is open or not.
+/// Returns the name of each SSH host's persistent connection, whether it is open or not.
 fn connection_names(
     global: &GlobalArgs,
     inventory: &InventoryArg,

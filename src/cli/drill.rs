@@ -1,4 +1,5 @@
-//! `sdtd drill`: runs a load that records every acknowledgement, causes faults, and checks that no message is lost.
+//! `sdtd drill`: runs a load that records every acknowledgement, causes faults, and checks that no
+//! message is lost.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,7 +25,6 @@ use super::error::{CommandError, CommandResult};
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd drill`: only its subcommand.
 #[derive(Debug, Args)]
 pub struct DrillArgs {
     #[command(subcommand)]
@@ -48,7 +48,6 @@ enum DrillCommand {
     All(DrillAllArgs),
 }
 
-/// Arguments of `sdtd drill load`: the topic and its settings, rate, message size, time limits, and the record file.
 #[derive(Debug, Args)]
 struct LoadArgs {
     #[command(flatten)]
@@ -83,7 +82,6 @@ struct LoadArgs {
     may_lose: bool,
 }
 
-/// Arguments of `sdtd drill check`: a load's record, the fault's times, the required writes, and the time to recover.
 #[derive(Debug, Args)]
 struct LoadCheckArgs {
     #[command(flatten)]
@@ -122,10 +120,10 @@ fn parse_message_timeout(text: &str) -> Result<u64, &'static str> {
     }
 }
 
-/// Runs `sdtd drill`: causes faults under load and judges the result, runs or checks a load alone, or lists drills.
+/// Runs `sdtd drill`.
 ///
 /// # Errors
-/// As the exit codes tell: 4 when the verdict is not good, 6 on a cluster that drills are not allowed on.
+/// `Unverified` for a bad verdict, and `Refused` on a cluster that does not allow drills.
 pub(crate) async fn run_drill_command(global: &GlobalArgs, args: &DrillArgs) -> CommandResult {
     match &args.what {
         DrillCommand::Load(args) => run_load(global, args).await,
@@ -136,12 +134,10 @@ pub(crate) async fn run_drill_command(global: &GlobalArgs, args: &DrillArgs) -> 
     }
 }
 
-/// Converts a problem into a command's failure of the kind `Failed`.
 fn drill_failure(problem: Problem) -> CommandFailure {
     CommandFailure::new(FailureKind::Failed, problem)
 }
 
-/// Runs `sdtd drill load`: writes and reads test messages until stopped, recording each acknowledgement in a file.
 async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> CommandResult {
     let stop = StopSignal::default();
     let opened = open_for_drills(global, &args.inventory)?;
@@ -153,9 +149,12 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> CommandResult {
         setup::RootNeed::IfFree,
     )
     .await?;
+
     let ready = prepare_load(&run, args).await;
-    // The load needs only the service. Close the SSH connections, so that a fault can't affect it through them.
+    // The load needs only the service. Close the SSH connections, so that a fault can't affect it
+    // through them.
     run.close().await;
+
     let loader = ready?;
     let begun = loader.started_event();
     stop_on_signal(&stop).map_err(output_error)?;
@@ -165,7 +164,7 @@ async fn run_load(global: &GlobalArgs, args: &LoadArgs) -> CommandResult {
     Ok(())
 }
 
-/// Prepares a drill's test traffic without starting it: creates the topic if it is missing, and checks its settings.
+/// Creates the topic if it is missing, and checks its settings. The load does not start yet.
 async fn prepare_load(
     run: &CommandRun,
     args: &LoadArgs,
@@ -183,6 +182,7 @@ async fn prepare_load(
         timeout: Duration::from_secs(args.timeout),
         may_lose: args.may_lose,
     };
+
     let load_test = service.driver.require_load_test().map_err(drill_failure)?;
     let ready = load_test
         .prepare_load(service.driver_request(), &load)
@@ -190,7 +190,6 @@ async fn prepare_load(
     ready.map_err(drill_failure)
 }
 
-/// Prints, as text or JSON, that the load has started, with its topic and rate.
 fn print_start(
     global: &GlobalArgs,
     args: &LoadArgs,
@@ -210,7 +209,6 @@ fn print_start(
     standard_output().write_line(&line).map_err(output_error)
 }
 
-/// Prints, as text or JSON, how many messages the load wrote and read.
 fn print_end(global: &GlobalArgs, summary: &LoadSummary) -> Result<(), CommandFailure> {
     if global.json {
         return print_event("load-ended", summary);
@@ -225,7 +223,7 @@ fn print_end(global: &GlobalArgs, summary: &LoadSummary) -> Result<(), CommandFa
     standard_output().write_line(&line).map_err(output_error)
 }
 
-/// Starts to listen for Ctrl-C, SIGTERM and the end of a piped standard input; each of them stops the load.
+/// From now on, Ctrl-C, SIGTERM and the end of a piped standard input stop the load.
 fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
     use tokio::signal::unix::{SignalKind, signal};
     for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
@@ -235,6 +233,7 @@ fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
             stop.request();
         });
     }
+
     // Only a pipe or socket has a writer that can close it; /dev/null is at its end at once.
     use std::os::unix::fs::FileTypeExt as _;
     let input = std::fs::metadata("/dev/stdin");
@@ -249,7 +248,6 @@ fn stop_on_signal(stop: &StopSignal) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Runs `sdtd drill check`: prints the verdict on a load; fails if messages are lost or the cluster is unhealthy.
 async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> CommandResult {
     let opened = open_for_drills(global, &args.inventory)?;
     let run = setup::begin_run(
@@ -261,6 +259,7 @@ async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> CommandResult {
     .await?;
     let verdict = judge_load(args, &run).await;
     run.close().await;
+
     let verdict = verdict?;
     if global.json {
         standard_output()
@@ -273,7 +272,8 @@ async fn run_check(global: &GlobalArgs, args: &LoadCheckArgs) -> CommandResult {
     if verdict.good { Ok(()) } else { Err(bad) }
 }
 
-/// Checks a finished load for lost messages, moving and restoring leaders under the lock; a bad verdict is `Ok` too.
+/// Checks a finished load for lost messages. That moves leaders, so it takes the lock. A bad
+/// verdict is `Ok` too.
 async fn judge_load(args: &LoadCheckArgs, run: &CommandRun) -> Result<LoadVerdict, CommandFailure> {
     let observed = observe_all(&run.session).await?;
     let service = find_drill_service(run, &observed)?;
@@ -285,6 +285,7 @@ async fn judge_load(args: &LoadCheckArgs, run: &CommandRun) -> Result<LoadVerdic
         stalls: args.stalls,
         within: Duration::from_secs(args.within),
     };
+
     let load_test = service.driver.require_load_test().map_err(drill_failure)?;
     let verdict = run
         .with_lock(&observed, async |_| {
@@ -294,7 +295,6 @@ async fn judge_load(args: &LoadCheckArgs, run: &CommandRun) -> Result<LoadVerdic
     verdict.map_err(drill_failure)
 }
 
-/// Prints the verdict on a load as tables, followed by everything that is wrong.
 fn print_verdict(verdict: &LoadVerdict) -> std::io::Result<()> {
     let mut out = standard_output();
     let phases: Vec<Vec<String>> = verdict.phases.iter().map(phase_row).collect();
@@ -308,6 +308,7 @@ fn print_verdict(verdict: &LoadVerdict) -> std::io::Result<()> {
         "Read pause",
     ];
     out.write_table(&headers, &phases)?;
+
     let rounds: Vec<Vec<String>> = (1..)
         .zip(&verdict.rounds)
         .map(|(number, round)| format_read_pass_row(number, round))
@@ -323,6 +324,7 @@ fn print_verdict(verdict: &LoadVerdict) -> std::io::Result<()> {
         "Foreign",
     ];
     out.write_table(&headers, &rounds)?;
+
     out.write_line(&format!("the topic was read with {}", verdict.client))?;
     let unsure = &verdict.unsure;
     out.write_line(&format!(
@@ -336,6 +338,7 @@ fn print_verdict(verdict: &LoadVerdict) -> std::io::Result<()> {
     for (cause, times) in &unsure.causes {
         out.write_line(&format!("  unknown {times} times: {cause}"))?;
     }
+
     for wrong in &verdict.wrong {
         out.write_line(&format!("{} {wrong}", StatusMark::Failed.colored()))?;
     }
@@ -351,7 +354,6 @@ fn print_verdict(verdict: &LoadVerdict) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Returns the table row for a phase of a load: its duration, the number of messages, and the longest pauses.
 fn phase_row(phase: &LoadPhase) -> Vec<String> {
     vec![
         phase.name.clone(),
@@ -364,7 +366,6 @@ fn phase_row(phase: &LoadPhase) -> Vec<String> {
     ]
 }
 
-/// Returns the table row for one reading of the whole topic: its leaders, and how many messages were read or lost.
 fn format_read_pass_row(number: u64, round: &ReadPass) -> Vec<String> {
     let leaders: Vec<String> = round
         .leaders

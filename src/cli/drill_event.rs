@@ -8,7 +8,6 @@ use crate::report::standard_output;
 
 use super::output_error;
 
-/// A JSON event that `sdtd drill` prints: the schema version, the event's name, and the fields of its content.
 #[derive(Serialize)]
 struct DrillEventDocument<'a, T> {
     v: u32,

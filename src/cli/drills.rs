@@ -32,9 +32,8 @@ use super::setup::{self, CommandRun, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
 /// The folder in which a host records an active fault. A reboot removes it, as it does the fault.
-const KEPT: &str = "/run/sdtd-drill";
+const FAULT_FOLDER: &str = "/run/sdtd-drill";
 
-/// The option `--slack`, which lets writes pause longer than a drill allows.
 #[derive(Debug, Args)]
 struct ToleranceArg {
     /// Let writes pause N times as long as the drill allows, for slow or busy machines.
@@ -42,7 +41,6 @@ struct ToleranceArg {
     slack: u32,
 }
 
-/// Arguments of `sdtd drill run`: a drill's name or file, the inventory, and the slack for pauses of writes.
 #[derive(Debug, Args)]
 pub struct DrillRunArgs {
     /// A drill of `drill list`, or a file that describes one.
@@ -54,7 +52,6 @@ pub struct DrillRunArgs {
     slack: ToleranceArg,
 }
 
-/// Arguments of `sdtd drill all`: the inventory, which drills to run, and the slack for pauses of writes.
 #[derive(Debug, Args)]
 pub struct DrillAllArgs {
     #[command(flatten)]
@@ -66,14 +63,14 @@ pub struct DrillAllArgs {
     slack: ToleranceArg,
 }
 
-/// The JSON output of `sdtd drill list`: the schema version and the specification of each drill.
+/// The JSON output of `sdtd drill list`.
 #[derive(Serialize)]
 struct DrillListDocument<'a> {
     v: u32,
     drills: &'a [DrillSpec],
 }
 
-/// The JSON output of `sdtd drill run` and `all`: the cluster, whether the run succeeded, and each drill's report.
+/// The JSON output of `sdtd drill run` and `all`.
 #[derive(Serialize)]
 struct DrillResultsDocument<'a> {
     cluster: &'a str,
@@ -81,10 +78,7 @@ struct DrillResultsDocument<'a> {
     drills: &'a [DrillReport],
 }
 
-/// Runs `sdtd drill list`: prints the catalog's fault drills with their target roles, as a table or as JSON.
-///
-/// # Errors
-/// When a drill is wrong.
+/// Runs `sdtd drill list`.
 pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
     let drills = load_drills(&setup::load_catalog(global)?)?;
     if global.json {
@@ -94,6 +88,7 @@ pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
         };
         return standard_output().write_json(&listed).map_err(output_error);
     }
+
     let drill_row = |drill: &DrillSpec| {
         let roles: Vec<String> = drill.target.roles.iter().map(|r| r.0.to_string()).collect();
         vec![drill.name.clone(), drill.title.clone(), roles.join(", ")]
@@ -104,10 +99,7 @@ pub fn run_list(global: &GlobalArgs) -> Result<(), CommandFailure> {
         .map_err(output_error)
 }
 
-/// Runs `sdtd drill run`: runs a drill of the catalog or a file and prints the result; fails unless it passes.
-///
-/// # Errors
-/// As the exit codes tell: 4 when the verdict is bad.
+/// Runs `sdtd drill run`.
 pub(crate) async fn run_one(global: &GlobalArgs, args: &DrillRunArgs) -> CommandResult {
     let (mut name, mut inventory) = (args.drill.clone(), args.inventory.clone());
     inventory.swap_with_subject(&mut name);
@@ -116,10 +108,7 @@ pub(crate) async fn run_one(global: &GlobalArgs, args: &DrillRunArgs) -> Command
     run_drills(global, opened, vec![drill], args.slack.slack).await
 }
 
-/// Runs `sdtd drill all`: runs the drills named with `--only`, by default all that lose no data.
-///
-/// # Errors
-/// As the exit codes tell: 4 when a verdict is bad.
+/// Runs `sdtd drill all`. Without `--only` it leaves out the drills that lose data on purpose.
 pub(crate) async fn run_all(global: &GlobalArgs, args: &DrillAllArgs) -> CommandResult {
     let opened = open_for_drills(global, &args.inventory)?;
     let found = if args.only.is_empty() {
@@ -134,23 +123,21 @@ pub(crate) async fn run_all(global: &GlobalArgs, args: &DrillAllArgs) -> Command
     run_drills(global, opened, found, args.slack.slack).await
 }
 
-/// Converts a problem into a usage error.
 fn usage_error(problem: Problem) -> CommandFailure {
     CommandFailure::new(FailureKind::Usage, problem)
 }
 
-/// Loads and checks all drills of the catalog.
 fn load_drills(catalog: &Catalog) -> Result<Vec<DrillSpec>, CommandFailure> {
     DrillSpec::load_all(catalog).map_err(usage_error)
 }
 
-/// Returns the drills without those that lose data on purpose.
 fn without_data_loss(mut drills: Vec<DrillSpec>) -> Vec<DrillSpec> {
     drills.retain(|drill| drill.fault != FaultSpec::Lose);
     drills
 }
 
-/// Loads and checks a drill: from the file `what` if that ends in `.yaml` or `.yml`, else from the catalog by name.
+/// Loads and checks a drill: from a file if `what` ends in `.yaml` or `.yml`, else from the
+/// catalog.
 fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure> {
     let path = Path::new(what);
     let is_file = path.extension().is_some_and(|e| e == "yaml" || e == "yml");
@@ -180,6 +167,7 @@ fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure
         })?;
         DrillSpec::parse(what, &file.origin, &file.text)
     };
+
     let drill = read.map_err(usage_error)?;
     drill.check_against_catalog(catalog).map_err(usage_error)?;
     check_drill_name(&drill)
@@ -187,7 +175,7 @@ fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure
         .map_err(usage_error)
 }
 
-/// Fails unless a drill's name has at most 60 letters, digits, `-`, `_` or `.`, so that it fits into a topic's name.
+/// A drill's name becomes part of a topic's name, and must fit there.
 fn check_drill_name(drill: &DrillSpec) -> Result<(), Problem> {
     let is_letter = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if drill.name.len() <= 60 && drill.name.chars().all(is_letter) {
@@ -198,8 +186,7 @@ fn check_drill_name(drill: &DrillSpec) -> Result<(), Problem> {
         .with_help("rename its file: use up to 60 letters, digits and `-`"))
 }
 
-/// Runs fault drills in turn until one leaves the cluster unhealthy, prints results; fails if one failed or none ran.
-/// It asks first only if a program started the run.
+/// Runs drills in turn, until one leaves the cluster unhealthy. Fails if one failed or none ran.
 /// `slack` multiplies the time for which writes may pause.
 async fn run_drills(
     global: &GlobalArgs,
@@ -221,6 +208,7 @@ async fn run_drills(
             return Err(run.fail(failure, "no drill was started").await);
         }
     };
+
     let mut reports = Vec::new();
     for drill in &drills {
         run.events
@@ -234,11 +222,13 @@ async fn run_drills(
             break;
         }
     }
+
     let kind = match context.stop.is_requested() {
         true => Some(FailureKind::Interrupted),
         false => failure_kind(&reports),
     };
     drop(context);
+
     let headline = headline(&reports, drills.len());
     let exit = kind.map_or(0, exit_code);
     run.finish_with_summary(RunSummary {
@@ -247,25 +237,22 @@ async fn run_drills(
         ..RunSummary::default()
     })
     .await;
+
     if global.json {
-        let (cluster, is_successful) = (cluster.as_str(), kind.is_none());
-        let drills = &reports[..];
-        print_event(
-            "drills",
-            &DrillResultsDocument {
-                cluster,
-                good: is_successful,
-                drills,
-            },
-        )?;
+        let document = DrillResultsDocument {
+            cluster: &cluster,
+            good: kind.is_none(),
+            drills: &reports,
+        };
+        print_event("drills", &document)?;
     } else {
         print_reports(&reports).map_err(output_error)?;
     }
     kind.map_or(Ok(()), |kind| Err(CommandError::Reported(kind)))
 }
 
-/// Describes drills and asks for confirmation if a program such as the dashboard started the run; else does nothing.
-/// On the command line, naming a drill is the confirmation.
+/// Asks only if a program such as the dashboard started the run. On the command line, naming a
+/// drill is the confirmation.
 async fn confirm_drills(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -300,15 +287,13 @@ fn failure_kind(reports: &[DrillReport]) -> Option<FailureKind> {
     }
 }
 
-/// Sums up the results of `all` requested drills in a line, such as `3 drills: 1 passed, 1 failed, 1 not started`.
-/// For a single drill it adds how many messages were acknowledged and lost, and how long writes paused.
+/// Sums up `all` requested drills, as in `3 drills: 1 passed, 1 failed, 1 not started`.
 fn headline(reports: &[DrillReport], all: usize) -> String {
     let count_outcome = |ended: DrillOutcome| reports.iter().filter(|r| r.ended == ended).count();
-    let (passed, bad, not_here) = (
-        count_outcome(DrillOutcome::Good),
-        count_outcome(DrillOutcome::Bad),
-        count_outcome(DrillOutcome::NotHere),
-    );
+    let passed = count_outcome(DrillOutcome::Good);
+    let bad = count_outcome(DrillOutcome::Bad);
+    let not_here = count_outcome(DrillOutcome::NotHere);
+
     let mut text = format!(
         "{}: {passed} passed, {bad} failed",
         count_noun(all, "drill")
@@ -320,6 +305,7 @@ fn headline(reports: &[DrillReport], all: usize) -> String {
     if rest > 0 {
         text = format!("{text}, {rest} not started");
     }
+
     if let [report] = reports
         && let (Some(verdict), Some(pause_ms)) = (&report.verdict, report.pause_ms)
     {
@@ -338,7 +324,7 @@ fn headline(reports: &[DrillReport], all: usize) -> String {
     text
 }
 
-/// Reads the hosts' state, creates the local folder for records, and returns the context that this run's drills share.
+/// Reads the hosts' state, and creates the local folder for records.
 async fn drill_context(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -346,15 +332,17 @@ async fn drill_context(
     let observed = observe_all(&run.session).await?;
     let handle = find_drill_service(run, &observed)?;
     let cluster = &observed.cluster;
+
     let folder = run
         .dirs
         .cluster_state_folder(cluster.name.as_str())
         .join("drills");
     std::fs::create_dir_all(&folder)
         .with_context(|| format!("can't create {}", folder.display()))?;
+
     let fault_folders = cluster.hosts.iter().map(|(name, host)| {
         let paths = HostPaths::new(cluster, host);
-        (name.clone(), paths.on_host(KEPT))
+        (name.clone(), paths.on_host(FAULT_FOLDER))
     });
     let ssh_ports = cluster
         .hosts
@@ -364,6 +352,7 @@ async fn drill_context(
             HostConnection::Local { .. } => None,
         });
     let (fault_folders, ssh_ports) = (fault_folders.collect(), ssh_ports.collect());
+
     Ok(DrillContext {
         prober: handle.prober,
         service: handle.service,
@@ -382,7 +371,6 @@ async fn drill_context(
     })
 }
 
-/// Prints the results as a table, followed by the evidence and errors of each drill.
 fn print_reports(reports: &[DrillReport]) -> std::io::Result<()> {
     let mut out = standard_output();
     let headers = [
@@ -426,7 +414,6 @@ fn print_reports(reports: &[DrillReport]) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Returns a drill's table row: name, target, acknowledged messages, fault and pause times, recovery time, verdict.
 fn report_row(report: &DrillReport) -> Vec<String> {
     let placeholder = || "-".to_owned();
     let phases = report.verdict.iter().flat_map(|v| &v.phases);

@@ -1,6 +1,8 @@
-//! `sdtd topics elect`: unclean leader election, from a replica that may lack a partition's last messages.
+//! `sdtd topics elect`: unclean leader election, from a replica that may lack a partition's last
+//! messages.
 
 use clap::Args;
+use tracing::debug;
 
 use sdtd_driver::LeaderlessPartition;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -16,7 +18,6 @@ use super::service_handle::ServiceHandle;
 use super::setup::{self, CommandRun, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd topics elect`: the topic or partition, the inventory, and consent to an unclean election.
 #[derive(Debug, Clone, Args)]
 pub struct ElectArgs {
     /// The topic, or one of its partitions as `TOPIC:PARTITION`.
@@ -50,10 +51,7 @@ fn parse_scope(text: &str) -> Result<ElectionScope, String> {
     Ok(ElectionScope { topic, partition })
 }
 
-/// Runs `sdtd topics elect`: asks, then elects missing leaders, which may lose messages. Fails without `--unclean`.
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd topics elect`. It may lose messages, and so fails without `--unclean`.
 pub(crate) async fn run_elect_command(
     global: &GlobalArgs,
     opened: OpenedInventory,
@@ -74,6 +72,7 @@ pub(crate) async fn run_elect_command(
         )
         .into());
     }
+
     let quiet = global.without_screen();
     let policy = UnreachablePolicy::OutOfReach;
     let run =
@@ -83,7 +82,6 @@ pub(crate) async fn run_elect_command(
     Ok(result?)
 }
 
-/// Asks the user, then runs unclean elections for leaderless partitions under the lock; fails if there are none.
 async fn elect_leaders(
     global: &GlobalArgs,
     what: &ElectionScope,
@@ -93,6 +91,7 @@ async fn elect_leaders(
     let service = ServiceHandle::find(run, &observed, |d| d.topics.as_ref(), "supports topics")?;
     let ElectionScope { topic, partition } = what;
     service.find_topic(topic).await?;
+
     let to_refusal = |problem| CommandFailure::new(FailureKind::Refused, problem);
     let elections = service
         .driver
@@ -110,10 +109,12 @@ async fn elect_leaders(
             cause,
         ));
     }
+
     let partitions: Vec<i32> = found.iter().map(|one| one.index).collect();
     let change = elections.unclean_election_change(service.driver_request(), topic, &partitions);
     print_planned_leaders(global, &found)?;
     confirm_losses(global, run, topic).await?;
+
     run.change_service(&observed, async || {
         Ok(service
             .driver
@@ -124,7 +125,6 @@ async fn elect_leaders(
     print_new_leaders(global, &service, topic, &partitions).await
 }
 
-/// Prints each partition's next leader and where each replica's log ends; without `--json` it warns of lost messages.
 fn print_planned_leaders(
     global: &GlobalArgs,
     found: &[LeaderlessPartition],
@@ -132,29 +132,7 @@ fn print_planned_leaders(
     if global.json {
         return standard_output().write_json(&found).map_err(output_error);
     }
-    let join_ids = |ids: &[i32]| {
-        let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
-        ids.join(" ")
-    };
-    let end = |one: &LeaderlessPartition, id: i32| {
-        let end = one.ends.get(&id);
-        end.map_or_else(|| "unknown".to_owned(), ToString::to_string)
-    };
-    let other_ends = |one: &LeaderlessPartition| {
-        let other_ends = one.ends.iter().filter(|(id, _)| **id != one.next);
-        let other_ends: Vec<String> = other_ends.map(|(id, end)| format!("{id}: {end}")).collect();
-        other_ends.join(", ")
-    };
-    let partition_row = |one: &LeaderlessPartition| {
-        vec![
-            format!("{}-{}", one.topic, one.index),
-            join_ids(&one.replicas),
-            join_ids(&one.last),
-            one.next.to_string(),
-            end(one, one.next),
-            other_ends(one),
-        ]
-    };
+
     let rows: Vec<Vec<String>> = found.iter().map(partition_row).collect();
     let head = [
         "Partition",
@@ -175,7 +153,35 @@ fn print_planned_leaders(
         .map_err(output_error)
 }
 
-/// Asks the user to type the topic's name; fails for another answer or without a terminal. `--yes` skips this.
+fn partition_row(partition: &LeaderlessPartition) -> Vec<String> {
+    let next_end = match partition.ends.get(&partition.next) {
+        Some(end) => end.to_string(),
+        None => "unknown".to_owned(),
+    };
+    let other_ends: Vec<String> = partition
+        .ends
+        .iter()
+        .filter(|(id, _)| **id != partition.next)
+        .map(|(id, end)| format!("{id}: {end}"))
+        .collect();
+
+    vec![
+        format!("{}-{}", partition.topic, partition.index),
+        join_ids(&partition.replicas),
+        join_ids(&partition.last),
+        partition.next.to_string(),
+        next_end,
+        other_ends.join(", "),
+    ]
+}
+
+/// Joins the IDs of brokers with blanks.
+pub(super) fn join_ids(ids: &[i32]) -> String {
+    let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
+    ids.join(" ")
+}
+
+/// Has the user type the topic's name, unless `--yes` is given.
 async fn confirm_losses(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -196,9 +202,13 @@ async fn confirm_losses(
             problem.with_help(help),
         ));
     }
+
     let question = format!("Type the topic's name to accept the loss ({topic}): ");
-    let ask_user = || report::ask_line(&question);
-    let answer = run.screen.suspend(ask_user).unwrap_or_default();
+    let answer = run
+        .screen
+        .suspend(|| report::ask_line(&question))
+        .inspect_err(|error| debug!(%error, "could not read the answer"))
+        .unwrap_or_default();
     if answer == topic {
         return Ok(());
     }
@@ -209,7 +219,6 @@ async fn confirm_losses(
     Err(CommandFailure::new(FailureKind::Usage, problem))
 }
 
-/// Fetches the topic again, and prints who leads these partitions now; with `--json` it prints the whole topic.
 async fn print_new_leaders(
     global: &GlobalArgs,
     service: &ServiceHandle,
@@ -220,6 +229,7 @@ async fn print_new_leaders(
     if global.json {
         return standard_output().write_json(&now).map_err(output_error);
     }
+
     let own_partitions = now.partitions.iter();
     let own_partitions = own_partitions.filter(|p| partitions.contains(&p.index));
     let format_leader = |p: &sdtd_driver::PartitionInfo| {

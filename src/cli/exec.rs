@@ -30,7 +30,6 @@ use super::inventory_arg::InventoryOption;
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd exec`: the inventory, the hosts, a time limit, and the command.
 #[derive(Debug, Args)]
 pub struct ExecArgs {
     #[command(flatten)]
@@ -46,7 +45,6 @@ pub struct ExecArgs {
     command: Vec<String>,
 }
 
-/// Arguments of `sdtd logs`: the inventory, which instances, whether to follow, and the number of lines.
 #[derive(Debug, Args)]
 pub struct LogsArgs {
     #[command(flatten)]
@@ -70,7 +68,7 @@ struct OutputLine {
     line: String,
 }
 
-/// The result of a script: the name for its output, its host, and its exit code (`None` if killed) or the host's error.
+/// The name for a script's output, its host, and how it ended.
 type ScriptResult = (String, HostName, Result<ScriptEnd, HostError>);
 
 enum ScriptEnd {
@@ -88,7 +86,7 @@ struct ScriptJob {
     shown: LineFilter,
 }
 
-/// A filter for a script's output: it hides lines that match patterns, and can keep only the last lines.
+/// Which lines of a script's output are shown.
 #[derive(Default)]
 struct LineFilter {
     /// Lines that match one of these patterns are hidden.
@@ -101,13 +99,13 @@ struct LineFilter {
 /// Once nobody reads it, the script ends, and `tail` and `journalctl` with it.
 const ALIVE: &str = "@sdtd-alive";
 /// The longest that a log is followed.
-const A_DAY: Duration = Duration::from_secs(24 * 60 * 60);
-const HALF_A_MINUTE: Duration = Duration::from_secs(30);
+const LONGEST_FOLLOWING: Duration = Duration::from_secs(24 * 60 * 60);
+const TAIL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Runs `sdtd exec`: runs a command on all selected hosts at once and prints its output; fails if it fails on any.
+/// Runs `sdtd exec`.
 ///
 /// # Errors
-/// 3 when a host can't be reached, 1 when the command failed on one, 130 after Ctrl-C.
+/// `Unreachable`, `Failed` if the command failed on a host, and `Interrupted` after Ctrl-C.
 pub(crate) async fn run_exec_command(global: &GlobalArgs, args: &ExecArgs) -> CommandResult {
     let (inventory, command) = split_inventory_and_command(args);
     let run = setup::begin_unlogged_run(global, &inventory, "exec").await?;
@@ -122,6 +120,7 @@ pub(crate) async fn run_exec_command(global: &GlobalArgs, args: &ExecArgs) -> Co
         )
         .into());
     }
+
     let command = shell_line(&command);
     let within = Duration::from_secs(args.within.max(1));
     let job_for_host = |host: HostName| ScriptJob {
@@ -134,6 +133,7 @@ pub(crate) async fn run_exec_command(global: &GlobalArgs, args: &ExecArgs) -> Co
     let wanted = known
         .into_iter()
         .filter(|h| args.only.is_empty() || args.only.contains(h));
+
     let Some(ended) = run_scripts(global, &run, wanted.map(job_for_host).collect()).await? else {
         return Err(end_interrupted_run(run).await.into());
     };
@@ -141,7 +141,7 @@ pub(crate) async fn run_exec_command(global: &GlobalArgs, args: &ExecArgs) -> Co
     Ok(finish_run(run, missing, ended).await?)
 }
 
-/// Returns the inventory and the command of `sdtd exec`; an existing YAML file before `--` counts as the inventory.
+/// An existing YAML file before `--` counts as the inventory.
 fn split_inventory_and_command(args: &ExecArgs) -> (InventoryArg, Vec<String>) {
     match &args.command[..] {
         [file, dashes, command @ ..] if dashes == "--" && !command.is_empty() => {
@@ -156,14 +156,12 @@ fn split_inventory_and_command(args: &ExecArgs) -> (InventoryArg, Vec<String>) {
     }
 }
 
-/// Runs `sdtd logs`: prints the last log lines of the selected instances, or follows their logs.
-///
-/// # Errors
-/// 3 when a host can't be reached.
+/// Runs `sdtd logs`.
 pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandResult {
     let run = setup::begin_unlogged_run(global, &args.inventory, "logs").await?;
     let observed = observe_reachable(&run.session).await;
     let view = run.session.cluster_view(&observed);
+
     let selection = InstanceSelection(args.only.clone());
     let wanted = view.members.iter().filter(|m| selection.includes(m));
     let jobs: Vec<ScriptJob> = wanted.map(|member| log_job(&view, member, args)).collect();
@@ -176,6 +174,7 @@ pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandRes
         )
         .into());
     }
+
     let ended = match run_scripts(global, &run, jobs).await? {
         Some(ended) => ended,
         // Ctrl-C is the usual end of following.
@@ -185,7 +184,7 @@ pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandRes
     Ok(finish_run(run, observed.missing, ended).await?)
 }
 
-/// Creates the script that prints or follows the log of an instance. Lines caused by sdtd's own probes are hidden.
+/// Lines that sdtd's own probes cause are hidden, so more lines are read than shown.
 fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> ScriptJob {
     let role = view.role_view(&member.id);
     let shown = LineFilter {
@@ -198,6 +197,7 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
     let hides_lines = !shown.without.is_empty() && !args.follow;
     let more = if hides_lines { READ_FACTOR } else { 1 };
     let n = args.lines.saturating_mul(more);
+
     let (log, unit) = ("\"$log\"", quote(&member.unit));
     let choose_log = log_choice_script(member);
     let script = if args.follow {
@@ -210,17 +210,22 @@ fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> Script
     } else {
         log_tail_script(member, n)
     };
+
     ScriptJob {
         who: member.id.to_string(),
         host: member.id.host.clone(),
         script,
-        within: if args.follow { A_DAY } else { HALF_A_MINUTE },
+        within: if args.follow {
+            LONGEST_FOLLOWING
+        } else {
+            TAIL_TIMEOUT
+        },
         shown,
     }
 }
 
-/// Runs scripts at once on the connected hosts and prints their output; returns their results, `None` if interrupted.
-/// The results are in the order in which the scripts ended.
+/// Runs scripts at once on the connected hosts, and prints their output. Returns their results in
+/// the order in which they ended; `None` if interrupted.
 async fn run_scripts(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -230,23 +235,29 @@ async fn run_scripts(
     let mut tasks = JoinSet::new();
     let width = jobs.iter().map(|job| job.who.len()).max().unwrap_or(0);
     for job in jobs {
-        let (hosts, sender) = (run.session.fleet.hosts(), sender.clone());
+        let hosts = run.session.fleet.hosts();
+        let sender = sender.clone();
         tasks.spawn(async move {
             let remote = hosts.get(&job.host)?;
-            let who = job.who.clone();
-            let (shown, mut last) = (&job.shown, VecDeque::new());
+            let mut last = VecDeque::new();
             let mut handle_line = |line: &str| {
-                if shown.without.iter().any(|pattern| pattern.is_match(line)) {
+                if job
+                    .shown
+                    .without
+                    .iter()
+                    .any(|pattern| pattern.is_match(line))
+                {
                     return;
                 }
-                match shown.last {
+                match job.shown.last {
                     Some(most) => {
                         last.push_back(line.to_owned());
                         last.drain(..last.len().saturating_sub(most));
                     }
-                    None => send_line(&sender, &who, line),
+                    None => send_line(&sender, &job.who, line),
                 }
             };
+
             let began = tokio::time::Instant::now();
             let ended = remote
                 .run_script(&job.script, job.within, &mut handle_line)
@@ -257,17 +268,22 @@ async fn run_scripts(
                 Some(code) => ScriptEnd::Exited(code),
                 None => ScriptEnd::Killed,
             });
-            last.iter().for_each(|line| send_line(&sender, &who, line));
+
+            for line in &last {
+                send_line(&sender, &job.who, line);
+            }
             Some((job.who, job.host, ended))
         });
     }
     drop(sender);
+
     let stop = run.session.stop.wait_until_requested();
     let printed = tokio::select! {
         result = print_lines(global, lines, width) => result,
         () = stop => Ok(()),
     };
     printed.map_err(output_error)?;
+
     if run.session.stop.is_requested() {
         tasks.shutdown().await;
         return Ok(None);
@@ -275,7 +291,6 @@ async fn run_scripts(
     Ok(Some(tasks.join_all().await.into_iter().flatten().collect()))
 }
 
-/// Sends a line of a script's output to the printing task, unless it is the keep-alive line.
 fn send_line(sender: &UnboundedSender<OutputLine>, who: &str, line: &str) {
     if line != ALIVE {
         // Nobody listens any more only when the run ends.
@@ -287,7 +302,6 @@ fn send_line(sender: &UnboundedSender<OutputLine>, who: &str, line: &str) {
     }
 }
 
-/// Prints lines of output as they arrive, each with its host or instance, until all scripts have ended.
 async fn print_lines(
     global: &GlobalArgs,
     mut lines: UnboundedReceiver<OutputLine>,
@@ -304,7 +318,6 @@ async fn print_lines(
     Ok(())
 }
 
-/// Closes the connections of a run that the user interrupted, and returns its error.
 async fn end_interrupted_run(run: CommandRun) -> CommandFailure {
     run.close().await;
     CommandFailure::from_cause(
@@ -314,7 +327,7 @@ async fn end_interrupted_run(run: CommandRun) -> CommandFailure {
     )
 }
 
-/// Ends the run. If hosts were unreachable or scripts failed, returns an error that names each of them.
+/// Ends the run. The error names each unreachable host and each failed script.
 async fn finish_run(
     run: CommandRun,
     mut unreachable: Vec<(HostName, HostError)>,
@@ -322,22 +335,22 @@ async fn finish_run(
 ) -> Result<(), CommandFailure> {
     let mut failed = Vec::new();
     for (who, host, result) in ended {
-        match result {
-            Ok(ScriptEnd::Exited(0)) => {}
-            Ok(code) => failed.push(Problem::new(
-                ErrorCode::HostCommandFailed,
-                match code {
-                    ScriptEnd::TimedOut => format!("{who}: the command took too long"),
-                    ScriptEnd::Exited(code) => {
-                        format!("{who}: the command ended with exit code {code}")
-                    }
-                    ScriptEnd::Killed => format!("{who}: the command was killed"),
-                },
-            )),
-            Err(error) => unreachable.push((host, error)),
-        }
+        let cause = match result {
+            Ok(ScriptEnd::Exited(0)) => continue,
+            Ok(ScriptEnd::Exited(code)) => {
+                format!("{who}: the command ended with exit code {code}")
+            }
+            Ok(ScriptEnd::TimedOut) => format!("{who}: the command took too long"),
+            Ok(ScriptEnd::Killed) => format!("{who}: the command was killed"),
+            Err(error) => {
+                unreachable.push((host, error));
+                continue;
+            }
+        };
+        failed.push(Problem::new(ErrorCode::HostCommandFailed, cause));
     }
     run.close().await;
+
     unreachable.sort_by(|a, b| a.0.cmp(&b.0));
     unreachable.dedup_by(|a, b| a.0 == b.0);
     let kind = if !unreachable.is_empty() {

@@ -11,17 +11,13 @@ use crate::report::{error_explanation, standard_output};
 
 use super::{GlobalArgs, output_error};
 
-/// Arguments of `sdtd explain`: only the error code.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
     /// The code, as in an error message: `SDTD-LOCK-01`.
     code: String,
 }
 
-/// Runs `sdtd explain`: prints the cause and the remedy of an error code.
-///
-/// # Errors
-/// When there is no such code.
+/// Runs `sdtd explain`.
 pub fn run_explain_command(global: &GlobalArgs, args: &ExplainArgs) -> Result<(), CommandFailure> {
     let code = find_code(&args.code)?;
     if global.json {

@@ -49,7 +49,6 @@ pub struct GroupArg {
     inventory: InventoryArg,
 }
 
-/// Arguments of `sdtd groups reset`: the group, a position, shift or group to copy, topics, partitions, and a dry run.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("target").required(true)))]
 pub struct ResetArgs {
@@ -80,11 +79,11 @@ pub struct ResetArgs {
     dry_run: bool,
 }
 
-/// Runs `sdtd groups`: lists, describes or deletes consumer groups, or resets their offsets; changes ask first.
-/// It names the brokers that do not answer.
+/// Runs `sdtd groups`. It names the brokers that do not answer.
 ///
 /// # Errors
-/// When the group does not exist, has members and is to be changed, or a broker that is needed does not answer.
+/// When the group does not exist, has members and is to be changed, or a broker that is needed does
+/// not answer.
 pub(crate) async fn run_groups_command(
     global: &GlobalArgs,
     command: &GroupsCommand,
@@ -98,6 +97,7 @@ pub(crate) async fn run_groups_command(
         }
     };
     inventory.separate_from_subject("group", &mut name)?;
+
     with_services(global, &inventory, "groups", async |run, observed| {
         let service = MessageService::find(run, observed)?;
         let collector = service.start_collector();
@@ -105,6 +105,7 @@ pub(crate) async fn run_groups_command(
         for missing in &snapshot.missing {
             print_note(&missing.to_string());
         }
+
         let context = GroupsContext {
             global,
             run,
@@ -130,7 +131,7 @@ struct GroupsContext<'a> {
 }
 
 impl GroupsContext<'_> {
-    /// Prints the consumer groups as a table or JSON; then fails if the list may be incomplete since a broker is down.
+    /// Prints what is known, and only then fails if the list may be incomplete.
     fn list_groups(&self) -> Result<(), CommandFailure> {
         let ClusterSnapshot {
             groups, missing, ..
@@ -148,7 +149,7 @@ impl GroupsContext<'_> {
         }
     }
 
-    /// Prints a group's members, lag and rates (measured for 5 s if it has members); then fails if some lag is unknown.
+    /// Prints what is known, and only then fails if some lag is unknown.
     async fn describe_group(
         mut self,
         name: &str,
@@ -159,6 +160,7 @@ impl GroupsContext<'_> {
             status.show("measuring the group's rate for 5 seconds".to_owned());
             self.snapshot = collector.snapshot_with_rates().await;
         }
+
         let group = self.find_group(name)?;
         if self.global.json {
             print_document(
@@ -167,6 +169,7 @@ impl GroupsContext<'_> {
         } else {
             print_text(&cluster_tables::format_group_details(group))?;
         }
+
         if group
             .partitions
             .iter()
@@ -178,7 +181,7 @@ impl GroupsContext<'_> {
         }
     }
 
-    /// Shows a group's new offsets, fails if it has members, and commits them after confirmation unless in a dry run.
+    /// The new offsets are shown even for a group with members, which is then refused.
     async fn reset_group(&self, name: &str, args: &ResetArgs) -> CommandResult {
         let group = self.find_group(name)?;
         let target = match (args.to, &args.to_group) {
@@ -195,6 +198,7 @@ impl GroupsContext<'_> {
             )
             .into());
         }
+
         if self.global.json {
             print_document(
                 &json!({ "v": SCHEMA, "group": name, "dry_run": args.dry_run, "changes": changes }),
@@ -202,10 +206,12 @@ impl GroupsContext<'_> {
         } else {
             print_text(&cluster_tables::format_offset_changes(&changes))?;
         }
+
         refuse_members(group)?;
         if args.dry_run {
             return Ok(self.print_unless_json("This was a dry run: nothing was changed.")?);
         }
+
         ask_to_continue(self.global, self.run).await?;
         let offsets = changes
             .into_iter()
@@ -223,7 +229,7 @@ impl GroupsContext<'_> {
         Ok(())
     }
 
-    /// Returns the partitions of `--topic` and `--partition`, by default all of the group's topics; fails if unknown.
+    /// Returns the partitions of `--topic` and `--partition`; by default all of the group's topics.
     async fn select_partitions(
         &self,
         group: &GroupSnapshot,
@@ -234,6 +240,7 @@ impl GroupsContext<'_> {
         } else {
             args.topic.iter().map(String::as_str).collect()
         };
+
         let mut selected = BTreeMap::new();
         for name in names {
             self.service.find_topic(name, &args.partition).await?;
@@ -252,7 +259,6 @@ impl GroupsContext<'_> {
         Ok(selected)
     }
 
-    /// Shows a group's offsets, and deletes the group after confirmation; fails first if it has members.
     async fn delete_group(&self, name: &str) -> CommandResult {
         let group = self.find_group(name)?;
         refuse_members(group)?;
@@ -260,6 +266,7 @@ impl GroupsContext<'_> {
             "{}\n\nThis deletes the group with these offsets. The messages stay.",
             cluster_tables::format_group_details(group)
         ))?;
+
         ask_to_continue(self.global, self.run).await?;
         self.service
             .client
@@ -273,7 +280,7 @@ impl GroupsContext<'_> {
         Ok(())
     }
 
-    /// Returns the group with this name; the error suggests the nearest names, or says that brokers are missing.
+    /// A group is called unknown only if all brokers have answered.
     fn find_group(&self, name: &str) -> Result<&GroupSnapshot, Problem> {
         let groups = &self.snapshot.groups;
         if let Some(group) = groups.iter().find(|group| group.name == name) {
@@ -282,6 +289,7 @@ impl GroupsContext<'_> {
         if !self.snapshot.has_all_groups() {
             return Err(incomplete_problem(&format!("group `{name}` was not found")));
         }
+
         let help = suggest_names(
             name,
             groups.iter().map(|group| group.name.as_str()).collect(),
@@ -296,7 +304,6 @@ impl GroupsContext<'_> {
         .with_help(remove_control_characters(&help)))
     }
 
-    /// Prints a text for people, or nothing with `--json`.
     fn print_unless_json(&self, text: &str) -> Result<(), CommandFailure> {
         if self.global.json {
             Ok(())
@@ -306,18 +313,17 @@ impl GroupsContext<'_> {
     }
 }
 
-/// Prints a JSON document as one line.
 fn print_document(document: &serde_json::Value) -> Result<(), CommandFailure> {
     standard_output()
         .write_json_line(document)
         .map_err(output_error)
 }
 
-/// Fails if a group has members, and names them.
 fn refuse_members(group: &GroupSnapshot) -> Result<(), CommandFailure> {
     if group.members.is_empty() {
         return Ok(());
     }
+
     let members = group.members.iter().map(|member| {
         remove_control_characters(&format!(
             "{} at {} ({})",
@@ -337,13 +343,12 @@ fn refuse_members(group: &GroupSnapshot) -> Result<(), CommandFailure> {
     Err(CommandFailure::new(FailureKind::Refused, problem))
 }
 
-/// Creates the error "`consequence`, because not all brokers answer", with advice.
 fn incomplete_problem(consequence: &str) -> Problem {
     Problem::new(ErrorCode::ServiceUnreachable, format!("{consequence}, because not all brokers answer"))
         .with_help("other brokers take over within about 20 seconds if they can; `sdtd status` shows what is down")
 }
 
-/// Adds the help that brokers may be down or a member may have joined, to the problem of a failed change of a group.
+/// Names the likely reasons why a group could not be changed.
 fn add_race_help(problem: Problem) -> Problem {
     problem.with_help("too many brokers may be down (`sdtd status`), or a member has just joined (`sdtd groups describe`)")
 }

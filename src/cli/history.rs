@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use clap::{Args, Subcommand};
+use tracing::debug;
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
@@ -16,7 +17,6 @@ use super::error::CommandResult;
 use super::user_folders::UserFolders;
 use super::{GlobalArgs, output_error};
 
-/// Arguments of `sdtd history`: an optional subcommand, the cluster, and how many runs to list.
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
     #[command(subcommand)]
@@ -42,7 +42,7 @@ enum HistoryCommand {
     },
 }
 
-/// Runs `sdtd history`: lists earlier runs, or prints the output or the timings of one again.
+/// Runs `sdtd history`.
 ///
 /// # Errors
 /// When there is no such run, or a log can't be read.
@@ -61,7 +61,7 @@ pub fn run_history_command(global: &GlobalArgs, args: &HistoryArgs) -> Result<()
     }
 }
 
-/// Lists earlier runs, oldest first, of one cluster or of all. Skips unreadable logs and runs of `sdtd plan`.
+/// Lists earlier runs, oldest first. Skips unreadable logs and runs of `sdtd plan`.
 fn list_runs(state: &Path, cluster: Option<&str>) -> anyhow::Result<Vec<PastRun>> {
     let describe_error = || format!("can't read {}", state.display());
     let mut all = Vec::new();
@@ -69,11 +69,15 @@ fn list_runs(state: &Path, cluster: Option<&str>) -> anyhow::Result<Vec<PastRun>
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(all),
         other => other.with_context(describe_error)?,
     };
+
     for entry in clusters {
         let dir = entry.with_context(describe_error)?.path();
-        let logs = report::list_logs(&dir).unwrap_or_default();
+        let logs = report::list_logs(&dir)
+            .inspect_err(|error| debug!(?dir, %error, "could not list the logs"))
+            .unwrap_or_default();
         all.extend(logs.into_iter().filter_map(report::summarize_run));
     }
+
     all.retain(|run| cluster.is_none_or(|name| run.cluster == name));
     all.sort_by(|a, b| (a.time, &a.run).cmp(&(b.time, &b.run)));
     Ok(all)
@@ -97,7 +101,6 @@ fn find_run<'a>(past: &'a [PastRun], id: Option<&str>) -> Result<&'a PastRun, Co
     })
 }
 
-/// Prints runs as a table or as JSON.
 fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailure> {
     let mut out = standard_output();
     let now = sdtd_model::unix_time_seconds();
@@ -116,6 +119,7 @@ fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailur
             run.result.clone(),
         ]
     };
+
     let printed = if global.json {
         out.write_json(&serde_json::json!({ "v": SCHEMA, "runs": past }))
     } else {
@@ -128,12 +132,10 @@ fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailur
     printed.map_err(output_error)
 }
 
-/// Reads all events from the log of a run.
 fn read_events(log: &Path) -> anyhow::Result<Vec<Event>> {
     report::read_log(log).with_context(|| format!("can't read {}", log.display()))
 }
 
-/// Prints the output of an earlier run again from its log, as text or JSON; it executes nothing.
 fn replay_run(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {
     let events = read_events(log)?;
     let out = standard_output();
@@ -167,28 +169,27 @@ impl TimingsArg {
         if !self.timings {
             return done;
         }
-        let shown = read_events(log)
-            .map_err(CommandFailure::from)
-            .and_then(|events| {
-                let mut out = standard_output();
-                let rows = phase_timings(&events);
-                let printed = if global.json {
-                    // A line, as the events before it.
-                    out.write_json_line(
-                        &serde_json::json!({ "v": SCHEMA, "event": "timings", "timings": rows }),
-                    )
-                } else {
-                    out.write_line("")
-                        .and_then(|()| out.write_lines(&report::timing_lines(&rows)))
-                };
-                printed.map_err(output_error)
-            });
+        let shown = append_timings(global, log);
         done?;
         Ok(shown?)
     }
 }
 
-/// Prints, as text or JSON, how long each phase and wave of a run took.
+fn append_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {
+    let events = report::read_log(log).with_context(|| format!("can't read {}", log.display()))?;
+    let rows = phase_timings(&events);
+
+    let mut out = standard_output();
+    if global.json {
+        // A line, as the events before it.
+        let event = serde_json::json!({ "v": SCHEMA, "event": "timings", "timings": rows });
+        return out.write_json_line(&event).map_err(output_error);
+    }
+    out.write_line("").map_err(output_error)?;
+    out.write_lines(&report::timing_lines(&rows))
+        .map_err(output_error)
+}
+
 fn print_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {
     let rows = phase_timings(&read_events(log)?);
     let mut out = standard_output();

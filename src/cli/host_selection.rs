@@ -9,7 +9,7 @@ use sdtd_plan::placement::Placement;
 use sdtd_run::Session;
 use sdtd_run::observe::observe_all;
 
-/// Finds the hosts named with `--on` in the inventory; fails for unknown or repeated names. Contacts no host.
+/// Finds hosts in the inventory by their names. Contacts no host.
 ///
 /// # Errors
 /// When there is no such host, or one is named twice.
@@ -18,7 +18,6 @@ pub fn parse_hosts(cluster: &Cluster, on: &[String]) -> Result<Vec<HostName>, Co
     find_hosts(&known.collect::<Vec<_>>(), on)
 }
 
-/// Finds hosts by name, and fails for unknown or repeated names.
 fn find_hosts(known: &[&HostName], on: &[String]) -> Result<Vec<HostName>, CommandFailure> {
     let mut hosts: Vec<HostName> = Vec::new();
     for name in on {
@@ -41,11 +40,11 @@ fn find_hosts(known: &[&HostName], on: &[String]) -> Result<Vec<HostName>, Comma
     Ok(hosts)
 }
 
-/// Queries the hosts, and returns a role's present hosts plus `new_hosts`; fails unless that grows it to `count`.
-/// `count_key` is the inventory key that names the role in `service`.
+/// Queries the hosts, and returns a role's present hosts followed by `new_hosts`. `count_key` is
+/// the inventory key that names the role in `service`.
 ///
 /// # Errors
-/// When the records can't be read, or the hosts are not what the number asks for.
+/// When the records can't be read, or that does not grow the role to `count` members.
 pub(crate) async fn hosts_after_scaling(
     session: &Session,
     service: &str,
@@ -63,7 +62,6 @@ pub(crate) async fn hosts_after_scaling(
     list_role_hosts(&placement, is_member, count, new_hosts)
 }
 
-/// Creates the error for a host that does not exist or was named twice.
 fn host_name_error(code: ErrorCode, cause: String, help: &str) -> CommandFailure {
     CommandFailure::new(
         FailureKind::Usage,
@@ -71,7 +69,6 @@ fn host_name_error(code: ErrorCode, cause: String, help: &str) -> CommandFailure
     )
 }
 
-/// Creates the refusal for `--on` hosts that do not fit a role's members or their wanted number.
 fn placement_error(cause: impl Into<String>, help: impl Into<String>) -> CommandFailure {
     CommandFailure::new(
         FailureKind::Refused,
@@ -79,7 +76,7 @@ fn placement_error(cause: impl Into<String>, help: impl Into<String>) -> Command
     )
 }
 
-/// Returns the hosts of a role's present members, then `new_hosts`; fails unless it grows to `count` distinct hosts.
+/// Returns the hosts of a role's members, then `new_hosts`. They must be `count` distinct hosts.
 fn list_role_hosts(
     placement: &Placement,
     is_member: impl Fn(&InstanceId) -> bool,
@@ -93,6 +90,7 @@ fn list_role_hosts(
         let cause = "some hosts have several members, and `--on` places only one on each host";
         return Err(placement_error(cause, "leave out `--on`"));
     }
+
     let (there, wanted) = (hosts.len(), usize::from(count));
     for host in new_hosts {
         if let Some(member) = members.iter().find(|member| member.host == *host) {
@@ -104,6 +102,7 @@ fn list_role_hosts(
         }
         hosts.push(host.clone());
     }
+
     if wanted <= there {
         let cause = format!("`--on` places new members, and there are {there} already");
         return Err(placement_error(

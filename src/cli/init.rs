@@ -28,9 +28,8 @@ use super::questions::{OptionQuestion, QuestionMode, usage_error};
 use super::{GlobalArgs, output_error, setup};
 
 /// The default number of hosts on this machine: the fewest that survive the loss of one.
-const LOCALS: &str = "3";
+const DEFAULT_LOCAL_HOSTS: &str = "3";
 
-/// Arguments of `sdtd init`: the file, cluster name, hosts, login user, services, member counts, and overwriting.
 #[derive(Debug, Args)]
 pub struct InitArgs {
     /// The file to write.
@@ -63,13 +62,12 @@ pub struct InitArgs {
 }
 
 impl InitArgs {
-    /// Returns the path of the inventory to write.
     fn inventory_file(&self) -> &Path {
         self.inventory.as_deref().unwrap_or(&self.file)
     }
 }
 
-/// Runs `sdtd init`: writes a first inventory from options, and from questions if there is a terminal.
+/// Runs `sdtd init`.
 ///
 /// # Errors
 /// When an answer is missing or wrong, or there is such a file already.
@@ -77,9 +75,11 @@ pub fn run_init_command(global: &GlobalArgs, args: &InitArgs) -> Result<(), Comm
     let catalog = setup::load_catalog(global)?;
     let asking = QuestionMode::new(global);
     confirm_overwrite(asking, args)?;
+
     let draft = ask_for_draft(asking, args, &catalog)?;
     let text = draft.to_yaml(&catalog);
     let warnings = check_draft(global, args.inventory_file(), &text, &catalog)?;
+
     write_inventory(args.inventory_file(), &text)?;
     print_inventory_summary(global, args, &draft, &warnings).map_err(output_error)
 }
@@ -97,6 +97,7 @@ fn confirm_overwrite(asking: QuestionMode, args: &InitArgs) -> Result<(), Comman
     if args.force || std::fs::symlink_metadata(args.inventory_file()).is_err() {
         return Ok(());
     }
+
     let question = format!("{shown} exists already. Overwrite it?");
     if asking.0 && report::ask_yes(&question).unwrap_or(false) {
         return Ok(());
@@ -112,7 +113,6 @@ fn confirm_overwrite(asking: QuestionMode, args: &InitArgs) -> Result<(), Comman
     ))
 }
 
-/// Collects the cluster's name, hosts, services and numbers of instances from options and questions.
 fn ask_for_draft(
     asking: QuestionMode,
     args: &InitArgs,
@@ -134,7 +134,6 @@ fn ask_for_draft(
     })
 }
 
-/// Returns the question for the cluster's name; the default is the current folder's name if valid, else `my-cluster`.
 fn cluster_question() -> OptionQuestion<'static> {
     let here = std::env::current_dir().unwrap_or_default();
     let here = here
@@ -149,7 +148,6 @@ fn cluster_question() -> OptionQuestion<'static> {
     }
 }
 
-/// Parses the cluster's name; an invalid one is a usage error.
 fn parse_cluster_name(text: &str) -> Result<ClusterName, CommandFailure> {
     text.parse().map_err(|_| {
         let help =
@@ -158,17 +156,17 @@ fn parse_cluster_name(text: &str) -> Result<ClusterName, CommandFailure> {
     })
 }
 
-/// Returns the hosts and the login name, or a number of local hosts, from the options or the user's answers.
 fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, CommandFailure> {
     if let Some(n) = &args.local {
         return parse_local_count(n);
     }
+
     let question = OptionQuestion {
         list: String::new(),
         text: "The hosts, such as `pi1 pi2` or `pi[1-5].local`, or a number of local hosts"
             .to_owned(),
         flag: "`--hosts LIST`, or `--local N` for hosts on this machine",
-        default: asking.0.then(|| LOCALS.to_owned()),
+        default: asking.0.then(|| DEFAULT_LOCAL_HOSTS.to_owned()),
     };
     let parse_answer = |text: &str| match text.parse::<u16>() {
         Ok(_) => parse_local_count(text),
@@ -178,6 +176,7 @@ fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, Co
         DraftHosts::Ssh { hosts, .. } => hosts,
         local @ DraftHosts::Local(_) => return Ok(local),
     };
+
     let question = OptionQuestion {
         list: String::new(),
         text: "The login user (Enter: that of ~/.ssh/config)".to_owned(),
@@ -188,7 +187,6 @@ fn ask_for_hosts(asking: QuestionMode, args: &InitArgs) -> Result<DraftHosts, Co
     Ok(DraftHosts::Ssh { user, hosts })
 }
 
-/// Parses how many hosts to simulate on this machine; fails unless it is from 1 to 200.
 fn parse_local_count(text: &str) -> Result<DraftHosts, CommandFailure> {
     let n = text.parse().ok().filter(|n| (1..=200).contains(n));
     n.map(DraftHosts::Local).ok_or_else(|| {
@@ -199,7 +197,6 @@ fn parse_local_count(text: &str) -> Result<DraftHosts, CommandFailure> {
     })
 }
 
-/// Parses a list of hosts that are reached over SSH.
 fn parse_ssh_hosts(text: &str) -> Result<DraftHosts, CommandFailure> {
     match parse_host_list(text) {
         Ok(hosts) => Ok(DraftHosts::Ssh { user: None, hosts }),
@@ -234,7 +231,7 @@ struct ChosenServices {
     variants: BTreeMap<ServiceName, ServiceVariant>,
 }
 
-/// Returns the services to run, from the options or the user's answer, and the services that these need.
+/// The result includes the services that the chosen ones need.
 fn ask_for_services(
     asking: QuestionMode,
     args: &InitArgs,
@@ -326,7 +323,7 @@ fn parse_services(
     })
 }
 
-/// Returns the numbers of instances by service and inventory key, from options, the user's answers or defaults.
+/// Returns the numbers of instances by service and inventory key.
 fn ask_for_counts(
     asking: QuestionMode,
     args: &InitArgs,
@@ -340,6 +337,7 @@ fn ask_for_counts(
         let Some(folder) = catalog.service_folder(name) else {
             continue;
         };
+
         let settings = folder
             .descriptor
             .settings_of_variant(chosen.variants.get(name));
@@ -362,6 +360,7 @@ fn ask_for_counts(
         }
         all.insert(name.clone(), own_counts);
     }
+
     match given.keys().find(|key| !known.contains(key)) {
         Some(key) => {
             let help = format!("known: {}", quote_list(known.iter().map(String::as_str)));
@@ -374,7 +373,7 @@ fn ask_for_counts(
     }
 }
 
-/// Returns the inventory key and the count rule of each role whose number of instances can be set.
+/// Returns the inventory key and the rule of each role whose number of instances can be set.
 fn roles_with_counts<'a>(
     roles: impl Iterator<Item = &'a sdtd_catalog::RoleSpec>,
 ) -> impl Iterator<Item = (&'a str, &'a CountRule)> {
@@ -396,7 +395,6 @@ fn parse_given_counts(arguments: &[String]) -> Result<IndexMap<String, String>, 
     arguments.iter().map(parse_pair).collect()
 }
 
-/// Parses the number of a role's instances, and checks it against the role's rule and the number of hosts.
 fn parse_count(
     text: &str,
     key: &str,
@@ -415,7 +413,7 @@ fn parse_count(
     }
 }
 
-/// Validates the text of a new inventory without writing it; returns its warnings, or fails with its errors.
+/// Checks the text of a new inventory before it is written, and returns its warnings.
 fn check_draft(
     global: &GlobalArgs,
     path: &Path,
@@ -438,7 +436,8 @@ fn check_draft(
     }
 }
 
-/// Writes an inventory completely or not at all. Keeps the permissions of an existing file, and symbolic links.
+/// Writes an inventory completely or not at all. Keeps an existing file's permissions, and symbolic
+/// links.
 pub(super) fn write_inventory(path: &Path, text: &str) -> anyhow::Result<()> {
     replace_file(path, text).with_context(|| format!("can't write {}", path.display()))
 }
@@ -449,6 +448,7 @@ fn replace_file(path: &Path, text: &str) -> std::io::Result<()> {
     let folder = path
         .parent()
         .filter(|folder| !folder.as_os_str().is_empty());
+
     // A file that was there keeps its permissions.
     let permissions = std::fs::metadata(&path).ok().map(|old| old.permissions());
     let mut file = tempfile::Builder::new()
@@ -458,13 +458,13 @@ fn replace_file(path: &Path, text: &str) -> std::io::Result<()> {
         // Creating the file has removed the bits of the umask.
         file.as_file().set_permissions(permissions)?;
     }
+
     std::io::Write::write_all(&mut file, text.as_bytes())?;
     file.as_file().sync_all()?;
     file.persist(path)?;
     Ok(())
 }
 
-/// Prints a summary of the new inventory; without `--json` also its warnings and the next command.
 fn print_inventory_summary(
     global: &GlobalArgs,
     args: &InitArgs,
@@ -478,9 +478,11 @@ fn print_inventory_summary(
             "services": draft.services,
         }));
     }
+
     if !warnings.is_empty() {
         out.write_line(&warnings.render(FindingStyle::Plain))?;
     }
+
     let mut parts = vec![report::count_noun(draft.hosts.len(), "host")];
     for (name, counts) in &draft.services {
         let counts: Vec<String> = counts
@@ -493,6 +495,7 @@ fn print_inventory_summary(
                 .to_owned(),
         );
     }
+
     let found = format!("cluster {}: {}", draft.cluster, parts.join("; "));
     out.write_check(
         StatusMark::Done,

@@ -23,7 +23,7 @@ pub struct InventoryArg {
     option: InventoryOption,
 }
 
-/// The inventory of a command, given as `-i FILE` only, since positional arguments mean something else.
+/// The inventory as `-i FILE` only, for commands whose positional arguments mean something else.
 #[derive(Debug, Clone, Default, Args)]
 pub struct InventoryOption {
     /// The inventory, as an option that every command accepts.
@@ -43,8 +43,8 @@ impl InventoryArg {
         self.option.file.as_deref().or(self.positional.as_deref())
     }
 
-    /// Swaps the arguments `subject` and inventory if reversed; fails if only an inventory file was given.
-    /// `noun` names the subject in the error, such as "topic".
+    /// Swaps `subject` and the inventory if the user reversed them. `noun` names the subject in the
+    /// error, such as "topic".
     ///
     /// # Errors
     /// When only an inventory was named.
@@ -65,7 +65,7 @@ impl InventoryArg {
         Ok(())
     }
 
-    /// Swaps the positional inventory with `subject` if only `subject` is an existing file: the user reversed them.
+    /// Swaps the positional inventory with `subject` if only `subject` is an existing file.
     pub fn swap_with_subject(&mut self, subject: &mut String) {
         let Some(inventory) = &mut self.positional else {
             return;
@@ -78,7 +78,6 @@ impl InventoryArg {
 }
 
 impl From<InventoryOption> for InventoryArg {
-    /// Creates the argument from `-i` alone, without a positional inventory.
     fn from(option: InventoryOption) -> Self {
         let positional = None;
         Self { positional, option }
@@ -86,7 +85,8 @@ impl From<InventoryOption> for InventoryArg {
 }
 
 impl InventoryOption {
-    /// Returns the inventory of `-i`, or else takes it out of `names` if exactly one of them is an existing YAML file.
+    /// Returns the inventory of `-i`, or else takes it out of `names` if exactly one of them is an
+    /// existing YAML file.
     pub fn take_from(&self, names: &mut Vec<String>) -> InventoryArg {
         let mut positional = None;
         if self.file.is_none() {
@@ -99,8 +99,8 @@ impl InventoryOption {
         InventoryArg { positional, option }
     }
 
-    /// Returns the inventory of `-i`, or else removes it from `arguments` if there are more than `subjects` of them.
-    /// It is the last existing file there, or else the last argument.
+    /// Returns the inventory of `-i`, or else takes it out of `arguments` if there are more than
+    /// `subjects` of them. It is the last existing file there, or else the last argument.
     pub fn take_beyond(&self, subjects: usize, arguments: &mut Vec<String>) -> InventoryArg {
         let mut positional = None;
         if self.file.is_none() && arguments.len() > subjects {
@@ -115,7 +115,7 @@ impl InventoryOption {
     }
 }
 
-/// Whether a path exists and is not a folder; pipes count as files, and permissions are not checked.
+/// Unlike `Path::is_file`, this is true for a pipe.
 fn exists_and_is_not_folder(path: &Path) -> bool {
     path.exists() && !path.is_dir()
 }

@@ -1,4 +1,5 @@
-//! Commands that change a value of the user's inventory: shown with the plan, written once it is agreed to.
+//! A command's edit of the user's inventory. It is shown with the plan, and written only once the
+//! user agrees.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -13,7 +14,7 @@ use sdtd_model::event::Problem;
 use super::setup::{self, OpenedInventory};
 use super::{GlobalArgs, InventoryArg};
 
-/// A pending change of the inventory file: its path, its old and new text, and the diff that the user agrees to.
+/// An edit of the inventory that is not written yet.
 #[derive(Debug, Clone)]
 pub struct InventoryEdit {
     /// The inventory's path.
@@ -25,7 +26,7 @@ pub struct InventoryEdit {
 }
 
 impl InventoryEdit {
-    /// Writes the changed inventory. Fails if the file has changed since it was read.
+    /// Writes the changed inventory.
     ///
     /// # Errors
     /// When the file can't be written, or is no longer as it was when the change was shown.
@@ -44,10 +45,10 @@ impl InventoryEdit {
     }
 }
 
-/// Opens the inventory with its text changed in memory; also returns the unwritten edit, `None` if nothing changes.
+/// Opens the inventory with its text changed in memory. The edit is `None` if nothing changes.
 ///
 /// # Errors
-/// As [`setup::open_edited_inventory`] tells.
+/// When the inventory is invalid before or after the change, or `change` fails.
 pub fn open_with_edit(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -67,7 +68,6 @@ pub fn open_with_edit(
     Ok((opened, Some(edit).filter(|edit| edit.text != edit.before)))
 }
 
-/// Returns the lines that differ between two texts, marked with `-` and `+`.
 fn changed_lines(before: &str, after: &str) -> String {
     let mut out = String::new();
     for change in TextDiff::from_lines(before, after).iter_all_changes() {

@@ -63,7 +63,7 @@ pub struct JobArg {
     inventory: InventoryArg,
 }
 
-/// Runs `sdtd jobs`: lists the jobs, prints the logs of one, stops or starts it, or writes a savepoint.
+/// Runs `sdtd jobs`.
 ///
 /// # Errors
 /// When the job is unknown, its engine does not answer, or the change fails.
@@ -97,15 +97,14 @@ pub(crate) async fn run_jobs_command(global: &GlobalArgs, command: &JobsCommand)
     }
 }
 
-/// Prints, as text or JSON, the jobs of the inventory and of the engines; then fails if an engine did not answer.
+/// Prints what is known, and only then fails if an engine did not answer.
 async fn print_jobs(global: &GlobalArgs, inventory: &InventoryArg) -> CommandResult {
     with_reachable_hosts(global, inventory, "jobs", async |run, observed| {
         let engines = observe_jobs(&run.session, observed).await;
-        let (rows, mut out) = (
-            job_rows(&run.session.inventory, &engines),
-            standard_output(),
-        );
+        let rows = job_rows(&run.session.inventory, &engines);
+        let mut out = standard_output();
         let problems: Vec<Problem> = engines.into_values().filter_map(Result::err).collect();
+
         let written = if global.json {
             out.write_json(&json!({ "v": SCHEMA, "jobs": rows, "problems": problems }))
         } else if rows.is_empty() {
@@ -114,6 +113,7 @@ async fn print_jobs(global: &GlobalArgs, inventory: &InventoryArg) -> CommandRes
             write_job_table(&mut out, &rows)
         };
         written.map_err(output_error)?;
+
         if global.json && !problems.is_empty() {
             return Err(CommandError::Reported(FailureKind::Failed));
         }
@@ -122,7 +122,6 @@ async fn print_jobs(global: &GlobalArgs, inventory: &InventoryArg) -> CommandRes
     .await
 }
 
-/// Prints, as text or JSON, the last `count` lines of a job's log.
 async fn print_job_log(global: &GlobalArgs, mut subject: JobArg, count: usize) -> CommandResult {
     subject
         .inventory
@@ -143,7 +142,6 @@ async fn print_job_log(global: &GlobalArgs, mut subject: JobArg, count: usize) -
     .await
 }
 
-/// Plans an action for a job of the inventory, asks the user, and applies it under the cluster's lock.
 async fn change_job(
     global: &GlobalArgs,
     mut subject: JobArg,
@@ -159,11 +157,11 @@ async fn change_job(
         job: name.clone(),
         action: create_action(job),
     });
+
     let run = setup::begin_run(global, opened, "jobs", UnreachablePolicy::OutOfReach).await?;
     apply_request(global, run, request.into(), &TimingsArg::default()).await
 }
 
-/// Finds a job of the inventory by name; the error suggests the nearest names.
 fn find_job<'a>(
     cluster: &'a Cluster,
     name: &str,

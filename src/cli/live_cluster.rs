@@ -1,6 +1,9 @@
-//! What the commands share that use a running cluster. They work while hosts are down; nothing here takes the lock.
+//! What the commands share that use a running cluster. They work while hosts are down, and nothing
+//! here takes the lock.
 
 use std::sync::Arc;
+
+use tracing::debug;
 
 use sdtd_driver::TopicInfo;
 use sdtd_driver::messaging::{BrokerAddress, MessageClient};
@@ -20,7 +23,8 @@ use super::setup::{self, CommandRun, OpenedInventory, RootNeed};
 use super::topic_lookup::take_topic;
 use super::{GlobalArgs, InventoryArg};
 
-/// Connects to the reachable hosts, calls `work` with their facts, and disconnects; fails if none is reachable.
+/// Connects to the reachable hosts, calls `work` with their facts, and disconnects. Fails if none
+/// is reachable.
 pub(crate) async fn with_reachable_hosts(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -30,7 +34,8 @@ pub(crate) async fn with_reachable_hosts(
     with_hosts(global, inventory, command, RootNeed::Always, work).await
 }
 
-/// Like [`with_reachable_hosts`], for a command that only talks to services, and so needs no password for sudo.
+/// Like [`with_reachable_hosts`], for a command that only talks to services, and so needs no
+/// password for sudo.
 pub(crate) async fn with_services(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -59,7 +64,7 @@ async fn with_hosts(
     result
 }
 
-/// Connects to the reachable hosts for a run that prints no events and no warnings, and writes no log.
+/// Connects to the reachable hosts, for a run without events, warnings or a log.
 pub(crate) async fn begin_silent_run(
     global: &GlobalArgs,
     opened: OpenedInventory,
@@ -80,38 +85,43 @@ async fn begin_silent_run_with(
     setup::begin_run_with(&global.without_screen(), opened, command, policy, root_need).await
 }
 
-/// Creates a prober (health checker) for the cluster, leaving out new members that are not deployed yet.
+/// Creates a prober that leaves out new members, which are not deployed yet.
 pub fn create_deployed_prober(run: &CommandRun, observed: &Observed) -> Prober {
-    let (mut view, joining) = (
-        run.session.cluster_view(observed),
-        run.session.planned_placement(observed).joining,
-    );
+    let joining = run.session.planned_placement(observed).joining;
+    let mut view = run.session.cluster_view(observed);
     view.members.retain(|member| !joining.contains(&member.id));
     run.session.create_prober(view)
 }
 
-/// Creates a prober for the instances that have the cluster's data: also those that the inventory no longer places.
+/// Creates a prober for the instances that have the cluster's data, including leaving ones.
 pub fn create_store_prober(run: &CommandRun, observed: &Observed) -> Prober {
     let mut view = ClusterView::clone(&create_deployed_prober(run, observed).view);
     view.members.append(&mut view.leaving);
     run.session.create_prober(view)
 }
 
-/// Starts background sampling of the metrics and health of all hosts, instances and brokers, even unreachable ones.
+/// Starts to sample all hosts, instances and brokers in the background, even unreachable ones.
 pub fn start_health_collector(run: &CommandRun, observed: &Observed) -> Collector {
-    let (mut collector, prober) = (Collector::default(), create_deployed_prober(run, observed));
-    if let Ok(mut service) = MessageService::find(run, observed) {
-        service
-            .brokers
-            .retain(|broker| prober.view.find_instance(&broker.instance).is_some());
-        collector = service.start_collector();
-    }
+    let prober = create_deployed_prober(run, observed);
+    let mut collector = match MessageService::find(run, observed) {
+        Ok(mut service) => {
+            service
+                .brokers
+                .retain(|broker| prober.view.find_instance(&broker.instance).is_some());
+            service.start_collector()
+        }
+        Err(failure) => {
+            debug!(%failure, "no brokers are sampled");
+            Collector::default()
+        }
+    };
+
     collector.watch_hosts(&run.session, observed, &prober);
     collector.watch_statuses(&prober);
     collector
 }
 
-/// The cluster's service with topics, its brokers, and a client that reaches them through the hosts.
+/// The service with topics, its brokers, and a client that reaches them through the hosts.
 pub struct MessageService {
     pub handle: ServiceHandle,
     pub brokers: Vec<BrokerAddress>,
@@ -119,7 +129,7 @@ pub struct MessageService {
 }
 
 impl MessageService {
-    /// Finds the service with topics and creates its client, without contacting a broker; fails if there is none.
+    /// Finds the service with topics and creates its client, without contacting a broker.
     pub fn find(run: &CommandRun, observed: &Observed) -> Result<Self, CommandFailure> {
         let handle = ServiceHandle::find(
             run,
@@ -138,7 +148,7 @@ impl MessageService {
         })
     }
 
-    /// Switches the client to a user's login and permissions; fails if that login may neither read nor write `topic`.
+    /// Switches the client to a user's login. Fails if that may neither read nor write `topic`.
     pub(crate) async fn use_login(
         &mut self,
         login: &LoginName,
@@ -146,6 +156,7 @@ impl MessageService {
     ) -> Result<(), CommandFailure> {
         let users = self.handle.require_users()?;
         self.client = users.log_in(self.handle.driver_request(), login).await?;
+
         let visible = self.client.list_topics().await?;
         if visible.iter().any(|visible| visible.name == topic) {
             return Ok(());
@@ -157,7 +168,7 @@ impl MessageService {
             .into())
     }
 
-    /// Starts to sample this service's brokers in the background, and returns the collector that holds the samples.
+    /// Starts to sample the brokers in the background.
     pub fn start_collector(&self) -> Collector {
         let mut collector = Collector::default();
         collector.watch_brokers(&self.client, &self.brokers);
@@ -176,6 +187,7 @@ impl MessageService {
             .await
             .map_err(|problem| problem.with_help("`sdtd status` shows which brokers run"))?;
         let topic = take_topic(topics, name)?;
+
         if let Some(unknown) = partitions.iter().find(|index| {
             topic
                 .partitions

@@ -1,4 +1,5 @@
-//! `sdtd lock-requirements`: resolves an app's Python requirements for the hosts, and writes their lock file.
+//! `sdtd lock-requirements`: resolves an app's Python requirements for the hosts, and writes their
+//! lock file.
 
 use std::path::PathBuf;
 
@@ -14,7 +15,6 @@ use crate::report::{count_noun, print_note, standard_output};
 
 use super::{GlobalArgs, output_error};
 
-/// Arguments of `sdtd lock-requirements`: the file, and the hosts' architectures and versions of Python.
 #[derive(Debug, Args)]
 pub struct LockRequirementsArgs {
     /// A file of requirements for pip, such as api/requirements.txt. The lock file gets the ending `.lock`.
@@ -32,8 +32,7 @@ pub struct LockRequirementsArgs {
     python: Vec<String>,
 }
 
-/// Runs `sdtd lock-requirements`: resolves Python requirements for the hosts' platforms into a `.lock` file.
-/// The file is written beside the requirements, or replaced. Contacts no host.
+/// Runs `sdtd lock-requirements`. It replaces an existing lock file, and contacts no host.
 ///
 /// # Errors
 /// When a file can't be read or written, or a requirement has no wheel for one of the platforms.
@@ -48,6 +47,7 @@ pub(crate) async fn run_lock_requirements_command(
             .with_help("name a file such as requirements.txt, with one requirement a line");
         return Err(CommandFailure::new(FailureKind::Usage, problem));
     }
+
     let mut platforms = Vec::new();
     for python_version in &args.python {
         platforms.extend(args.arch.iter().map(|arch| HostPlatform {
@@ -61,6 +61,7 @@ pub(crate) async fn run_lock_requirements_command(
         args.python.join(" and "),
         architectures.join(" and ")
     );
+
     if !global.json && !global.quiet {
         print_note(&format!("resolving {} for {hosts}", args.file.display()));
     }
@@ -70,11 +71,13 @@ pub(crate) async fn run_lock_requirements_command(
         let problem = Problem::new(error.code(), error.to_string()).with_help(help);
         CommandFailure::new(FailureKind::Failed, problem)
     })?;
+
     let text = format!("# Written by `sdtd lock-requirements` for {hosts}; do not edit.\n{lines}");
     std::fs::write(&lock_file, text).map_err(|error| {
         let cause = format!("{}: {error}", lock_file.display());
         CommandFailure::from_cause(FailureKind::Failed, ErrorCode::LocalFileFailed, cause)
     })?;
+
     let count = lines.matches("==").count();
     if global.json {
         let result = serde_json::json!({ "file": lock_file, "packages": count });

@@ -1,4 +1,4 @@
-//! `sdtd maintain`: hosts are taken out of the cluster one after another, a command is run, and they come back.
+//! `sdtd maintain`: takes one host after another out of the cluster, and runs a command on it.
 
 use std::time::Duration;
 
@@ -34,7 +34,6 @@ const REBOOT_PROGRAMS: [&str; 8] = [
     "systemctl",
 ];
 
-/// Arguments of `sdtd maintain`: the hosts, the command, time limits for it and a reboot, accepted outages, timings.
 #[derive(Debug, Args)]
 pub struct MaintainArgs {
     #[command(flatten)]
@@ -61,11 +60,7 @@ pub struct MaintainArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd maintain`: asks, then on one host after another stops the services, runs a command, and starts them.
-/// It refuses a command that could reboot this machine.
-///
-/// # Errors
-/// As the exit codes tell; 3 when a host did not come back.
+/// Runs `sdtd maintain`. A host that does not come back counts as unreachable.
 pub(crate) async fn run_maintain_command(
     global: &GlobalArgs,
     args: &MaintainArgs,
@@ -81,6 +76,7 @@ pub(crate) async fn run_maintain_command(
         )
         .into());
     }
+
     let opened = setup::open_inventory(global, &inventory)?;
     let cluster = &opened.loaded.cluster;
     let hosts = selected_hosts(cluster, &names)?;
@@ -131,7 +127,7 @@ async fn report_maintenance(
     }
 }
 
-/// Returns the hosts with these names, each once, or all hosts if none is named; fails for an unknown name.
+/// Returns the named hosts, each once; all hosts if none is named.
 fn selected_hosts(cluster: &Cluster, names: &[String]) -> Result<Vec<HostName>, CommandFailure> {
     if names.is_empty() {
         return Ok(cluster.hosts.keys().cloned().collect());
@@ -154,7 +150,7 @@ fn selected_hosts(cluster: &Cluster, names: &[String]) -> Result<Vec<HostName>, 
     Ok(hosts)
 }
 
-/// Fails if one of `hosts` is this machine and the command names a program that can reboot it, such as `systemctl`.
+/// Fails if the command could reboot the machine on which sdtd runs.
 fn refuse_local_reboot(
     cluster: &Cluster,
     hosts: &[HostName],

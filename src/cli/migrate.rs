@@ -1,4 +1,5 @@
-//! `sdtd migrate`: changes a fixed setting of a running cluster in phases, which can be undone until it is finalized.
+//! `sdtd migrate`: changes a fixed setting of a running cluster in phases, which can be undone
+//! until it is finalized.
 
 use clap::Args;
 
@@ -20,7 +21,6 @@ use super::roll_args::RollArgs;
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd migrate`: the migration's name, whether to undo or finalize it, rolling options, and timings.
 #[derive(Debug, Args)]
 pub struct MigrateArgs {
     /// The migration, such as `kraft`.
@@ -46,11 +46,7 @@ struct AvailableMigration {
     migration: SettingMigration,
 }
 
-/// Runs `sdtd migrate`: asks, then changes a fixed setting in the inventory and the cluster, or undoes or finalizes it.
-/// The running cluster changes in phases.
-///
-/// # Errors
-/// As the exit codes tell; nothing is written unless it is agreed to.
+/// Runs `sdtd migrate`. The inventory is edited only once the user agrees.
 pub(crate) async fn run_migrate_command(global: &GlobalArgs, args: &MigrateArgs) -> CommandResult {
     let (opened, edit, found) = open_with_migration(global, args)?;
     if !opened.loaded.cluster.services.contains_key(&found.service) {
@@ -62,6 +58,7 @@ pub(crate) async fn run_migrate_command(global: &GlobalArgs, args: &MigrateArgs)
         )
         .into());
     }
+
     let run = setup::begin_run(global, opened, "migrate", UnreachablePolicy::Fatal).await?;
     if args.finalize {
         let AvailableMigration { migration: way, .. } = &found;
@@ -73,6 +70,7 @@ pub(crate) async fn run_migrate_command(global: &GlobalArgs, args: &MigrateArgs)
             return Err(run.fail(failure, "nothing was changed").await);
         }
     }
+
     let action = match args.finalize {
         true => RequestedAction::FinalizeMigration(found.service),
         false => RequestedAction::default(),
@@ -82,14 +80,14 @@ pub(crate) async fn run_migrate_command(global: &GlobalArgs, args: &MigrateArgs)
     apply_request(global, run, change, &args.timings).await
 }
 
-/// Finds the named migration, and opens the inventory with its target value (source for `--undo`) set in memory.
-/// Returns the inventory, the unwritten edit (`None` if nothing changes), and the migration.
+/// Opens the inventory with the migration's target value set in memory; with `--undo`, its source.
 fn open_with_migration(
     global: &GlobalArgs,
     args: &MigrateArgs,
 ) -> Result<(OpenedInventory, Option<InventoryEdit>, AvailableMigration), CommandFailure> {
     let (mut name, mut inventory) = (args.way.clone(), args.inventory.clone());
     inventory.separate_from_subject("migration", &mut name)?;
+
     let mut way = None;
     let (opened, edit) = inventory_edit::open_with_edit(global, &inventory, |catalog, text| {
         let found = find_migration(catalog, &name)?;
@@ -101,6 +99,7 @@ fn open_with_migration(
         way = Some(found);
         text
     })?;
+
     let unknown_migration_error = || {
         CommandFailure::from_cause(
             FailureKind::Usage,
@@ -113,39 +112,28 @@ fn open_with_migration(
 
 /// Finds a migration of any service by its name; the error for an unknown one lists all.
 fn find_migration(catalog: &Catalog, name: &str) -> Result<AvailableMigration, CommandFailure> {
-    let migrations = catalog.iter().flat_map(|(service, folder)| {
-        let settings = folder.descriptor.settings.iter();
-        settings.flat_map(move |(name, setting)| {
-            let migrations = setting.migrations.iter();
-            migrations.map(move |migration| AvailableMigration {
-                service: service.clone(),
-                setting: name.clone(),
-                migration: migration.clone(),
-            })
-        })
-    });
-    let migrations: Vec<AvailableMigration> = migrations.collect();
-    let known: Vec<String> = migrations
-        .iter()
-        .map(|f| format!("`{}`", f.migration.name))
-        .collect();
-    let unknown_migration_error = || {
-        let problem = Problem::new(
-            ErrorCode::InvalidArgument,
-            format!("there is no migration `{name}`"),
-        );
-        CommandFailure::new(
-            FailureKind::Usage,
-            problem.with_help(format!("the catalog has {}", known.join(", "))),
-        )
-    };
-    migrations
-        .into_iter()
-        .find(|found| found.migration.name == name)
-        .ok_or_else(unknown_migration_error)
+    let mut known = Vec::new();
+    for (service, folder) in catalog.iter() {
+        for (setting, spec) in folder.descriptor.settings.iter() {
+            for migration in spec.migrations.iter() {
+                if migration.name == name {
+                    return Ok(AvailableMigration {
+                        service: service.clone(),
+                        setting: setting.clone(),
+                        migration: migration.clone(),
+                    });
+                }
+                known.push(format!("`{}`", migration.name));
+            }
+        }
+    }
+
+    let cause = format!("there is no migration `{name}`");
+    let problem = Problem::new(ErrorCode::InvalidArgument, cause)
+        .with_help(format!("the catalog has {}", known.join(", ")));
+    Err(CommandFailure::new(FailureKind::Usage, problem))
 }
 
-/// Returns the inventory's text with another value for a setting.
 fn set_setting(
     text: &str,
     service: &str,

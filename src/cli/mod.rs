@@ -90,7 +90,7 @@ pub struct Cli {
     command: Command,
 }
 
-/// Arguments of every command: output, `--yes`, parallelism, waiting, templates, packages, SSH keys and sudo.
+/// The options of all commands.
 #[derive(Debug, Clone, Args)]
 #[command(next_help_heading = "Options of all commands")]
 pub struct GlobalArgs {
@@ -164,7 +164,7 @@ pub struct GlobalArgs {
 }
 
 impl GlobalArgs {
-    /// Returns a copy with `--quiet` on and `--json` off, which hides progress for commands that print their own.
+    /// Returns a copy that hides progress, for commands that print their own output.
     fn without_screen(&self) -> Self {
         Self {
             quiet: true,
@@ -173,7 +173,7 @@ impl GlobalArgs {
         }
     }
 
-    /// Returns a copy with `--yes` set, so that a command that runs unattended never asks the user.
+    /// Returns a copy with `--yes`, for commands that run unattended.
     fn without_questions(&self) -> Self {
         Self {
             yes: true,
@@ -181,7 +181,6 @@ impl GlobalArgs {
         }
     }
 
-    /// Returns whether hosts pass packages on to each other: always, never, or if it saves time.
     fn relay_policy(&self) -> RelayPolicy {
         match (self.fan_out, self.no_fan_out) {
             (_, true) => RelayPolicy::Never,
@@ -190,7 +189,6 @@ impl GlobalArgs {
         }
     }
 
-    /// Returns the format in which topic messages are read or printed: `given`, else JSON with `--json`, else text.
     fn message_format(&self, given: Option<MessageFormat>) -> MessageFormat {
         given.unwrap_or(if self.json {
             MessageFormat::Json
@@ -199,7 +197,6 @@ impl GlobalArgs {
         })
     }
 
-    /// Returns how much of a plan is printed.
     fn plan_detail(&self) -> PlanDetail {
         if self.verbose {
             PlanDetail::Full
@@ -208,7 +205,6 @@ impl GlobalArgs {
         }
     }
 
-    /// Returns how much of the run is printed.
     fn verbosity(&self) -> Verbosity {
         match (self.quiet, self.verbose) {
             (true, _) => Verbosity::Quiet,
@@ -377,12 +373,14 @@ enum Command {
     },
 }
 
-/// Forbids core files, parses the command line, runs the command, prints its failure, and returns its exit code.
+/// Runs sdtd with the arguments of this process, and returns its exit code.
 #[must_use]
 pub fn main() -> ExitCode {
-    // Processes that outlive sdtd, such as local services, must not inherit a file or a lock of its caller.
+    // Processes that outlive sdtd, such as local services, must not inherit a file or a lock of its
+    // caller.
     close_fds::set_fds_cloexec(3, &[]);
     sdtd_security::forbid_core_files();
+
     let cli = match parse_command_line() {
         Ok(cli) => cli,
         Err(error) => {
@@ -395,6 +393,7 @@ pub fn main() -> ExitCode {
             return ExitCode::from(code);
         }
     };
+
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -403,6 +402,7 @@ pub fn main() -> ExitCode {
             return report_error(&cli.global, &failure.into());
         }
     };
+
     let code = match runtime.block_on(run_command(&cli)) {
         Ok(()) => ExitCode::SUCCESS,
         // The standard output of `consume` holds nothing but messages.
@@ -421,7 +421,6 @@ fn parse_command_line() -> Result<Cli, clap::Error> {
     Cli::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
-/// Runs the command that was given on the command line.
 async fn run_command(cli: &Cli) -> CommandResult {
     crate::report::start_debug_log()
         .map_err(|problem| CommandFailure::new(FailureKind::Usage, problem))?;

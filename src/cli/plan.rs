@@ -30,7 +30,6 @@ use super::error::{CommandError, CommandResult};
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd plan`: fail on changes, save to a file, plan offline, compare packages, reinitialize.
 #[derive(Debug, Args)]
 pub struct PlanArgs {
     #[command(flatten)]
@@ -61,7 +60,7 @@ struct SavedPlanFormat {
     plan: PlanFormat,
 }
 
-/// Only the `format` number of a saved plan, which can be parsed whatever the other fields are.
+/// Only the format's number, which can be parsed whatever the other fields are.
 #[derive(Deserialize)]
 struct PlanFormat {
     format: u32,
@@ -90,8 +89,8 @@ impl SavedPlan {
         }
     }
 
-    /// Whether this saved plan may still be applied: the fresh plan `present` was made from the same inputs and state.
-    /// If this plan is masked, both must also show the same changes.
+    /// Whether the fresh plan `present` was made from the same inputs and state. If this plan is
+    /// masked, both must also show the same changes.
     pub fn is_still_valid(&self, present: &Plan) -> bool {
         let shown = Plan {
             waves: mask_all_secrets(present).waves,
@@ -103,7 +102,7 @@ impl SavedPlan {
     }
 }
 
-/// Returns a copy of a plan with known secrets masked, and in its files also the values of keys such as `password`.
+/// Masks the known secrets, and in files also the values of keys such as `password`.
 fn mask_all_secrets(plan: &Plan) -> Plan {
     let mut plan = mask_plan(plan);
     let mask = SecretMask::default();
@@ -120,11 +119,10 @@ fn mask_all_secrets(plan: &Plan) -> Plan {
     plan
 }
 
-/// Runs `sdtd plan`: prints what a deploy would change; fails if hosts are unreachable, or on changes with `--check`.
-/// With `--out` it also fetches the packages, and saves the plan and new secrets.
+/// Runs `sdtd plan`. With `--out` it also fetches the packages, and saves new secrets.
 ///
 /// # Errors
-/// As the exit codes tell.
+/// `Unreachable` after the plan is printed, and `Pending` for changes with `--check`.
 pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     if args.offline {
@@ -134,6 +132,7 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
             .extend(warnings.to_problems(FindingSeverity::Warning));
         return print_plan(global, args, &plan);
     }
+
     let run = setup::begin_run(global, opened, "plan", UnreachablePolicy::OutOfReach).await?;
     let request = Request::from(RequestedAction::Deploy(DeployOptions {
         instances_to_reinitialize: args.reinitialize.iter().cloned().collect(),
@@ -150,6 +149,7 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
             return Err(run.fail(failure, "no plan could be made").await);
         }
     };
+
     // Outage warnings are only valid now, so they are shown but not saved.
     let notes = check_outage(
         &planned.continue_session(&run.session),
@@ -159,6 +159,7 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
     )
     .await;
     let notes = notes.unwrap_or_else(|failure| failure.problems);
+
     // A saved plan names the authority, which must therefore stay the same.
     let saved_secrets = if args.out.is_some() {
         run.save_secrets(&planned.secrets)
@@ -167,6 +168,7 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
     };
     run.close().await;
     saved_secrets?;
+
     let PreparedPlan {
         mut plan,
         files,
@@ -176,10 +178,12 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
     if let Some(path) = &args.out {
         save_plan(path, &SavedPlan::without_secrets(&plan, files))?;
     }
+
     plan.warnings.extend(notes);
     if observed.missing.is_empty() {
         return print_plan(global, args, &plan);
     }
+
     // The exit code for unreachable hosts takes precedence over the one for pending changes.
     let printed = print_plan(global, args, &plan);
     printed.or_else(|failure| match failure.kind() {
@@ -192,7 +196,6 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
     )
 }
 
-/// Prints, as text or JSON, a plan. With `--check`, it returns an error if the plan is not empty.
 fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> CommandResult {
     let mut out = standard_output();
     let printed = if global.json {
@@ -206,6 +209,7 @@ fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> CommandResul
         out.write_diff(text.trim_end())
     };
     printed.map_err(output_error)?;
+
     if args.check && !plan.is_empty() {
         return Err(CommandError::Reported(FailureKind::Pending));
     }
@@ -232,19 +236,13 @@ fn save_plan(path: &std::path::Path, saved: &SavedPlan) -> anyhow::Result<()> {
 }
 
 /// Plans a first deploy with assumed facts, without contacting hosts or downloading packages.
-///
-/// # Errors
-/// When there is no plan.
 pub fn plan_offline(opened: &OpenedInventory) -> Result<Plan, CommandFailure> {
     let cluster = &opened.loaded.cluster;
     let facts = assumed_facts(cluster);
     plan_of_facts(cluster, &opened.catalog, &facts).map_err(plan_failure)
 }
 
-/// Reads a saved plan. Fails if it has another format version.
-///
-/// # Errors
-/// When it can't be read or is of another format.
+/// Reads a saved plan. One of another format is refused.
 pub fn load_saved_plan(path: &std::path::Path) -> Result<SavedPlan, CommandFailure> {
     let unusable_plan_error = |why: String| {
         CommandFailure::from_cause(
@@ -254,6 +252,7 @@ pub fn load_saved_plan(path: &std::path::Path) -> Result<SavedPlan, CommandFailu
         )
     };
     let text = std::fs::read_to_string(path).map_err(|e| unusable_plan_error(e.to_string()))?;
+
     // The rest of a plan of another format may not be readable.
     let saved: SavedPlanFormat =
         serde_json::from_str(&text).map_err(|e| unusable_plan_error(e.to_string()))?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
+use serde_json::json;
 use tokio::sync::mpsc;
 
 use sdtd_driver::TopicInfo;
@@ -14,8 +15,9 @@ use sdtd_driver::messaging::{BatchCompression, ProducerOptions, QueuedMessage};
 use sdtd_model::StopSignal;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_model::event::Problem;
+use sdtd_model::event::{Problem, SCHEMA};
 use sdtd_model::id::LoginName;
+use sdtd_run::Observed;
 use sdtd_traffic::message_feeder::MessageFeeder;
 use sdtd_traffic::message_input::{LineSource, MessageInput, PartitionChoice};
 use sdtd_traffic::message_text::MessageFormat;
@@ -28,12 +30,12 @@ use super::error::CommandResult;
 use super::inventory_arg::InventoryOption;
 use super::live_cluster::{MessageService, with_services};
 use super::questions::usage_error;
+use super::setup::CommandRun;
 use super::{GlobalArgs, output_error, print_text};
 
-/// The samples per second if neither a rate nor a count is given, so that nobody fills a disk by accident.
+/// The samples per second without a rate or a count, so that nobody fills a disk by accident.
 const DEFAULT_SAMPLE_RATE: u32 = 10;
 
-/// Arguments of `sdtd produce`: topic, login, source of messages, rate, count, format, partition, compression, timeout.
 #[derive(Debug, Args)]
 pub struct ProduceArgs {
     /// The topic, which must exist.
@@ -79,8 +81,7 @@ pub struct ProduceArgs {
 }
 
 impl ProduceArgs {
-    /// Returns the sources of lines to send: the opened `--file` files and message arguments, or else standard input.
-    /// All files are opened at once, so that a missing one fails before anything is sent.
+    /// Opens all files at once, so that a missing one fails before anything is sent.
     fn open_sources(&self) -> anyhow::Result<Vec<LineSource>> {
         let mut sources = Vec::new();
         for path in &self.file {
@@ -106,7 +107,6 @@ impl ProduceArgs {
         Ok(sources)
     }
 
-    /// Creates the feeder that will turn lines or samples into messages for `sender`, with rate, count and partition.
     fn create_input(
         &self,
         global: &GlobalArgs,
@@ -134,14 +134,21 @@ impl ProduceArgs {
         }
     }
 
+    /// Whether a person types the messages at a terminal.
+    fn is_typed(&self) -> bool {
+        self.sample.is_none()
+            && self.file.is_empty()
+            && self.messages.is_empty()
+            && std::io::stdin().is_terminal()
+    }
+
     /// Whether samples are sent until Ctrl-C.
     fn is_endless(&self) -> bool {
         self.sample.is_some() && self.count.is_none()
     }
 }
 
-/// Runs `sdtd produce`: writes lines or generated samples to a topic, awaits acknowledgements, and prints the count.
-/// It refuses internal topics, and a message argument that names a file.
+/// Runs `sdtd produce`. It refuses internal topics, and a message argument that names a file.
 ///
 /// # Errors
 /// When the topic does not exist, a line is malformed, or messages are not acknowledged.
@@ -158,70 +165,134 @@ pub(crate) async fn run_produce_command(global: &GlobalArgs, args: &ProduceArgs)
         )
         .into());
     }
+
     let sources = args.open_sources()?;
     with_services(global, &inventory, "produce", async |run, observed| {
-        let mut service = MessageService::find(run, observed)?;
-        let topic = service.find_topic(name, args.partition.as_slice()).await?;
-        if let Some(login) = &args.user {
-            service.use_login(login, name).await?;
-        }
-        if topic.internal {
-            return Err(usage_error(format!("`{name}` is an internal topic"), "`sdtd topics list` shows those that you can write to").into());
-        }
-        let is_typed = args.sample.is_none() && args.file.is_empty() && args.messages.is_empty() && std::io::stdin().is_terminal();
-        if is_typed {
-            print_note("type one message per line; Ctrl-D ends");
-        }
-        let (sender, from_thread) = mpsc::channel(1);
-        let (input, sample) = (args.create_input(global, &topic, sender), args.sample);
-        let reading = tokio::task::spawn_blocking(move || match sample {
-            Some(kind) => {
-                input.feed_samples(kind);
-                Ok(())
-            }
-            None => input.feed_lines(sources),
-        });
-        let options = ProducerOptions {
-            topic: topic.name,
-            compression: if args.compress { BatchCompression::Lz4 } else { BatchCompression::None },
-            timeout: args.timeout * global.patience,
-        };
-        let status = (!is_typed && !global.quiet).then(StatusLine::start);
-        let (mut count, mut bytes) = (0, 0);
-        let written = service.client.produce(&options, forward_until_stop(from_thread, run.session.stop.clone()), &mut |messages| {
-            count += messages.len();
-            bytes += messages.iter().map(|message| message.content.value_len()).sum::<usize>();
-            if let Some(status) = &status {
-                status.show(format!("sent {}; Ctrl-C stops", count_noun(count, "message")));
-            }
-        }).await;
-        drop(status);
-
-        let sent = count_noun(count, "message");
-        written.map_err(|problem| problem.with_log(vec![format!("acknowledged before that: {sent}; with several partitions, not necessarily the first ones")]))?;
-        if !run.session.stop.is_requested() {
-            reading.await.context("the input failed")?.map_err(|problem| problem.with_log(vec![format!("{sent} sent before it, none after it")]))?;
-        } else if !args.is_endless() && !is_typed {
-            return Err(CommandFailure::new(FailureKind::Interrupted, Problem::new(ErrorCode::Interrupted, format!("interrupted after the first {sent}"))).into());
-        }
-        if global.json {
-            let summary = serde_json::json!({ "v": sdtd_model::event::SCHEMA, "topic": name, "messages": count, "bytes": bytes });
-            return Ok(standard_output().write_json_line(&summary).map_err(output_error)?);
-        }
-        Ok(print_text(&format!("Sent {sent} ({}) to {name}.", format_size(bytes as f64)))?)
-    }).await
+        send_messages(global, args, sources, run, observed).await
+    })
+    .await
 }
 
-/// Starts a task that forwards messages to the returned channel, and closes it with a note on a stop request.
+async fn send_messages(
+    global: &GlobalArgs,
+    args: &ProduceArgs,
+    sources: Vec<LineSource>,
+    run: &CommandRun,
+    observed: &Observed,
+) -> CommandResult {
+    let name = &args.topic;
+    let mut service = MessageService::find(run, observed)?;
+    let topic = service.find_topic(name, args.partition.as_slice()).await?;
+    if let Some(login) = &args.user {
+        service.use_login(login, name).await?;
+    }
+    if topic.internal {
+        let help = "`sdtd topics list` shows those that you can write to";
+        return Err(usage_error(format!("`{name}` is an internal topic"), help).into());
+    }
+
+    let is_typed = args.is_typed();
+    if is_typed {
+        print_note("type one message per line; Ctrl-D ends");
+    }
+    let (sender, from_thread) = mpsc::channel(1);
+    let input = args.create_input(global, &topic, sender);
+    let sample = args.sample;
+    let reading = tokio::task::spawn_blocking(move || match sample {
+        Some(kind) => {
+            input.feed_samples(kind);
+            Ok(())
+        }
+        None => input.feed_lines(sources),
+    });
+
+    let options = ProducerOptions {
+        topic: topic.name,
+        compression: if args.compress {
+            BatchCompression::Lz4
+        } else {
+            BatchCompression::None
+        },
+        timeout: args.timeout * global.patience,
+    };
+    let status = (!is_typed && !global.quiet).then(StatusLine::start);
+    let queue = forward_until_stop(from_thread, run.session.stop.clone());
+    let mut count: usize = 0;
+    let mut bytes: usize = 0;
+    let written = service
+        .client
+        .produce(&options, queue, &mut |messages| {
+            count += messages.len();
+            let sizes = messages.iter().map(|message| message.content.value_len());
+            bytes += sizes.sum::<usize>();
+            if let Some(status) = &status {
+                let sent = count_noun(count, "message");
+                status.show(format!("sent {sent}; Ctrl-C stops"));
+            }
+        })
+        .await;
+    drop(status);
+
+    let sent = count_noun(count, "message");
+    if let Err(problem) = written {
+        let note = format!(
+            "acknowledged before that: {sent}; \
+             with several partitions, not necessarily the first ones"
+        );
+        return Err(problem.with_log(vec![note]).into());
+    }
+
+    // After Ctrl-C nobody waits for the thread, which may be blocked on its input.
+    if !run.session.stop.is_requested() {
+        if let Err(problem) = reading.await.context("the input failed")? {
+            let note = format!("{sent} sent before it, none after it");
+            return Err(problem.with_log(vec![note]).into());
+        }
+    } else if !args.is_endless() && !is_typed {
+        let cause = format!("interrupted after the first {sent}");
+        let problem = Problem::new(ErrorCode::Interrupted, cause);
+        return Err(CommandFailure::new(FailureKind::Interrupted, problem).into());
+    }
+
+    Ok(print_total(global, name, count, bytes)?)
+}
+
+fn print_total(
+    global: &GlobalArgs,
+    topic: &str,
+    count: usize,
+    bytes: usize,
+) -> Result<(), CommandFailure> {
+    if global.json {
+        let total = json!({ "v": SCHEMA, "topic": topic, "messages": count, "bytes": bytes });
+        return standard_output()
+            .write_json_line(&total)
+            .map_err(output_error);
+    }
+    let sent = count_noun(count, "message");
+    let size = format_size(bytes as f64);
+    print_text(&format!("Sent {sent} ({size}) to {topic}."))
+}
+
+/// Returns a channel with the messages of `source`, which closes when a stop is requested.
 fn forward_until_stop(
     mut source: mpsc::Receiver<Vec<QueuedMessage>>,
     stop: StopSignal,
 ) -> mpsc::Receiver<Vec<QueuedMessage>> {
     let (sender, receiver) = mpsc::channel(1);
     tokio::spawn(async move {
+        let forwarding = async {
+            while let Some(messages) = source.recv().await {
+                if sender.send(messages).await.is_err() {
+                    break;
+                }
+            }
+        };
         tokio::select! {
-            () = stop.wait_until_requested() => print_note("waiting for the last acknowledgements; Ctrl-C again stops at once"),
-            () = async { while let Some(messages) = source.recv().await && sender.send(messages).await.is_ok() {} } => {}
+            () = stop.wait_until_requested() => {
+                print_note("waiting for the last acknowledgements; Ctrl-C again stops at once");
+            }
+            () = forwarding => {}
         }
     });
     receiver

@@ -12,7 +12,7 @@ use super::GlobalArgs;
 #[derive(Clone, Copy)]
 pub struct QuestionMode(pub bool);
 
-/// A question to the user: a list of choices, its text, the option that answers it, and its default.
+/// A question that the option `flag` can answer in advance.
 pub struct OptionQuestion<'a> {
     pub list: String,
     pub text: String,
@@ -38,7 +38,8 @@ impl QuestionMode {
         Self(!global.yes && report::can_ask())
     }
 
-    /// Returns the parsed option if given, else asks until the answer is valid, else takes the default; fails if none.
+    /// Returns the option's value if given. Otherwise it asks until the answer is valid, or takes
+    /// the default if nobody is asked.
     pub fn answer_for<T>(
         self,
         given: Option<&str>,
@@ -64,7 +65,7 @@ impl QuestionMode {
     }
 }
 
-/// Creates an invalid-argument failure (a usage error) from a cause and a help text, which is left out if empty.
+/// Creates the failure for an invalid argument. An empty `help` is left out.
 pub fn usage_error(cause: impl Into<String>, help: &str) -> CommandFailure {
     let problem = Problem::new(ErrorCode::InvalidArgument, cause);
     let problem = if help.is_empty() {

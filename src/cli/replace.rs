@@ -1,4 +1,5 @@
-//! `sdtd replace`: restores the instances of a dead host or disk with the same node IDs, on that host or another one.
+//! `sdtd replace`: restores the instances of a dead host or disk with the same node IDs, on that
+//! host or another one.
 
 use clap::Args;
 
@@ -19,7 +20,6 @@ use super::scale::ThrottleArg;
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd replace`: the dead host, its replacement, inventory, throttle, accept an outage, show timings.
 #[derive(Debug, Args)]
 pub struct ReplaceArgs {
     /// The host that is dead, or got an empty disk. Its instances copy their data from the other hosts.
@@ -37,17 +37,14 @@ pub struct ReplaceArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd replace`: asks, then rebuilds a dead host's instances from replicas, there or on the host of `--with`.
-/// With `--with` it also edits the inventory.
-///
-/// # Errors
-/// As the exit codes tell; nothing is written unless it is agreed to.
+/// Runs `sdtd replace`. With `--with` it also edits the inventory, once the user agrees.
 pub(crate) async fn run_replace_command(global: &GlobalArgs, args: &ReplaceArgs) -> CommandResult {
     let (mut name, mut inventory) = (args.host.clone(), args.inventory.clone());
     inventory.separate_from_subject("host", &mut name)?;
     let host = name.parse::<HostName>().map_err(|error| {
         CommandFailure::from_error(FailureKind::Usage, ErrorCode::InvalidArgument, error)
     })?;
+
     let (opened, edit) = match &args.with {
         None => (setup::open_inventory(global, &inventory)?, None),
         Some(by) => open_with_replacement(global, &inventory, &host, by)?,
@@ -55,6 +52,7 @@ pub(crate) async fn run_replace_command(global: &GlobalArgs, args: &ReplaceArgs)
     if args.with.is_none() {
         check_host_exists(&opened, &host, "")?;
     }
+
     let run = setup::begin_run(global, opened, "replace", UnreachablePolicy::OutOfReach).await?;
     let throttle = args.moving.bytes_per_second();
     let action = match args.with.clone() {
@@ -66,7 +64,6 @@ pub(crate) async fn run_replace_command(global: &GlobalArgs, args: &ReplaceArgs)
     apply_request(global, run, change, &args.timings).await
 }
 
-/// Opens the inventory with `host` replaced by another listed host in memory; also returns the unwritten edit.
 fn open_with_replacement(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -81,6 +78,7 @@ fn open_with_replacement(
             Problem::new(ErrorCode::InvalidArgument, cause).with_help(help),
         ));
     }
+
     let before = setup::open_inventory(global, inventory)?;
     check_host_exists(
         &before,
@@ -89,6 +87,7 @@ fn open_with_replacement(
             "; add it there, such as `{replacement}: ADDRESS`, and run the same command again"
         ),
     )?;
+
     let edit_inventory = |catalog: &Catalog, text: &str| {
         let is_host_list =
             |service: &str, key: &str| key == "on" || is_role_hosts_key(catalog, service, key);
@@ -105,7 +104,7 @@ fn open_with_replacement(
     inventory_edit::open_with_edit(global, inventory, edit_inventory)
 }
 
-/// Whether `key` is the inventory key for the number or the hosts of one of a service's roles; false if it is unknown.
+/// Whether `key` holds the number or the hosts of one of a service's roles.
 fn is_role_hosts_key(catalog: &Catalog, service: &str, key: &str) -> bool {
     let folder = catalog.iter().find(|(name, _)| name.as_str() == service);
     let mut roles = folder
@@ -114,7 +113,7 @@ fn is_role_hosts_key(catalog: &Catalog, service: &str, key: &str) -> bool {
     roles.any(|role| role.count.inventory_key() == Some(key))
 }
 
-/// Fails if the inventory has no such host; the error's help lists the hosts, followed by the text `more`.
+/// `more` is appended to the error's help.
 fn check_host_exists(
     opened: &OpenedInventory,
     host: &HostName,

@@ -1,4 +1,5 @@
-//! `sdtd restore`: fills the stores of a deployed cluster from a backup, while their clients are stopped.
+//! `sdtd restore`: fills the stores of a deployed cluster from a backup, while their clients are
+//! stopped.
 
 use clap::Args;
 
@@ -23,7 +24,6 @@ use super::operator::{ask_to_continue, confirm_by_name};
 use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd restore`: the inventory, the backup, the stores, and whether to replace data and start clients.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
     #[command(flatten)]
@@ -81,7 +81,6 @@ pub(crate) async fn run_restore_command(global: &GlobalArgs, args: &RestoreArgs)
     }
 }
 
-/// Prepares a restore, shows it, and asks the user.
 async fn confirm_restore(
     global: &GlobalArgs,
     args: &RestoreArgs,
@@ -92,6 +91,7 @@ async fn confirm_restore(
     for (store, restore) in &unfinished {
         run.events.emit_warning(restore.to_note(store));
     }
+
     let source = BackupFolder::open(&run.session, &args.from)?;
     let prober = create_store_prober(run, &observed);
     let only = args.only.iter().cloned().collect();
@@ -106,6 +106,7 @@ async fn confirm_restore(
         .iter()
         .map(|(name, counts)| format!("{name} has {}", describe_counts(counts)))
         .collect();
+
     let expiring = restore.warn_of_changes().await?;
     let clients = StoreClients::find(&run.session, &observed, &restore.manifest).await?;
     run.events.emit(EventKind::Planned {
@@ -139,6 +140,7 @@ fn describe_restore(
     let manifest = &restore.manifest;
     let time = format_local_time(manifest.time.cast_signed().saturating_mul(1000));
     let mut lines = vec![format!("backup {} of {time}", restore.folder.location)];
+
     let services = clients.services.iter().map(ToString::to_string);
     let jobs = clients.jobs.iter().map(|job| format!("job {job}"));
     let names = Vec::from_iter(services.chain(jobs)).join(", ");
@@ -152,6 +154,7 @@ fn describe_restore(
     if !names.is_empty() && !args.no_start {
         lines.push(format!("  start {names}"));
     }
+
     if !clients.jobs.is_empty() && clients.job_start == JobStart::Fresh {
         lines.push("  jobs start without their state, which is not in the backup".to_owned());
     }
@@ -269,7 +272,7 @@ fn describe_incomplete_restore(restore: &PreparedRestore, report: &RestoreReport
     }
 }
 
-/// Returns the `sdtd` command lines with which the user can start the jobs and services that a restore stopped.
+/// Returns the commands that start the jobs and services which a restore has stopped.
 fn start_commands(clients: &StoreClients) -> Vec<String> {
     let option = match clients.job_start {
         JobStart::Fresh => " --fresh",

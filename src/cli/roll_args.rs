@@ -5,7 +5,7 @@ use clap::Args;
 use sdtd_plan::input::roll_options::RollOptions;
 use sdtd_run::prepare::{Request, RequestedAction};
 
-/// The option `--accept-unavailable`, by which the user accepts that some data are unavailable for a while.
+/// The option `--accept-unavailable`.
 #[derive(Debug, Default, Args)]
 pub struct AcceptOutageArg {
     /// Restart members even if some of their data have no other replica and are unavailable meanwhile.
@@ -14,7 +14,7 @@ pub struct AcceptOutageArg {
 }
 
 impl AcceptOutageArg {
-    /// Creates the request for an action. It may make data unavailable if the user gave `--accept-unavailable`.
+    /// Creates the request for an action.
     pub fn request(&self, action: RequestedAction) -> Request {
         Request {
             accepts_outage: self.accept_unavailable,
@@ -23,7 +23,7 @@ impl AcceptOutageArg {
     }
 }
 
-/// The options for rolling restarts: accept unavailable data, wait only for enough replicas, how many may be down.
+/// The options for rolling restarts.
 #[derive(Debug, Default, Args)]
 pub struct RollArgs {
     #[command(flatten)]

@@ -11,7 +11,6 @@ use super::roll_args::RollArgs;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd rollback`: the inventory, the options for rolling restarts, and whether to show timings.
 #[derive(Debug, Args)]
 pub struct RollbackArgs {
     #[command(flatten)]
@@ -22,10 +21,7 @@ pub struct RollbackArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd rollback`: asks, restores what each host had before its last change, and verifies the cluster.
-///
-/// # Errors
-/// As the exit codes tell; when nothing is known of an earlier state.
+/// Runs `sdtd rollback`. Fails if nothing is known of an earlier state.
 pub(crate) async fn run_rollback_command(
     global: &GlobalArgs,
     args: &RollbackArgs,

@@ -29,7 +29,6 @@ const COUNT_FLAG_PREFIX: &str = "scale ";
 /// It leaves bandwidth for clients on the network link of a small host.
 const THROTTLE: &str = "10M";
 
-/// Arguments of `sdtd scale`: inventory, members of roles, new hosts, throttle, replicas, restart options, timings.
 #[derive(Debug, Args)]
 pub struct ScaleArgs {
     #[command(flatten)]
@@ -52,7 +51,6 @@ pub struct ScaleArgs {
     timings: TimingsArg,
 }
 
-/// Arguments of `sdtd rebalance`: inventory, throttle, least replicas, cancel moves, accept an outage, show timings.
 #[derive(Debug, Args)]
 pub struct RebalanceArgs {
     #[command(flatten)]
@@ -98,7 +96,7 @@ impl ThrottleArg {
 #[derive(Debug, Clone, Copy)]
 struct ByteRate(Option<u64>);
 
-/// Parses bytes per second such as `10M` (K, M and G are powers of 1024), or `none` for no limit; refuses 0.
+/// Parses a rate such as `10M`, in which K, M and G are powers of 1024, or `none`.
 fn parse_rate(text: &str) -> Result<ByteRate, String> {
     if text == "none" {
         return Ok(ByteRate(None));
@@ -115,7 +113,7 @@ fn parse_rate(text: &str) -> Result<ByteRate, String> {
 struct RoleCounts(Vec<(String, u16)>);
 
 impl Args for RoleCounts {
-    /// Adds a flag such as `--brokers N` for each scalable role in the catalog, unless `scale` has a flag of that name.
+    /// Adds a flag such as `--brokers N` for each scalable role, unless that name is taken.
     fn augment_args(cmd: clap::Command) -> clap::Command {
         // Only `scale` itself needs the descriptors read.
         cmd.defer(|cmd| {
@@ -124,6 +122,7 @@ impl Args for RoleCounts {
             let mut flags: Vec<_> = catalog.iter().flat_map(count_flags).collect();
             let taken = common_scale_options();
             flags.retain(|(flag, _)| !taken.contains(flag));
+
             let to_count_option = |(flag, role): (String, String)| {
                 Arg::new(format!("{COUNT_FLAG_PREFIX}{flag}"))
                     .long(flag)
@@ -136,14 +135,12 @@ impl Args for RoleCounts {
         })
     }
 
-    /// Adds a member-count flag for each role that can be scaled, exactly as [`Self::augment_args`] does.
     fn augment_args_for_update(cmd: clap::Command) -> clap::Command {
         Self::augment_args(cmd)
     }
 }
 
 impl FromArgMatches for RoleCounts {
-    /// Collects the member-count flags that were given, such as `--brokers 5`, with their numbers.
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let read_count = |id: &clap::Id| {
             let flag = id.as_str().strip_prefix(COUNT_FLAG_PREFIX)?;
@@ -152,7 +149,6 @@ impl FromArgMatches for RoleCounts {
         Ok(Self(matches.ids().filter_map(read_count).collect()))
     }
 
-    /// Replaces all stored member counts by those in `matches`; it does not merge them.
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         *self = Self::from_arg_matches(matches)?;
         Ok(())
@@ -186,7 +182,7 @@ fn template_folders_of_command_line() -> Vec<PathBuf> {
     folders
 }
 
-/// Lists the flags that set the number of a role's members, each with the first `service.role` that defines it.
+/// Lists the flags for numbers of members, each with the first `service.role` that defines it.
 fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
     let mut flags: Vec<(String, String)> = Vec::new();
     for (service, folder) in catalog.iter() {
@@ -199,10 +195,7 @@ fn count_flags(catalog: &Catalog) -> Vec<(String, String)> {
     flags
 }
 
-/// Runs `sdtd scale`: asks, writes new numbers of members to the inventory, and deploys that, moving data as needed.
-///
-/// # Errors
-/// As the exit codes tell; nothing is written unless it is agreed to.
+/// Runs `sdtd scale`. The inventory is edited only once the user agrees.
 pub(crate) async fn run_scale_command(global: &GlobalArgs, args: &ScaleArgs) -> CommandResult {
     let counts = requested_counts(args)?;
     if !args.on.is_empty() {
@@ -214,6 +207,7 @@ pub(crate) async fn run_scale_command(global: &GlobalArgs, args: &ScaleArgs) -> 
         };
         return scale_onto_hosts(global, args, what, *n).await;
     }
+
     let edit_inventory = |catalog: &Catalog, text: &str| set_counts(catalog, text, &counts);
     let (opened, edit) = inventory_edit::open_with_edit(global, &args.inventory, edit_inventory)?;
     let run = setup::begin_run(global, opened, "scale", UnreachablePolicy::Fatal).await?;
@@ -222,7 +216,8 @@ pub(crate) async fn run_scale_command(global: &GlobalArgs, args: &ScaleArgs) -> 
     apply_request(global, run, change, &args.timings).await
 }
 
-/// Runs `sdtd scale --on`: asks, writes a role's hosts to the inventory, and grows it to `count` members on them.
+/// Runs `sdtd scale --on`. The edit lists the role's present hosts too, so it can be made only
+/// after the hosts were queried.
 async fn scale_onto_hosts(
     global: &GlobalArgs,
     args: &ScaleArgs,
@@ -234,6 +229,7 @@ async fn scale_onto_hosts(
         return Err(unknown_role_error(role).into());
     };
     let named = host_selection::parse_hosts(&opened.loaded.cluster, &args.on)?;
+
     let mut run = setup::begin_run(global, opened, "scale", UnreachablePolicy::Fatal).await?;
     let found = match host_selection::hosts_after_scaling(
         &run.session,
@@ -256,19 +252,18 @@ async fn scale_onto_hosts(
             return Err(run.fail(failure, "nothing was changed").await);
         }
     };
+
     run.session.inventory = opened.loaded.cluster;
     let request = scale_request(args);
     let change = RequestedChange { request, edit };
     apply_request(global, run, change, &args.timings).await
 }
 
-/// Creates the request to scale, with the options for moving data and for restarts.
 fn scale_request(args: &ScaleArgs) -> Request {
     let moves = data_move_options(&args.moving, &args.replicas);
     args.roll.request(RequestedAction::Scale(moves))
 }
 
-/// Returns the options for moving data: the limit in bytes per second, and the least number of replicas.
 fn data_move_options(moving: &ThrottleArg, replicas: &ReplicasArg) -> DataMoveOptions {
     DataMoveOptions {
         throttle: moving.bytes_per_second(),
@@ -276,10 +271,7 @@ fn data_move_options(moving: &ThrottleArg, replicas: &ReplicasArg) -> DataMoveOp
     }
 }
 
-/// Runs `sdtd rebalance`: asks, then spreads data evenly among the members, or with `--cancel` undoes unfinished moves.
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd rebalance`.
 pub(crate) async fn run_rebalance(global: &GlobalArgs, args: &RebalanceArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "rebalance", UnreachablePolicy::Fatal).await?;
@@ -291,7 +283,7 @@ pub(crate) async fn run_rebalance(global: &GlobalArgs, args: &RebalanceArgs) -> 
     apply_request(global, run, request.into(), &args.timings).await
 }
 
-/// Returns the number of members for each flag or `SERVICE.ROLE` that was given; fails if there is none.
+/// Returns the number of members for each flag or `SERVICE.ROLE` that was given.
 fn requested_counts(args: &ScaleArgs) -> Result<Vec<(String, u16)>, CommandFailure> {
     let mut counts = args.counts.0.clone();
     for text in &args.role {
@@ -312,12 +304,11 @@ fn requested_counts(args: &ScaleArgs) -> Result<Vec<(String, u16)>, CommandFailu
     Ok(counts)
 }
 
-/// Creates an invalid-argument failure (a usage error) with this cause.
 fn usage_error(cause: String) -> CommandFailure {
     CommandFailure::from_cause(FailureKind::Usage, ErrorCode::InvalidArgument, cause)
 }
 
-/// Returns the inventory's text with new numbers of members; `counts` names each role by its flag or `SERVICE.ROLE`.
+/// `counts` names each role by its flag or as `SERVICE.ROLE`.
 fn set_counts(
     catalog: &Catalog,
     text: &str,
@@ -377,20 +368,18 @@ fn set_count(text: &str, service: &str, key: &str, count: u16) -> Result<String,
     Err(CommandFailure::new(FailureKind::Usage, problem))
 }
 
-/// Creates the error for a role that does not exist or has no number of members.
 fn unknown_role_error(what: &str) -> CommandFailure {
     let cause = format!("there is no role `{what}` with a number of members");
     CommandFailure::from_cause(FailureKind::Usage, ErrorCode::UnknownInstance, cause)
 }
 
-/// Creates the error for an inventory that sdtd can't edit.
 fn edit_by_hand_error(error: EditError) -> CommandFailure {
     let problem = Problem::new(ErrorCode::InventoryNotEditable, error.to_string())
         .with_help("edit the inventory yourself, then run `sdtd deploy`");
     CommandFailure::new(FailureKind::Usage, problem)
 }
 
-/// Finds the role that a flag or `SERVICE.ROLE` means; returns its service and the inventory key of its count.
+/// Returns the service and the inventory key of the role that a flag or `SERVICE.ROLE` means.
 fn find_count_key(catalog: &Catalog, what: &str) -> Option<(String, String)> {
     for (service, folder) in catalog.iter() {
         for (role, spec) in &folder.descriptor.roles {

@@ -1,4 +1,5 @@
-//! `sdtd secret`: the only command that shows the value of a secret setting. It also stores sudo's password.
+//! `sdtd secret`: the only command that shows the value of a secret setting. It also stores sudo's
+//! password.
 
 use clap::Args;
 use serde_json::json;
@@ -16,7 +17,6 @@ use super::inventory_arg::InventoryOption;
 use super::setup::{self, OpenedInventory, UnreachablePolicy};
 use super::{GlobalArgs, output_error, print_text};
 
-/// Arguments of `sdtd secret`: the inventory, and the service and setting to show; without them, secrets are listed.
 #[derive(Debug, Args)]
 pub struct SecretArgs {
     /// The service; without it, the names of all secrets are listed.
@@ -31,7 +31,7 @@ pub struct SecretArgs {
     inventory: InventoryOption,
 }
 
-/// Runs `sdtd secret`: prints a secret that the hosts store, unmasked, or lists the names of all secrets.
+/// Runs `sdtd secret`.
 ///
 /// # Errors
 /// When the cluster has no such secret, or no reachable host keeps it.
@@ -40,6 +40,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
     if args.store_sudo_password {
         return store_sudo_password(global, opened).await;
     }
+
     let (cluster, catalog) = (opened.loaded.cluster.clone(), opened.catalog.clone());
     let secrets = secret_settings(&cluster, &catalog);
     let (Some(service), Some(name)) = (&args.service, &args.setting) else {
@@ -59,6 +60,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
         )
         .into());
     };
+
     let run = setup::begin_run(
         &global.without_screen(),
         opened,
@@ -80,6 +82,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
         )
         .into());
     };
+
     let line = match global.json {
         true => {
             json!({ "v": SCHEMA, "service": service, "setting": name, "value": value }).to_string()
@@ -125,11 +128,12 @@ async fn store_sudo_password(global: &GlobalArgs, opened: OpenedInventory) -> Co
     Ok(())
 }
 
-/// Prints, as text or JSON, the service, name and meaning of each secret, without its value.
 fn print_secret_names(global: &GlobalArgs, secrets: &[SecretSetting<'_>]) -> std::io::Result<()> {
     let mut out = standard_output();
     if global.json {
-        let entries = secrets.iter().map(|secret| json!({ "service": secret.service, "setting": secret.name, "help": secret.spec.help }));
+        let entries = secrets.iter().map(|secret| {
+            json!({ "service": secret.service, "setting": secret.name, "help": secret.spec.help })
+        });
         return out.write_json(&json!({ "v": SCHEMA, "secrets": entries.collect::<Vec<_>>() }));
     }
     if secrets.is_empty() {

@@ -45,7 +45,6 @@ pub enum SecurityCommand {
     ExportCa(InventoryArg),
 }
 
-/// Arguments of `sdtd security on`, `off` and `replace-ca`: inventory, take the last step, restart options, timings.
 #[derive(Debug, Args)]
 pub struct SecurityStepArgs {
     #[command(flatten)]
@@ -59,10 +58,7 @@ pub struct SecurityStepArgs {
     timings: TimingsArg,
 }
 
-/// Runs `sdtd security`: shows the status, switches TLS and logins on or off, or replaces or exports the CA.
-///
-/// # Errors
-/// As the exit codes tell; nothing is written unless the user agrees.
+/// Runs `sdtd security`. The inventory is edited only once the user agrees.
 pub(crate) async fn run_security_command(
     global: &GlobalArgs,
     command: &SecurityCommand,
@@ -93,7 +89,7 @@ pub(crate) async fn run_security_command(
     }
 }
 
-/// Asks, sets `security:` to `switch` and deploys, or replaces the CA if `None`; `--finalize` takes the last step.
+/// Sets `security:` to `switch` and deploys that; `None` replaces the certificate authority.
 async fn change_security(
     global: &GlobalArgs,
     args: &SecurityStepArgs,
@@ -111,6 +107,7 @@ async fn change_security(
             )
         })
     })?;
+
     let action = match (switch, args.finalize) {
         (Some(_), false) => SecurityAction::FollowInventory,
         (Some(_), true) => SecurityAction::FinalizePhase,
@@ -123,7 +120,6 @@ async fn change_security(
     apply_request(global, run, change, &args.timings).await
 }
 
-/// Probes the cluster; prints as text or JSON its security phase, CAs, port exposure once fully secured, and notes.
 async fn print_security(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -144,6 +140,7 @@ async fn print_security(
     let ports = port_exposures(session.plan_input(observed)).map_err(plan_failure)?;
     let prober = session.create_prober(session.cluster_view(observed));
     let notes = security_notes(session, observed, &prober).await;
+
     let mut out = standard_output();
     if global.json {
         let document = json!({
@@ -151,6 +148,7 @@ async fn print_security(
         });
         return out.write_json(&document).map_err(output_error);
     }
+
     let mut lines = vec![format!("Phase      {phase}")];
     lines.extend(authorities.iter().map(|id| format!("Authority  {id}")));
     lines.extend([
@@ -174,7 +172,8 @@ async fn print_security(
         .map_err(output_error)
 }
 
-/// Writes the authorities' certificates to `CLUSTER.ca.pem` beside the inventory and returns its path; fails if none.
+/// Writes the authorities' certificates to `CLUSTER.ca.pem` beside the inventory, and returns its
+/// path. Fails if the cluster has no authority.
 pub(super) fn write_ca_file(
     run: &CommandRun,
     observed: &Observed,
@@ -190,6 +189,7 @@ pub(super) fn write_ca_file(
         .with_help("`sdtd security on` creates one")
         .into());
     };
+
     let path = run.path.with_file_name(format!("{}.ca.pem", cluster.name));
     let written =
         std::fs::write(&path, record.state.trust_pem()).and_then(|()| path.canonicalize());

@@ -1,4 +1,5 @@
-//! `sdtd serve-dashboard`: the process of the service `dashboard` on a host. See `docs/design/dashboard.md`.
+//! `sdtd serve-dashboard`: the process of the service `dashboard` on a host. See
+//! `docs/design/dashboard.md`.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,6 +13,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tracing::debug;
 
 use sdtd_driver::messaging::MessageClient;
 use sdtd_host::{CommandChannel, DirectNetwork, LocalMachine, RemoteHost, ShellHost};
@@ -35,15 +37,13 @@ use super::dashboard::{FIRST_SAMPLES_WITHIN, SHORTEST_PASSWORD};
 use super::output_error;
 use super::setup::create_drivers;
 
-/// Arguments of `sdtd serve-dashboard`: only the path of its settings file.
 #[derive(Debug, Args)]
 pub struct ServeDashboardArgs {
     /// The file with its settings, which a deploy writes.
     settings: PathBuf,
 }
 
-/// The settings of a dashboard on a host: its instance, address, names, secrets, alert options, and files to read.
-/// They are the content of `templates/dashboard/files/settings.json.j2`.
+/// The content of `templates/dashboard/files/settings.json.j2`.
 #[derive(Deserialize)]
 struct HostedSettings {
     instance: InstanceId,
@@ -65,8 +65,7 @@ struct HostedSettings {
     key_file: PathBuf,
 }
 
-/// Runs `sdtd serve-dashboard`: serves the read-only page and sends alerts to the webhook, if any, until it is killed.
-/// SIGHUP reads the cluster's files again.
+/// Runs `sdtd serve-dashboard` until it is killed. SIGHUP reads the cluster's files again.
 ///
 /// # Errors
 /// When a file can't be read, a setting is invalid, or the address is taken.
@@ -83,15 +82,18 @@ pub(crate) async fn run_serve_dashboard_command(
     let webhook = webhook
         .transpose()
         .context("the webhook in the inventory is not a URL")?;
+
     let connection = open_connection(&settings).await?;
     let listener = TcpListener::bind(settings.listen).await.map_err(|error| {
         let cause = format!("the dashboard can't listen on {}: {error}", settings.listen);
         Problem::new(ErrorCode::DashboardCannotListen, cause)
     })?;
+
     let cluster = connection.prober.view.cluster.to_string();
     let dashboard = Arc::new(Dashboard::new(cluster, guard, None));
     replace_connection_and_names(&dashboard, connection);
     tokio::spawn(Arc::clone(&dashboard).refresh_forever());
+
     if webhook.is_some() {
         let alert_settings = AlertSettings {
             sender: AlertSender {
@@ -105,11 +107,14 @@ pub(crate) async fn run_serve_dashboard_command(
         tokio::spawn(send_alerts_forever(Arc::clone(&dashboard), alert_settings));
     }
     print_note(&format!("listening on {}", settings.listen));
+
     let reload_forever = async {
         while reloads.recv().await.is_some() {
-            // A failure ends the process: a deploy notices that, but not a page that shows the previous cluster.
+            // A failure ends the process: a deploy notices that, but not a page that shows the
+            // previous cluster.
             let connection = open_connection(&settings).await?;
-            // The previous connection serves until the new one knows its rates, so that the charts have no gap.
+            // The previous connection serves until the new one knows its rates, so that the charts
+            // have no gap.
             connection.collector.snapshot_with_rates().await;
             replace_connection_and_names(&dashboard, connection);
         }
@@ -121,7 +126,7 @@ pub(crate) async fn run_serve_dashboard_command(
     }
 }
 
-/// Makes a dashboard show this connection, and accept requests for the names of its cluster and its hosts.
+/// Also makes the dashboard accept requests for the names of the cluster and its hosts.
 fn replace_connection_and_names(dashboard: &Dashboard, connection: ClusterConnection) {
     // The load balancer's checks name the cluster.
     let mut names = vec![connection.diagram.title.clone()];
@@ -132,7 +137,6 @@ fn replace_connection_and_names(dashboard: &Dashboard, connection: ClusterConnec
     dashboard.replace_connection(connection);
 }
 
-/// Reads and parses a JSON file; the error names it.
 fn read_json_file<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     let bytes = std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;
     serde_json::from_slice(&bytes).with_context(|| {
@@ -143,7 +147,6 @@ fn read_json_file<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
     })
 }
 
-/// Returns the access options of a dashboard on a host, which allow no actions; fails if the password is too short.
 fn build_access_options(settings: &HostedSettings) -> Result<AccessOptions, Problem> {
     if settings.password.chars().count() < SHORTEST_PASSWORD {
         let cause =
@@ -163,8 +166,7 @@ fn build_access_options(settings: &HostedSettings) -> Result<AccessOptions, Prob
     })
 }
 
-/// Returns a hosted dashboard's live view: reads the cluster's files, and starts sampling this host, brokers and peers.
-/// It waits up to 2 seconds for the first samples.
+/// Reads the cluster's files, and starts to sample this host, the brokers and the other dashboards.
 async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection, CommandFailure> {
     let description: ClusterDescription = read_json_file(&settings.description_file)?;
     let own_host = description
@@ -174,6 +176,7 @@ async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection,
     let own = own_host.zip(description.view.find_instance(&settings.instance));
     let (own_host, own_instance) =
         own.with_context(|| format!("the cluster has no {}", settings.instance))?;
+
     let credentials = read_credentials(&description, &settings.key_file)?;
     let prober = create_prober(&description, &own_host.name, credentials);
     let mut collector = Collector::default();
@@ -181,7 +184,12 @@ async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection,
     collector.watch_statuses(&prober);
     let client = watch_topic_service(&mut collector, &description, &prober);
     let peers = PeerDashboards::start_polling(&prober, own_instance, &settings.peer_token);
-    let _ = tokio::time::timeout(FIRST_SAMPLES_WITHIN, collector.first_snapshot()).await;
+    if tokio::time::timeout(FIRST_SAMPLES_WITHIN, collector.first_snapshot())
+        .await
+        .is_err()
+    {
+        debug!("the first samples are late");
+    }
     Ok(ClusterConnection {
         collector,
         peers,
@@ -195,7 +203,7 @@ async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection,
     })
 }
 
-/// Reads the instance's key and certificate if the cluster has security; else returns credentials without any.
+/// The key file exists only if the cluster has security.
 fn read_credentials(
     description: &ClusterDescription,
     key_file: &Path,
@@ -216,7 +224,7 @@ fn read_credentials(
     })))
 }
 
-/// Creates a prober that runs commands only on `own_host`, and reaches the other hosts only by direct TCP connections.
+/// The prober runs commands only on `own_host`, and reaches the other hosts only by TCP.
 fn create_prober(
     description: &ClusterDescription,
     own_host: &HostName,
@@ -230,6 +238,7 @@ fn create_prober(
     {
         member.local_address.clone_from(&member.address);
     }
+
     let mut hosts = BTreeMap::new();
     for host in &description.hosts {
         let channel = match host.name == *own_host {

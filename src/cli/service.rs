@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::{Args, Subcommand, ValueHint};
 use serde_json::json;
+use tracing::debug;
 
 use sdtd_catalog::service_name_of_folder;
 use sdtd_inventory::{FindingSeverity, FindingStyle, Findings};
@@ -44,7 +45,6 @@ pub enum ServiceCommand {
     Render(RenderServiceArgs),
 }
 
-/// Arguments of `sdtd service new`: the name, parent folder, Debian package, command, port, and whether it stores data.
 #[derive(Debug, Args)]
 pub struct NewServiceArgs {
     /// The service's name, such as `hello`.
@@ -66,7 +66,6 @@ pub struct NewServiceArgs {
     data: Option<String>,
 }
 
-/// Arguments of `sdtd service render`: the folder of the services, the inventory, and the hosts whose files to print.
 #[derive(Debug, Args)]
 pub struct RenderServiceArgs {
     /// The folder of a service, or of several.
@@ -79,10 +78,7 @@ pub struct RenderServiceArgs {
     only: Vec<HostName>,
 }
 
-/// Runs `sdtd service`: creates the folder of a user's own service, checks it, or prints its rendered files.
-///
-/// # Errors
-/// 2 when an argument or a service's folder is wrong.
+/// Runs `sdtd service`. A mistake in a service's folder is a usage error.
 pub fn run_service_command(global: &GlobalArgs, command: &ServiceCommand) -> CommandResult {
     match command {
         ServiceCommand::New(args) => Ok(create_service(global, args)?),
@@ -91,7 +87,6 @@ pub fn run_service_command(global: &GlobalArgs, command: &ServiceCommand) -> Com
     }
 }
 
-/// Asks the questions of `sdtd service new`, writes the folder and prints the next steps. Fails if the name is taken.
 fn create_service(global: &GlobalArgs, args: &NewServiceArgs) -> Result<(), CommandFailure> {
     let (name, folder) = (&args.name, args.dir.join(args.name.as_str()));
     if folder.exists() {
@@ -107,10 +102,12 @@ fn create_service(global: &GlobalArgs, args: &NewServiceArgs) -> Result<(), Comm
             "choose another name",
         ));
     }
+
     let skeleton = ask_for_skeleton(QuestionMode::new(global), args)?;
     let files = skeleton.render_files().context("can't create the files")?;
     write_new_folder(&args.dir, &folder, &files)
         .with_context(|| format!("can't write {}", folder.display()))?;
+
     let paths: Vec<&str> = files.iter().map(|(path, _)| *path).collect();
     let mut out = standard_output();
     let printed = if global.json {
@@ -131,7 +128,6 @@ fn create_service(global: &GlobalArgs, args: &NewServiceArgs) -> Result<(), Comm
     printed.map_err(output_error)
 }
 
-/// Gets a new service's package, command, port and whether it stores data from the options, the user or the defaults.
 fn ask_for_skeleton(
     asking: QuestionMode,
     args: &NewServiceArgs,
@@ -142,6 +138,7 @@ fn ask_for_skeleton(
         Some(SAMPLE_PACKAGE),
     );
     let package = asking.answer_for(args.package.as_deref(), &question, parse_package_name)?;
+
     let mut command = Vec::new();
     if package != SAMPLE_PACKAGE || args.command.is_some() {
         let question = OptionQuestion::new(
@@ -151,11 +148,13 @@ fn ask_for_skeleton(
         );
         command = asking.answer_for(args.command.as_deref(), &question, parse_command)?;
     }
+
     let question = OptionQuestion::new("Port for clients", "--port", Some("8000"));
     let port = asking.answer_for(args.port.as_deref(), &question, |text| {
         let port = text.parse::<u16>().ok().filter(|port| *port >= 1024);
         port.ok_or_else(|| usage_error(format!("`{text}` is not a port from 1024 to 65535"), ""))
     })?;
+
     let question = OptionQuestion::new("Does it store data", "--data", Some("no"));
     let has_data = command
         .iter()
@@ -168,6 +167,7 @@ fn ask_for_skeleton(
                 "",
             )),
         })?;
+
     Ok(ServiceSkeleton {
         name: args.name.clone(),
         package,
@@ -191,7 +191,7 @@ fn parse_package_name(text: &str) -> Result<String, CommandFailure> {
     Ok(text.to_owned())
 }
 
-/// Splits a command at blanks, and turns its placeholders into templates. Fails for quotes, or a relative program.
+/// Splits a command at blanks, and turns its placeholders into templates.
 fn parse_command(text: &str) -> Result<Vec<String>, CommandFailure> {
     if !text.starts_with('/') || text.contains(['"', '\'']) || text.contains("{{") {
         return Err(usage_error(
@@ -208,7 +208,7 @@ fn parse_command(text: &str) -> Result<Vec<String>, CommandFailure> {
     Ok(arguments.collect())
 }
 
-/// Creates `folder` inside `parent` with these files, by path inside it. It appears complete, or not at all.
+/// Creates `folder` inside `parent`. It appears with all its files, or not at all.
 fn write_new_folder(parent: &Path, folder: &Path, files: &[(&str, String)]) -> std::io::Result<()> {
     std::fs::create_dir_all(parent)?;
     let draft = tempfile::Builder::new()
@@ -250,9 +250,12 @@ fn check_services(global: &GlobalArgs, dir: &Path) -> CommandResult {
         .flat_map(|dir| find_service_folders(dir))
         .chain(folders.clone())
     {
-        // A service may need the others. Why one of them can't be loaded is found by its own check.
-        let _ = catalog.add_directory(&folder);
+        // A service may need the others. Why one can't be loaded is found by its own check.
+        if let Err(error) = catalog.add_directory(&folder) {
+            debug!(?folder, %error, "could not load a service");
+        }
     }
+
     let built_in = BuiltInNames {
         drivers: setup::create_drivers(),
         scale_options: super::scale::common_scale_options(),
@@ -264,6 +267,7 @@ fn check_services(global: &GlobalArgs, dir: &Path) -> CommandResult {
             check_service_folder(folder, &catalog, &built_in)?,
         ));
     }
+
     print_findings(global, &results).map_err(output_error)?;
     if results
         .iter()
@@ -275,7 +279,6 @@ fn check_services(global: &GlobalArgs, dir: &Path) -> CommandResult {
     Ok(())
 }
 
-/// Prints the findings of each folder with their lines, and a line with their number; or one JSON document.
 fn print_findings(global: &GlobalArgs, results: &[(&Path, Vec<Findings>)]) -> std::io::Result<()> {
     let mut out = standard_output();
     if global.json {
@@ -286,6 +289,7 @@ fn print_findings(global: &GlobalArgs, results: &[(&Path, Vec<Findings>)]) -> st
         for file in files {
             out.write_line(&format!("{}\n", file.render(FindingStyle::Coloured)))?;
         }
+
         let findings = files.iter().flat_map(|file| &file.findings);
         let errors = findings
             .clone()
@@ -305,7 +309,6 @@ fn print_findings(global: &GlobalArgs, results: &[(&Path, Vec<Findings>)]) -> st
     Ok(())
 }
 
-/// Runs `sdtd service render`: prints the files that a folder's services would get, offline; fails without instances.
 fn print_service_files(
     global: &GlobalArgs,
     args: &RenderServiceArgs,
@@ -315,6 +318,7 @@ fn print_service_files(
         .iter()
         .flat_map(|folder| service_name_of_folder(folder))
         .collect();
+
     let mut global = global.clone();
     global.templates.extend(folders);
     let opened = setup::open_inventory(&global, &args.inventory.clone().into())?;
@@ -323,6 +327,7 @@ fn print_service_files(
     let mut instances = plan(input)
         .and_then(|_| rendered_files(input))
         .map_err(plan_failure)?;
+
     instances.retain(|(id, _)| {
         services.contains(&id.service) && (args.only.is_empty() || args.only.contains(&id.host))
     });
@@ -340,7 +345,7 @@ fn print_service_files(
     print_rendered_files(&global, &instances).map_err(output_error)
 }
 
-/// Prints each file of these instances with secrets masked: below its path and mode, or as one line of JSON.
+/// Prints the files with their secrets masked.
 fn print_rendered_files(
     global: &GlobalArgs,
     instances: &[(InstanceId, Vec<DesiredFile>)],
@@ -354,7 +359,10 @@ fn print_rendered_files(
                 .map(|line| mask_line(line) + "\n")
                 .collect();
             if global.json {
-                out.write_json_line(&json!({ "v": SCHEMA, "instance": id, "host": id.host, "path": file.path, "mode": file.mode, "text": text }))?;
+                out.write_json_line(&json!({
+                    "v": SCHEMA, "instance": id, "host": id.host,
+                    "path": file.path, "mode": file.mode, "text": text,
+                }))?;
             } else {
                 out.write_line(&format!("==> {id}: {} ({})\n{text}", file.path, file.mode))?;
             }

@@ -14,7 +14,7 @@ use sdtd_run::verify::Prober;
 
 use super::setup::CommandRun;
 
-/// A service of the cluster, with the driver for its protocol, the driver action to use, and a prober.
+/// A service of the cluster, with the driver for its protocol.
 pub struct ServiceHandle {
     /// The service.
     pub service: ServiceName,
@@ -27,11 +27,12 @@ pub struct ServiceHandle {
 }
 
 impl ServiceHandle {
-    /// Finds the first service whose descriptor has the wanted driver action; fails if there is none.
-    /// It also fails if sdtd's own credentials for the cluster are unusable. Facts of some hosts may be missing.
+    /// Finds the first service whose descriptor has the wanted driver action. Facts of some hosts
+    /// may be missing.
     ///
     /// # Errors
-    /// When there is no such service; `does` is for that message, as in "supports topics".
+    /// When there is no such service (`does` is for that message, as in "supports topics"), or
+    /// sdtd's own credentials for the cluster are unusable.
     pub fn find(
         run: &CommandRun,
         observed: &Observed,
@@ -42,6 +43,7 @@ impl ServiceHandle {
             .session
             .create_prober(run.session.cluster_view(observed));
         prober.credentials.identity()?;
+
         for service in run.session.inventory.services.keys() {
             let folder = run.session.config.catalog.service_folder(service);
             let action = folder.and_then(|f| select_action(&f.descriptor)).cloned();
@@ -58,6 +60,7 @@ impl ServiceHandle {
                 });
             }
         }
+
         let cause = format!("no service in this inventory {does}");
         Err(CommandFailure::from_cause(
             FailureKind::Usage,
@@ -66,7 +69,7 @@ impl ServiceHandle {
         ))
     }
 
-    /// Returns the driver's capability to manage logins; fails if the cluster has no certificate authority yet.
+    /// Returns the driver's capability to manage logins. Fails if the cluster has no security.
     pub fn require_users(&self) -> Result<&dyn Users, Problem> {
         if self.prober.view.security.authorities.is_empty() {
             return Err(Problem::new(
@@ -78,7 +81,7 @@ impl ServiceHandle {
         self.driver.require_users()
     }
 
-    /// Returns the context (action, service, cluster and connections) that calls to this service's driver take.
+    /// Returns the context that each call to the driver takes.
     pub fn driver_request(&self) -> DriverRequest<'_> {
         self.prober
             .driver_request(&self.action.action, &self.service, None)

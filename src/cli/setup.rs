@@ -48,16 +48,13 @@ use super::error::{CommandError, CommandResult};
 use super::termination::TerminationSignals;
 use super::{GlobalArgs, InventoryArg, sockets, sudo_prompt};
 
-/// Loads the built-in catalog, extended by the user's own folders. Prints notes about them, once in a run of sdtd.
-///
-/// # Errors
-/// When a folder can't be read or a descriptor is wrong.
+/// Loads the built-in catalog, extended by the folders of `--templates`.
 pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
     Catalog::load(&global.templates)
         .map_err(|e| CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e))
 }
 
-/// A checked inventory with the catalog that it was checked against, the operator's secrets, and sdtd's own folders.
+/// A checked inventory, with what it was checked against.
 pub struct OpenedInventory {
     /// The inventory.
     pub loaded: LoadedInventory,
@@ -69,10 +66,8 @@ pub struct OpenedInventory {
     pub dirs: UserFolders,
 }
 
-/// Finds, reads and checks the inventory, and masks its secrets in all later output. Contacts no host.
-///
-/// # Errors
-/// When there is none, or anything in it is wrong.
+/// Finds, reads and checks the inventory, and masks its secrets in all later output. Contacts no
+/// host.
 pub fn open_inventory(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -80,11 +75,11 @@ pub fn open_inventory(
     open_edited_inventory(global, inventory, |_, text| Ok(text.to_owned()))
 }
 
-/// Reads and checks the inventory and its secrets, applies `edit` to its text in memory, and checks the result.
-/// The file stays as it is. The secrets are masked in all later output.
+/// Like [`open_inventory`], but applies `edit` to the text in memory. The file stays as it is.
 ///
 /// # Errors
-/// When there is no inventory, it is invalid, or `edit` fails. An edit that makes it invalid is refused as unsafe.
+/// `Usage` if the inventory is missing or invalid, `Refused` if the edit makes it invalid, and the
+/// error of `edit`.
 pub fn open_edited_inventory(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -93,6 +88,7 @@ pub fn open_edited_inventory(
     let dirs = UserFolders::find()?;
     let mut catalog = load_catalog(global)?;
     let path = find_inventory(inventory, &dirs)?;
+
     let mut env: InventoryVariables = std::env::vars().collect();
     // A pipe can be read only once. The loader reports a file that can't be read.
     let first_text = std::fs::read_to_string(&path).ok();
@@ -107,6 +103,7 @@ pub fn open_edited_inventory(
             .iter()
             .flat_map(|store| store.secrets().variables.clone()),
     );
+
     let read = |text: Option<&str>| {
         let loaded = sdtd_inventory::load_inventory(&path, text, &catalog, &env);
         loaded.map_err(|error| inventory_failure(global, &error))
@@ -118,11 +115,13 @@ pub fn open_edited_inventory(
             "a valid inventory names no place for secrets",
         )
     })?;
+
     let text = edit(&catalog, &loaded.text)?;
     if text != loaded.text {
         let kind = FailureKind::Refused;
         loaded = read(Some(&text)).map_err(|failure| failure.with_kind(kind))?;
     }
+
     catalog.add_apps(&loaded.cluster.apps).map_err(|e| {
         CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
     })?;
@@ -132,6 +131,7 @@ pub fn open_edited_inventory(
         &catalog,
         &BTreeMap::new(),
     )));
+
     Ok(OpenedInventory {
         secret_store,
         loaded,
@@ -140,7 +140,8 @@ pub fn open_edited_inventory(
     })
 }
 
-/// Opens the secret store that an inventory's text names, and masks its values in all output; `None` if unparsable.
+/// Opens the secret store that an inventory's text names, and masks its values in all output.
+/// Returns `None` if the text can't be parsed.
 fn open_secret_store(
     path: &Path,
     text: &str,
@@ -156,14 +157,15 @@ fn open_secret_store(
     let Some(source) = find_secrets_source(text, &context) else {
         return Ok(None);
     };
+
     let store = SecretStore::open(source)
         .map_err(|problem| CommandFailure::new(FailureKind::Usage, problem))?;
     report::hide_secrets(store.secrets().values_to_mask());
     Ok(Some(store))
 }
 
-/// Converts the errors of an inventory into a usage error: a problem for each with `--json`, else one text with all.
-/// For people, the mistakes are shown with their lines.
+/// Converts the errors of an inventory into a usage error: one problem for each with `--json`, else
+/// one text that shows them with their lines.
 pub(super) fn inventory_failure(global: &GlobalArgs, error: &InventoryError) -> CommandFailure {
     let kind = FailureKind::Usage;
     let findings = match error {
@@ -184,7 +186,7 @@ pub(super) fn inventory_failure(global: &GlobalArgs, error: &InventoryError) -> 
     CommandFailure::from_cause(kind, ErrorCode::InventoryInvalid, findings.render(style))
 }
 
-/// A run of a command: its ID, session with the hosts, reporters, Ctrl-C task, secret store, and local paths.
+/// A command's connections and output. One of its methods must end it, or output may be lost.
 pub struct CommandRun {
     /// The session, which plans and applies changes.
     pub session: Session,
@@ -224,7 +226,7 @@ pub enum RootNeed {
     IfFree,
 }
 
-/// Whether a run ends if any host fails to connect, skips hosts that are out of reach, or skips all that fail.
+/// Which errors of hosts end a run before it begins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UnreachablePolicy {
     /// The run ends if any host can't be reached.
@@ -247,7 +249,7 @@ impl UnreachablePolicy {
     }
 }
 
-/// The output side of a run without host connections: its event sink, printing task, screen, ID and start time.
+/// The output side of a run. A command that contacts no host needs only this.
 pub struct RunReporters {
     /// The sink for the run's events.
     pub events: EventSink,
@@ -263,7 +265,9 @@ impl RunReporters {
         summary.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.events.emit(EventKind::RunFinished(summary));
         drop(self.events);
-        let _ = self.reporters.await;
+        if let Err(error) = self.reporters.await {
+            debug!(%error, "the reporters have failed");
+        }
     }
 }
 
@@ -278,9 +282,11 @@ pub fn start_reporting(
     let began = std::time::Instant::now();
     let time = sdtd_model::unix_time_seconds();
     let id = format!("{time:010}-{}", std::process::id());
+
     let logs = (unreachable_policy != UnreachablePolicy::Ignore).then(|| opened.dirs.state.clone());
     let loaded = &opened.loaded;
     let (events, reporters, screen) = start_reporters(global, logs, loaded);
+
     events.emit(EventKind::RunStarted {
         command: command.to_owned(),
         cluster: loaded.cluster.name.to_string(),
@@ -291,6 +297,7 @@ pub fn start_reporting(
     for warning in loaded.warnings.to_problems(FindingSeverity::Warning) {
         events.emit_warning(warning);
     }
+
     RunReporters {
         events,
         reporters,
@@ -300,11 +307,11 @@ pub fn start_reporting(
     }
 }
 
-/// Starts a run and its reporters, and connects to all hosts; fails for an unreachable one unless the policy allows it.
-/// It asks for sudo's password if a host needs one.
+/// Starts a run and its reporters, and connects to all hosts. It asks for sudo's password if a host
+/// needs one.
 ///
 /// # Errors
-/// When a host can't be reached and `unreachable_policy` says that this is fatal.
+/// When a host's error ends the run under `unreachable_policy`, or the user interrupts the prompt.
 pub(crate) async fn begin_run(
     global: &GlobalArgs,
     opened: OpenedInventory,
@@ -322,9 +329,6 @@ pub(crate) async fn begin_run(
 }
 
 /// Like [`begin_run`], but the command says whether it needs root's rights.
-///
-/// # Errors
-/// When a host can't be reached and `unreachable_policy` says that this is fatal.
 pub(crate) async fn begin_run_with(
     global: &GlobalArgs,
     opened: OpenedInventory,
@@ -346,6 +350,7 @@ pub(crate) async fn begin_run_with(
         catalog,
         dirs,
     } = opened;
+
     let sockets = sockets::create_socket_folder()?;
     let access = ConnectOptions {
         accept_new: global.accept_new,
@@ -365,6 +370,7 @@ pub(crate) async fn begin_run_with(
             .map(|()| false),
     };
 
+    // Hosts that are connected later in the run need the same options and passwords.
     let later = Arc::new((access, asks, global.sudo_keyring.clone(), stored));
     let joiner = HostConnector::new(move |hosts| {
         let later = Arc::clone(&later);
@@ -379,6 +385,7 @@ pub(crate) async fn begin_run_with(
             hosts
         }
     });
+
     let config = RunConfig {
         run_id: id.clone(),
         catalog,
@@ -400,6 +407,7 @@ pub(crate) async fn begin_run_with(
         events: events.clone(),
         stop: StopSignal::default(),
     };
+
     let questions = (unreachable_policy != UnreachablePolicy::Ignore).then(|| events.clone());
     let interrupts = handle_interrupts(&session.stop, questions);
     let path = loaded.path;
@@ -435,7 +443,7 @@ pub(crate) async fn begin_run_with(
     Ok(run)
 }
 
-/// Connects to hosts. If `asks` is set, asks the user about unknown host keys, and connects to those hosts too.
+/// If `asks` is set, the user is asked about unknown host keys.
 async fn connect_with_questions(
     hosts: Vec<Host>,
     access: &ConnectOptions,
@@ -449,11 +457,8 @@ async fn connect_with_questions(
     (connected, failed)
 }
 
-/// Opens the inventory and connects to the reachable hosts, for a run without progress output or a log.
-/// The command prints its results itself.
-///
-/// # Errors
-/// When the inventory is wrong.
+/// Opens the inventory and connects to the reachable hosts, for a command that prints its results
+/// itself. The run shows no progress, and writes no log.
 pub(crate) async fn begin_unlogged_run(
     global: &GlobalArgs,
     inventory: &InventoryArg,
@@ -469,10 +474,8 @@ pub(crate) async fn begin_unlogged_run(
     .await
 }
 
-/// Fails if `failed` lists any host; the error names them, except with `--json`, whose output has done so.
-///
-/// # Errors
-/// When there are any.
+/// Fails if `failed` lists any host. The error names them, except with `--json`, whose document has
+/// done so.
 pub fn fail_if_unreachable(global: &GlobalArgs, failed: &[(HostName, HostError)]) -> CommandResult {
     if failed.is_empty() {
         return Ok(());
@@ -503,9 +506,6 @@ pub fn package_cache(global: &GlobalArgs, dirs: &UserFolders) -> PackageCache {
 }
 
 /// Returns the program, inventory and options with which sdtd starts itself again.
-///
-/// # Errors
-/// When the path of this program is unknown.
 pub fn self_invocation(global: &GlobalArgs, inventory: &Path) -> Result<SelfInvocation, Problem> {
     let mut options: Vec<OsString> = Vec::new();
     for folder in &global.templates {
@@ -526,13 +526,13 @@ pub fn self_invocation(global: &GlobalArgs, inventory: &Path) -> Result<SelfInvo
     })
 }
 
-/// Creates the registry of protocol clients (drivers), with the only built-in one: that for the message brokers.
+/// Creates the registry of the built-in drivers.
 #[must_use]
 pub fn create_drivers() -> DriverRegistry {
     DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::driver::KafkaDriver))
 }
 
-/// Starts the task that prints events and logs them below `logs`; returns its sink, its handle and the live screen.
+/// Starts the task that prints events, and logs them below `logs`.
 fn start_reporters(
     global: &GlobalArgs,
     logs: Option<PathBuf>,
@@ -556,7 +556,7 @@ fn start_reporters(
     (events, reporters, screen)
 }
 
-/// Starts a task for Ctrl-C: the first requests `stop` and warns through `events`, the second ends sdtd at once.
+/// The first Ctrl-C requests `stop` and warns through `events`. The second ends sdtd at once.
 fn handle_interrupts(stop: &StopSignal, events: Option<EventSink>) -> AbortHandle {
     let stop = stop.clone();
     let task = tokio::spawn(async move {
@@ -695,7 +695,9 @@ impl CommandRun {
         // The reporters end when the last sink is dropped.
         drop(self.events);
         drop(self.session);
-        let _ = self.reporters.await;
+        if let Err(error) = self.reporters.await {
+            debug!(%error, "the reporters have failed");
+        }
         drop(self.sockets);
     }
 }

@@ -7,23 +7,20 @@ use tempfile::TempDir;
 
 use sdtd_model::digest::sha256_hex;
 
-/// Returns the user's runtime folder; `None` if there is none, or if its path is too long for control sockets.
+/// `None` also if the folder's path is too long for control sockets.
 fn runtime_folder() -> Option<PathBuf> {
     let dir = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
     dir.filter(|dir| dir.as_os_str().len() < 40 && dir.is_dir())
 }
 
 /// Creates a temporary folder for the SSH control sockets of one run.
-///
-/// # Errors
-/// When it can't be made.
 pub fn create_socket_folder() -> anyhow::Result<TempDir> {
     let base = runtime_folder().unwrap_or_else(|| "/tmp".into());
     let created = tempfile::Builder::new().prefix("sdtd-").tempdir_in(&base);
     created.with_context(|| format!("can't create a folder in {}", base.display()))
 }
 
-/// Returns the folder for control sockets of persistent connections. It is in the user's runtime folder, or in `/tmp`.
+/// Returns the folder for the control sockets of persistent connections.
 #[must_use]
 pub fn persistent_socket_folder() -> PathBuf {
     let home = std::env::var("HOME").unwrap_or_default();

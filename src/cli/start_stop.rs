@@ -12,7 +12,6 @@ use super::roll_args::RollArgs;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd start` and `sdtd stop`: the inventory, the selected instances, and whether to show timings.
 #[derive(Debug, Args)]
 pub struct StartStopArgs {
     #[command(flatten)]
@@ -24,7 +23,6 @@ pub struct StartStopArgs {
     timings: TimingsArg,
 }
 
-/// Arguments of `sdtd restart`: those of `sdtd start`, and the options for rolling restarts.
 #[derive(Debug, Args)]
 pub struct RestartArgs {
     #[command(flatten)]
@@ -33,28 +31,19 @@ pub struct RestartArgs {
     roll: RollArgs,
 }
 
-/// Runs `sdtd start`: asks, starts the selected instances that do not run, and shows the state of all.
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd start`.
 pub(crate) async fn run_start(global: &GlobalArgs, args: &StartStopArgs) -> CommandResult {
     let request = RequestedAction::Start(args.selected_instances()).into();
     connect_and_apply(global, "start", args, request).await
 }
 
-/// Runs `sdtd stop`: shows the plan, asks, and stops the selected instances (all by default).
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd stop`.
 pub(crate) async fn run_stop(global: &GlobalArgs, args: &StartStopArgs) -> CommandResult {
     let request = RequestedAction::Stop(args.selected_instances()).into();
     connect_and_apply(global, "stop", args, request).await
 }
 
-/// Runs `sdtd restart`: asks, then does a rolling restart of the selected instances (all by default).
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd restart`.
 pub(crate) async fn run_restart(global: &GlobalArgs, args: &RestartArgs) -> CommandResult {
     let action = RequestedAction::Restart(args.start_stop.selected_instances());
     connect_and_apply(
@@ -67,13 +56,11 @@ pub(crate) async fn run_restart(global: &GlobalArgs, args: &RestartArgs) -> Comm
 }
 
 impl StartStopArgs {
-    /// Returns the instances selected with `--only`; all by default.
     fn selected_instances(&self) -> InstanceSelection {
         InstanceSelection(self.only.clone())
     }
 }
 
-/// Connects to the hosts, plans a request, asks the user, and applies the plan.
 async fn connect_and_apply(
     global: &GlobalArgs,
     command: &str,

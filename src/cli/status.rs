@@ -29,7 +29,6 @@ use super::error::{CommandError, CommandResult};
 use super::setup::{self, CommandRun};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd status`: the inventory, and whether to show the status again every two seconds.
 #[derive(Debug, Args)]
 pub struct StatusArgs {
     #[command(flatten)]
@@ -42,7 +41,7 @@ pub struct StatusArgs {
 /// How long `--watch` waits before it shows the status again.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
-/// An instance's state, role, version, uptime, memory, restarts, address and health, as a table row or in JSON.
+/// An instance, as a row of the table or in JSON.
 #[derive(Debug, Clone, Serialize)]
 struct InstanceRow {
     instance: String,
@@ -92,10 +91,11 @@ struct StatusDocument<'a> {
     newer: Vec<NewerVersion>,
 }
 
-/// Runs `sdtd status`: prints all instances and jobs, repeatedly with `--watch`; fails if any is unhealthy.
+/// Runs `sdtd status`.
 ///
 /// # Errors
-/// As the exit codes tell: 3 when a host can't be reached, 4 when an instance or a job is unhealthy.
+/// `Unreachable` if a host is, else `Unverified` if an instance or a job is unhealthy, or a restore
+/// is unfinished.
 pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -> CommandResult {
     let run = setup::begin_unlogged_run(global, &args.inventory, "status").await?;
     let result = loop {
@@ -109,7 +109,7 @@ pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -
     result
 }
 
-/// Probes all instances and jobs once, and prints them as text or JSON; fails if one is unhealthy or a host is down.
+/// Probes all instances and jobs once.
 async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) -> CommandResult {
     let observed = observe_reachable(&run.session).await;
     let failed = &observed.missing;
@@ -124,6 +124,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     );
     let mut jobs = job_rows(&observed.cluster, &engines);
     jobs.retain(|job| !job.removed);
+
     let leaving = observed.removed_host_notes(&run.session.planned_placement(&observed));
     let input = run.session.plan_input(&observed);
     let mut unfinished = versions::recorded_finalization_notes(input);
@@ -135,9 +136,11 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             .map(|(store, restore)| restore.to_note(store)),
     );
     let removed = removed_service_notes(input);
+
     let healthy = restores.is_empty()
         && rows.iter().all(|row| row.healthy || row.leaving)
         && jobs.iter().all(|job| job.healthy);
+
     let mut out = standard_output();
     if global.json {
         let (unreachable, refused) = setup::split_host_errors(failed);
@@ -170,6 +173,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             out.write_line("").map_err(output_error)?;
             write_job_table(&mut out, &jobs).map_err(output_error)?;
         }
+
         let notes = [
             leaving,
             removed,
@@ -186,12 +190,12 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             .collect();
         out.write_lines(&newer).map_err(output_error)?;
     }
+
     setup::fail_if_unreachable(global, failed)?;
     let unwell = CommandError::Reported(FailureKind::Unverified);
     if healthy { Ok(()) } else { Err(unwell) }
 }
 
-/// Returns an instance's table cells: name, state, role, version, uptime, memory, address and health.
 fn table_cells(row: &InstanceRow) -> Vec<String> {
     vec![
         row.instance.clone(),
@@ -218,31 +222,27 @@ async fn instance_rows(
     facts: &Facts,
     failed: &[(HostName, HostError)],
 ) -> Vec<InstanceRow> {
-    let row_of = |(member, leaving): (InstanceView, bool)| async move {
-        let facts = facts.get(&member.id.host);
+    let staying = prober.view.members.iter().map(|member| (member, false));
+    let leaving = prober.view.leaving.iter().map(|member| (member, true));
+
+    let mut rows = Vec::new();
+    for (member, leaving) in staying.chain(leaving) {
         let error = failed.iter().find(|(host, _)| *host == member.id.host);
         let unit = facts
-            .map(|f| f.units.get(&member.unit).cloned())
+            .get(&member.id.host)
+            .map(|facts| facts.units.get(&member.unit).cloned())
             .ok_or(error.map_or("unreachable", |(_, error)| error.state_name()));
-        let row = instance_row(prober, &member, unit).await;
-        InstanceRow { leaving, ..row }
-    };
-    let mark_leaving = |members: &[InstanceView], leaving| {
-        members
-            .iter()
-            .cloned()
-            .map(move |m| (m, leaving))
-            .collect::<Vec<_>>()
-    };
-    let (staying, leaving) = (
-        mark_leaving(&prober.view.members, false),
-        mark_leaving(&prober.view.leaving, true),
-    );
-    join_all(staying.into_iter().chain(leaving).map(row_of)).await
+        rows.push(async move {
+            let row = instance_row(prober, member, unit).await;
+
+            InstanceRow { leaving, ..row }
+        });
+    }
+    join_all(rows).await
 }
 
-/// Probes an instance for a limited time if its systemd unit (`known`) is active, and returns its row.
-/// `known` is the host's state if it can't be asked, and `Ok(None)` if the unit does not exist.
+/// Probes an instance if its unit is active. `known` is the host's state if that can't be asked,
+/// and `Ok(None)` if the unit does not exist.
 async fn instance_row(
     prober: &Prober,
     member: &InstanceView,

@@ -15,7 +15,6 @@ use super::error::CommandResult;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd support`: the inventory, the file to write, and the number of log lines of each instance.
 #[derive(Debug, Args)]
 pub struct SupportArgs {
     #[command(flatten)]
@@ -28,10 +27,10 @@ pub struct SupportArgs {
     lines: usize,
 }
 
-/// Runs `sdtd support`: collects logs, configuration and state of the cluster in one file, with secrets masked.
+/// Runs `sdtd support`.
 ///
 /// # Errors
-/// When the inventory is wrong or the file can't be written; a host out of reach is only named.
+/// When the inventory is wrong or the file can't be written. A host out of reach is only named.
 pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let env = std::env::vars().collect();
@@ -45,6 +44,7 @@ pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs)
         UnreachablePolicy::Ignore,
     )
     .await?;
+
     let now = sdtd_model::unix_time_seconds();
     let given = SupportInput {
         inventory: &text,
@@ -59,6 +59,7 @@ pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs)
     bundle.add_json("status.json", &instance_summaries(&prober).await.0);
     drop(prober);
     run.close().await;
+
     let default_path = || {
         PathBuf::from(format!(
             "sdtd-support-{cluster}-{}.tar.gz",
@@ -72,7 +73,6 @@ pub(crate) async fn run_support_command(global: &GlobalArgs, args: &SupportArgs)
     Ok(())
 }
 
-/// Prints, as text or JSON, the path of the file, and what could not be collected.
 fn print_result(
     global: &GlobalArgs,
     file: &std::path::Path,

@@ -4,6 +4,7 @@
 //! a run that has something to finish listens: one that has taken the cluster's lock.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tracing::debug;
 
 /// A listener for SIGTERM and SIGHUP.
 pub(super) struct TerminationSignals {
@@ -15,9 +16,9 @@ impl TerminationSignals {
     /// Begins to listen. A signal for which the system refuses that keeps its usual effect.
     pub(super) fn listen() -> Self {
         Self {
-            terminate: signal(SignalKind::terminate()).ok(),
+            terminate: listen_for(SignalKind::terminate()),
             hangup: (!is_hangup_ignored())
-                .then(|| signal(SignalKind::hangup()).ok())
+                .then(|| listen_for(SignalKind::hangup()))
                 .flatten(),
         }
     }
@@ -29,6 +30,12 @@ impl TerminationSignals {
             () = receive_signal(&mut self.hangup) => {}
         }
     }
+}
+
+fn listen_for(kind: SignalKind) -> Option<Signal> {
+    signal(kind)
+        .inspect_err(|error| debug!(?kind, %error, "could not listen for a signal"))
+        .ok()
 }
 
 async fn receive_signal(signal: &mut Option<Signal>) {

@@ -1,6 +1,7 @@
-//! `sdtd top`: shows hosts, instances, topics and groups in a terminal, refreshed each second. It changes nothing.
+//! `sdtd top`: shows hosts, instances, topics and groups in a terminal, refreshed each second.
 
 use clap::Args;
+use tracing::debug;
 
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::SCHEMA;
@@ -13,7 +14,6 @@ use super::live_cluster::{MessageService, with_reachable_hosts};
 use super::setup::CommandRun;
 use super::{GlobalArgs, InventoryArg, output_error, print_text};
 
-/// Arguments of `sdtd top`: the inventory, and whether to print one snapshot instead of the live screen.
 #[derive(Debug, Args)]
 pub struct TopArgs {
     #[command(flatten)]
@@ -23,10 +23,7 @@ pub struct TopArgs {
     once: bool,
 }
 
-/// Runs `sdtd top`: shows live cluster metrics until quit, or one snapshot with `--once`, `--json` or no terminal.
-///
-/// # Errors
-/// When no host can be reached.
+/// Runs `sdtd top`. Fails only if no host can be reached, or the output can't be written.
 pub(crate) async fn run_top_command(global: &GlobalArgs, args: &TopArgs) -> CommandResult {
     // A host that comes back must not cause a question about its key on the full screen.
     let unattended = global.without_questions();
@@ -48,6 +45,7 @@ async fn show_metrics(
     let session = &run.session;
     let mut collector = MessageService::find(run, observed)
         .map(|service| service.start_collector())
+        .inspect_err(|failure| debug!(%failure, "no brokers are sampled"))
         .unwrap_or_default();
     let prober = session.create_prober(session.cluster_view(observed));
     collector.watch_hosts(session, observed, &prober);

@@ -1,4 +1,8 @@
-//! `sdtd topics`: lists, describes, creates, alters and deletes topics, or applies those of the inventory.
+//! `sdtd topics`: lists, describes, creates, alters and deletes topics, or applies those of the
+//! inventory.
+//!
+//! A change is shown and confirmed first. It is compared again under the cluster's lock, and
+//! refused if it is no longer what the user has seen.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +23,7 @@ use sdtd_run::observe::observe_all;
 use crate::exit_code::exit_code;
 use crate::report::{self, standard_output};
 
-use super::elect::ElectArgs;
+use super::elect::{ElectArgs, join_ids};
 use super::error::CommandResult;
 use super::inventory_arg::InventoryOption;
 use super::operator::ask_to_continue;
@@ -28,7 +32,6 @@ use super::setup::{self, CommandRun, UnreachablePolicy};
 use super::topic_lookup::take_topic;
 use super::{GlobalArgs, InventoryArg, output_error};
 
-/// Arguments of `sdtd topics`: only its subcommand, which is list, describe, create, alter, delete, elect or apply.
 #[derive(Debug, Args)]
 pub struct TopicsArgs {
     #[command(subcommand)]
@@ -113,7 +116,7 @@ fn parse_setting(text: &str) -> Result<(String, String), String> {
 }
 
 impl TopicsCommand {
-    /// Returns the subcommand's inventory, and separates it from the topic names if needed; fails if no topic is left.
+    /// Returns the subcommand's inventory, and separates it from the names of topics.
     fn take_inventory(&mut self) -> Result<InventoryArg, CommandFailure> {
         match self {
             Self::List { inventory, .. } | Self::Apply { inventory } => Ok(inventory.clone()),
@@ -147,11 +150,7 @@ impl TopicsCommand {
     }
 }
 
-/// Runs `sdtd topics`: lists, describes, creates, alters, deletes or applies topics, or elects leaders.
-/// Changes ask the user first.
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd topics`.
 pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -> CommandResult {
     let mut what = args.what.clone();
     let inventory = what.take_inventory()?;
@@ -159,6 +158,7 @@ pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -
     if let TopicsCommand::Elect(args) = &what {
         return super::elect::run_elect_command(global, opened, args).await;
     }
+
     let run = setup::begin_run_with(
         &global.without_screen(),
         opened,
@@ -167,6 +167,7 @@ pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -
         setup::RootNeed::IfFree,
     )
     .await?;
+
     let result = run_topic_subcommand(global, &what, &run).await;
     let exit = result
         .as_ref()
@@ -179,7 +180,6 @@ pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -
     result
 }
 
-/// Runs a subcommand of `sdtd topics` other than `elect`. Changes ask the user first, and take the cluster's lock.
 async fn run_topic_subcommand(
     global: &GlobalArgs,
     what: &TopicsCommand,
@@ -187,6 +187,7 @@ async fn run_topic_subcommand(
 ) -> CommandResult {
     let observed = observe_all(&run.session).await?;
     let handle = ServiceHandle::find(run, &observed, |d| d.topics.as_ref(), "supports topics")?;
+
     match what {
         TopicsCommand::List { all, .. } => {
             let mut topics = handle.list_topics().await?;
@@ -274,16 +275,16 @@ async fn run_topic_subcommand(
     }
 }
 
-/// Returns the default replication factor: the number of the service's instances that serve clients, three at most.
+/// One replica for each instance that serves clients, and three at most.
 fn default_replication(view: &ClusterView, service: &ServiceName) -> i16 {
     i16::try_from(view.client_facing_instances(service).take(3).count()).unwrap_or(3)
 }
 
-/// Prints topics as a table or as JSON.
 fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), CommandFailure> {
     if global.json {
         return standard_output().write_json(&topics).map_err(output_error);
     }
+
     let in_sync = |t: &TopicInfo| {
         t.partitions
             .iter()
@@ -309,11 +310,11 @@ fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), Command
         .map_err(output_error)
 }
 
-/// Prints, as text or JSON, a topic with its settings and partitions.
 fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFailure> {
     if global.json {
         return standard_output().write_json(topic).map_err(output_error);
     }
+
     let mut lines = vec![format!(
         "{}: {} partitions, {} replicas",
         topic.name,
@@ -329,12 +330,7 @@ fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFail
     standard_output()
         .write_lines(&lines)
         .map_err(output_error)?;
-    let join_ids = |ids: &[i32]| {
-        ids.iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(" ")
-    };
+
     let partition_row = |p: &sdtd_driver::PartitionInfo| {
         let leader = p
             .leader
@@ -352,8 +348,7 @@ fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFail
         .map_err(output_error)
 }
 
-/// Creates or alters topics to match `wanted`: shows the changes, asks, and applies them under the cluster's lock.
-/// It refuses if the needed changes differ, or can't be determined, once it has the lock.
+/// Creates or alters topics to match `wanted`.
 async fn confirm_and_change_topics(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -368,6 +363,7 @@ async fn confirm_and_change_topics(
         .await;
     let changes: Vec<ResourceChange> =
         changes.map_err(|p| CommandFailure::new(FailureKind::Refused, p))?;
+
     let lines: Vec<String> = changes.iter().map(|change| change.text.clone()).collect();
     let document = json!({ "v": SCHEMA, "changes": lines });
     if changes.is_empty() {
@@ -377,6 +373,7 @@ async fn confirm_and_change_topics(
             "No changes: the topics are up to date.",
         )?);
     }
+
     for line in &lines {
         print_planned_change(global, line)?;
     }
@@ -404,7 +401,7 @@ async fn confirm_and_change_topics(
     Ok(())
 }
 
-/// Fails unless a second comparison of the topics has succeeded and found the changes that were shown.
+/// Fails unless a second comparison has succeeded, and found the changes that were shown.
 fn check_same_changes<T: PartialEq>(
     shown: &[T],
     compared: Result<Vec<T>, Problem>,
@@ -417,8 +414,6 @@ fn check_same_changes<T: PartialEq>(
     Err(Problem::new(ErrorCode::PlanOutdated, cause).with_help("run the same command again"))
 }
 
-/// Shows which topics will be deleted, asks the user, and deletes them under the cluster's lock.
-/// It refuses if a topic is gone, or has another number of partitions, once it has the lock.
 async fn confirm_and_delete_topics(
     global: &GlobalArgs,
     run: &CommandRun,
@@ -449,7 +444,7 @@ async fn confirm_and_delete_topics(
     Ok(())
 }
 
-/// Fetches the topics, and returns a line for each that says what is deleted; fails if one does not exist.
+/// Returns a line for each topic that says what is deleted. Fails if one does not exist.
 async fn describe_deletions(
     service: &ServiceHandle,
     names: &[String],

@@ -18,17 +18,13 @@ use super::{GlobalArgs, InventoryArg};
 /// A host with its response to a lock request, or the reason why it gave none.
 type HostLockAnswer = (HostName, Result<LockResponse, HostError>);
 
-/// Arguments of `sdtd unlock`: only the inventory.
 #[derive(Debug, Args)]
 pub struct UnlockArgs {
     #[command(flatten)]
     inventory: InventoryArg,
 }
 
-/// Runs `sdtd unlock`: shows who holds the cluster's lock, asks the user, and removes the lock.
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd unlock`.
 pub(crate) async fn run_unlock_command(global: &GlobalArgs, args: &UnlockArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "unlock", UnreachablePolicy::Fatal).await?;
@@ -45,8 +41,7 @@ pub(crate) async fn run_unlock_command(global: &GlobalArgs, args: &UnlockArgs) -
     }
 }
 
-/// Shows who holds the cluster's lock, asks, and breaks it; returns a headline, also if the cluster was not locked.
-/// It refuses if another run has taken the lock once the user has answered.
+/// Returns the headline. Refuses if another run has taken the lock while the user was asked.
 async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static str, CommandError> {
     let answers = query_lock_owners(run).await;
     let mut held_count = 0;
@@ -63,13 +58,16 @@ async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static s
         run.events
             .emit_warning(Problem::new(ErrorCode::LockHeld, text));
     }
+
     if held_count == 0 {
         check_answers(answers)?;
         return Ok("the cluster is not locked");
     }
+
     ask_to_continue(global, run).await?;
     let mut current = query_lock_owners(run).await;
     refuse_new_owner(&answers, &current)?;
+
     // A host that did not answer may have a new owner: it keeps its lock, and is reported.
     current.retain(|(_, answer)| answer.is_err());
     let mut places = host_state_paths(&run.session.inventory);
@@ -85,7 +83,7 @@ async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static s
 /// Asks all hosts who holds the cluster's lock, without changing it.
 async fn query_lock_owners(run: &CommandRun) -> Vec<HostLockAnswer> {
     let places = host_state_paths(&run.session.inventory);
-    // Renew the lock for an owner that does not exist: this names the holder without taking the lock.
+    // A renewal for an owner that does not exist names the holder, without taking the lock.
     let request = LockRequest::Renew(LockOwner {
         pid: 0,
         since: 0,
@@ -126,13 +124,7 @@ fn check_answers(answers: Vec<HostLockAnswer>) -> Result<(), CommandFailure> {
         .into_iter()
         .filter_map(|(host, answer)| Some((host, answer.err()?)));
     let problems = host_problems(&failed.collect::<Vec<_>>());
-    match problems.is_empty() {
-        true => Ok(()),
-        false => Err(CommandFailure::of_problems(
-            FailureKind::Unreachable,
-            problems,
-        )),
-    }
+    CommandFailure::if_any(FailureKind::Unreachable, problems)
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! `sdtd upgrade`: changes a service's version in the inventory, and deploys it with a rolling restart.
-//! Finalizing the upgrade can't be undone.
+//! `sdtd upgrade`: changes a service's version in the inventory, and deploys it with a rolling
+//! restart. Finalizing the upgrade can't be undone.
 
 use clap::{Args, ValueHint};
 
@@ -19,7 +19,7 @@ use super::roll_args::RollArgs;
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd upgrade`: the service, its new version or `--finalize`, inventory, restart options, timings.
+/// Arguments of `sdtd upgrade`.
 #[derive(Debug, Args)]
 #[command(
     override_usage = "sdtd upgrade [OPTIONS] <SERVICE> <VERSION> [INVENTORY]\n       \
@@ -45,13 +45,11 @@ pub struct UpgradeArgs {
     timings: TimingsArg,
 }
 
-/// The parsed request of `sdtd upgrade`: the service, and whether to change its version or to finalize it.
 struct UpgradeRequest {
     service: ServiceName,
     upgrade: UpgradeAction,
 }
 
-/// What an upgrade does: change the version, or finalize it.
 enum UpgradeAction {
     /// Change the service to this version.
     Version(String),
@@ -59,10 +57,7 @@ enum UpgradeAction {
     Finalized,
 }
 
-/// Runs `sdtd upgrade`: asks, then sets a service's version in the inventory and deploys it, or finalizes the upgrade.
-///
-/// # Errors
-/// As the exit codes tell; nothing is written unless it is agreed to.
+/// Runs `sdtd upgrade`. The inventory is edited only once the user agrees.
 pub(crate) async fn run_upgrade_command(global: &GlobalArgs, args: &UpgradeArgs) -> CommandResult {
     let (UpgradeRequest { service, upgrade }, inventory) = parse_request(args)?;
     let (opened, edit) =
@@ -84,6 +79,7 @@ pub(crate) async fn run_upgrade_command(global: &GlobalArgs, args: &UpgradeArgs)
         )
         .into());
     }
+
     let run = setup::begin_run(global, opened, "upgrade", UnreachablePolicy::Fatal).await?;
     let action = match upgrade {
         UpgradeAction::Version(_) => RequestedAction::default(),
@@ -94,7 +90,7 @@ pub(crate) async fn run_upgrade_command(global: &GlobalArgs, args: &UpgradeArgs)
     apply_request(global, run, change, &args.timings).await
 }
 
-/// Separates service, version and inventory in the positional arguments. Fails if a version is given to `--finalize`.
+/// Separates service, version and inventory in the positional arguments.
 fn parse_request(args: &UpgradeArgs) -> Result<(UpgradeRequest, InventoryArg), CommandFailure> {
     let options = [
         Some(&args.service),
@@ -105,6 +101,7 @@ fn parse_request(args: &UpgradeArgs) -> Result<(UpgradeRequest, InventoryArg), C
     let subjects = if args.finalize { 1 } else { 2 };
     let is_versioned = arguments.iter().skip(1).any(|arg| looks_like_version(arg));
     let inventory = args.inventory.take_beyond(subjects, &mut arguments);
+
     let upgrade = match (arguments.get(1), args.finalize) {
         (_, true) if is_versioned || arguments.len() > subjects => {
             let problem = Problem::new(
@@ -124,6 +121,7 @@ fn parse_request(args: &UpgradeArgs) -> Result<(UpgradeRequest, InventoryArg), C
             ));
         }
     };
+
     let service = arguments[0].parse::<ServiceName>();
     let service = service.map_err(|error| {
         CommandFailure::from_error(FailureKind::Usage, ErrorCode::InvalidArgument, error)
@@ -131,12 +129,10 @@ fn parse_request(args: &UpgradeArgs) -> Result<(UpgradeRequest, InventoryArg), C
     Ok((UpgradeRequest { service, upgrade }, inventory))
 }
 
-/// Whether an argument consists of digits and dots only.
 fn looks_like_version(arg: &str) -> bool {
     arg.chars().all(|c| c.is_ascii_digit() || c == '.')
 }
 
-/// Returns the inventory's text with another version for a service.
 fn set_version(text: &str, service: &str, version: &str) -> Result<String, CommandFailure> {
     set_scalar(text, &["services", service, "version"], version).map_err(|error| {
         let help = format!(

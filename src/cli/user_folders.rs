@@ -7,7 +7,7 @@ use etcetera::BaseStrategy;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 
-/// The folders for sdtd's own files on this machine: its cache, its state with run logs, and the roots of local hosts.
+/// The folders for sdtd's own files on this machine.
 #[derive(Debug, Clone)]
 pub struct UserFolders {
     /// Files that can be created again, such as downloaded packages.
@@ -24,10 +24,8 @@ impl UserFolders {
         self.state.join(cluster)
     }
 
-    /// Returns sdtd's cache, state and data folders: below `$SDTD_HOME` if that is set, else the XDG ones.
-    ///
-    /// # Errors
-    /// When there is no home directory.
+    /// Returns the folders below `$SDTD_HOME` if that is set, else the XDG ones. Fails if there is
+    /// no home directory.
     pub fn find() -> Result<Self, CommandFailure> {
         if let Some(home) = std::env::var_os("SDTD_HOME").map(PathBuf::from) {
             let home = std::path::absolute(&home).unwrap_or(home);
@@ -38,6 +36,7 @@ impl UserFolders {
                 data: below_home("local"),
             });
         }
+
         let base = etcetera::choose_base_strategy().map_err(|e| {
             CommandFailure::from_cause(
                 FailureKind::Usage,

@@ -1,4 +1,5 @@
-//! `sdtd users`: lists logins, prints the settings of clients, and deletes logins that the inventory no longer has.
+//! `sdtd users`: lists logins, prints the settings of clients, and deletes logins that the
+//! inventory no longer has.
 
 use clap::{Args, Subcommand};
 use serde_json::json;
@@ -42,7 +43,6 @@ pub enum UsersCommand {
     },
 }
 
-/// Arguments of `sdtd users show`: the login, the kind of client, whether to use outside addresses, and the inventory.
 #[derive(Debug, Args)]
 pub struct ShowUserArgs {
     /// The login: the name of a user, or one of its `logins`.
@@ -57,7 +57,7 @@ pub struct ShowUserArgs {
     inventory: InventoryOption,
 }
 
-/// Runs `sdtd users`: lists the logins, shows the client settings of one, or deletes one from the cluster.
+/// Runs `sdtd users`.
 ///
 /// # Errors
 /// When the cluster has no security or no such login, or does not answer.
@@ -101,7 +101,6 @@ struct UsersContext<'a> {
 }
 
 impl UsersContext<'_> {
-    /// Prints, as a table or JSON, the inventory's logins with permissions and pending changes, and unlisted logins.
     async fn list_logins(&self) -> Result<(), CommandFailure> {
         let wanted = &self.run.session.inventory.security.logins;
         let found = self
@@ -109,11 +108,15 @@ impl UsersContext<'_> {
             .require_users()?
             .compare_logins(self.service.driver_request(), wanted)
             .await?;
+
         let mut out = standard_output();
         if self.global.json {
-            let document = json!({ "v": SCHEMA, "logins": wanted, "changes": found.changes, "unlisted": found.unlisted });
+            let document = json!({
+                "v": SCHEMA, "logins": wanted, "changes": found.changes, "unlisted": found.unlisted,
+            });
             return out.write_json(&document).map_err(output_error);
         }
+
         let mut rows = Vec::new();
         for (login, allowed) in wanted {
             let mut row = vec![login.to_string()];
@@ -139,6 +142,7 @@ impl UsersContext<'_> {
                 .map(str::to_owned)
                 .into()
         }));
+
         if rows.is_empty() {
             return out
                 .write_line(
@@ -153,7 +157,7 @@ impl UsersContext<'_> {
         .map_err(output_error)
     }
 
-    /// Writes the CA certificate file, and prints a login's client settings, password unmasked, as text or JSON.
+    /// Prints the password unmasked, and writes the authority's file that the settings name.
     fn show_settings(&self, args: &ShowUserArgs) -> Result<(), CommandFailure> {
         let (session, users) = (&self.run.session, self.service.require_users()?);
         let logins = &session.inventory.security.logins;
@@ -165,6 +169,7 @@ impl UsersContext<'_> {
                 &help,
             ));
         };
+
         let view = &self.service.prober.view;
         let instances = view.instances_of_service(&self.service.service);
         let servers: Vec<String> = instances
@@ -187,6 +192,7 @@ impl UsersContext<'_> {
                 "the outside port accepts these settings only after `sdtd security on --finalize`",
             );
         }
+
         let access = ClientAccess {
             servers: servers.join(","),
             login: login.clone(),
@@ -203,6 +209,7 @@ impl UsersContext<'_> {
                 &format!("choose one of {known}"),
             ));
         };
+
         let document = format!(
             "{}\n",
             json!({ "v": SCHEMA, "access": access, "settings": text })
@@ -212,10 +219,10 @@ impl UsersContext<'_> {
             .map_err(output_error)
     }
 
-    /// Deletes a login from the cluster, and then its password from the operator's secrets.
     async fn delete_login_and_password(&self, login: &str) -> Result<(), CommandFailure> {
         let (users, request) = (self.service.require_users()?, self.service.driver_request());
         users.delete_login(request, login).await?;
+
         // A later login of the same name must not get the old password.
         let mut secrets = self.run.session.secrets.clone();
         secrets.passwords.remove(login);
@@ -227,7 +234,6 @@ impl UsersContext<'_> {
         Ok(())
     }
 
-    /// Asks, and deletes a login and its password under the lock; refuses an unknown login, or one in the inventory.
     async fn delete_login(&self, login: &str) -> CommandResult {
         let (users, request) = (self.service.require_users()?, self.service.driver_request());
         let wanted = &self.run.session.inventory.security.logins;
@@ -250,6 +256,7 @@ impl UsersContext<'_> {
             )
             .into());
         }
+
         print_note(&format!(
             "programs that log in as `{login}` will be refused"
         ));
@@ -271,7 +278,6 @@ impl UsersContext<'_> {
     }
 }
 
-/// Returns the failure for an argument that names no login.
 fn unknown_login_error(cause: String, help: &str) -> CommandFailure {
     CommandFailure::new(
         FailureKind::Usage,

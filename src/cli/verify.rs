@@ -12,17 +12,13 @@ use super::error::{CommandError, CommandResult};
 use super::setup::{self, UnreachablePolicy};
 use super::{GlobalArgs, InventoryArg};
 
-/// Arguments of `sdtd verify`: only the inventory.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
     #[command(flatten)]
     inventory: InventoryArg,
 }
 
-/// Runs `sdtd verify`: checks all instances, quorums and services; records the cluster as verified, or fails.
-///
-/// # Errors
-/// As the exit codes tell.
+/// Runs `sdtd verify`. If it passes, the cluster is recorded as verified.
 pub(crate) async fn run_verify_command(global: &GlobalArgs, args: &VerifyArgs) -> CommandResult {
     let opened = setup::open_inventory(global, &args.inventory)?;
     let run = setup::begin_run(global, opened, "verify", UnreachablePolicy::Fatal).await?;

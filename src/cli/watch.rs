@@ -1,10 +1,12 @@
-//! `sdtd watch`: checks the cluster every few minutes, and sends each alert once, and one message when it is over.
+//! `sdtd watch`: checks the cluster every few minutes, and sends each alert once, and one message
+//! when it is over.
 //!
 //! 1. A check looks until every new condition with a delay of at most a minute has lasted or ended.
 //! 2. While a run of sdtd holds the cluster's lock, a check sends only alerts that no run causes.
-//! 3. What was sent is kept in a file, so separate checks from a timer behave as one program. What could not be sent is
-//!    sent again by the next check.
-//! 4. Checks go on during a backup. With `--once` the backup comes first, so that the check reports its failure.
+//! 3. What was sent is kept in a file, so separate checks from a timer behave as one program. What
+//!    could not be sent is sent again by the next check.
+//! 4. Checks go on during a backup. With `--once` the backup comes first, so that the check reports
+//!    its failure.
 
 use std::time::Duration;
 
@@ -36,7 +38,6 @@ use super::{GlobalArgs, InventoryArg, output_error, print_text};
 /// The longest delay of an alert for which a check waits; longer ones span several checks.
 const LONGEST_WAIT_S: u64 = 60;
 
-/// Arguments of `sdtd watch`: inventory, check once or at an interval, webhook, command, alert delay, test, backups.
 #[derive(Debug, Args)]
 pub struct WatchArgs {
     #[command(flatten)]
@@ -81,11 +82,11 @@ struct WatchMemory {
     open: OpenAlerts,
 }
 
-/// Runs `sdtd watch`: checks the cluster once or until Ctrl-C, sends alerts, and makes the backups that are due.
-/// `--test` only sends a made-up alert.
+/// Runs `sdtd watch`.
 ///
 /// # Errors
-/// When the inventory is wrong at the start; with `--once` also when an alert is open or can't be sent.
+/// When the inventory is wrong at the start; with `--once` also when an alert is open or can't be
+/// sent.
 pub(crate) async fn run_watch_command(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
     let cluster = setup::open_inventory(global, &args.inventory)?
         .loaded
@@ -97,6 +98,7 @@ pub(crate) async fn run_watch_command(global: &GlobalArgs, args: &WatchArgs) -> 
         print_notification(global, &delivery.notification)?;
         return Ok(delivery.result?);
     }
+
     let global = global.without_questions();
     let back_up = async || Box::pin(args.backups.back_up_if_due(&global, &args.inventory)).await;
     let check = async || Box::pin(check_cluster(&global, args)).await;
@@ -111,6 +113,7 @@ pub(crate) async fn run_watch_command(global: &GlobalArgs, args: &WatchArgs) -> 
         );
         Ok(())
     };
+
     let mut signals = TerminationSignals::listen();
     tokio::select! {
         result = watching => result,
@@ -134,7 +137,8 @@ async fn repeat_forever(
     }
 }
 
-/// Checks health and drift, sends and saves the alerts that began or ended; fails if one is open or can't be sent.
+/// Checks health and drift, and sends the alerts that began or ended. Fails if one is open or can't
+/// be sent.
 async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
     let run = begin_silent_run(
         global,
@@ -142,15 +146,15 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
         "watch",
     )
     .await?;
-    let (cluster, path) = (
-        run.session.inventory.name.to_string(),
-        run.state_folder().join("watch.json"),
-    );
+    let cluster = run.session.inventory.name.to_string();
+    let path = run.state_folder().join("watch.json");
     let mut memory: WatchMemory = load_alert_memory(&path);
+
     let observed = observe_reachable(&run.session).await;
     let collector = start_health_collector(&run, &observed);
     let snapshot = wait_for_pending_alerts(&collector, args, &mut memory.tracker).await;
     let mut current = memory.tracker.current_alerts().to_vec();
+
     // A plan would also start what is down, so it shows drift only in a cluster without outages.
     let can_plan =
         !snapshot.has_active_run() && !current.iter().any(|alert| alert.kind.is_outage());
@@ -173,10 +177,12 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
         current.extend(earlier_drift);
     }
     current.extend(args.backups.read_alert(&run.state_folder()));
+
     // A run may have begun while the plan was made.
     let has_active_run = snapshot.has_active_run() || collector.snapshot().has_active_run();
     drop(collector);
     run.close().await;
+
     let sender = args.alert_sender();
     let mut result = Ok(());
     for change in sender.list_due_changes(&memory.open, &current, &snapshot, has_active_run) {
@@ -188,6 +194,7 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
             .and(delivery.result.map_err(CommandFailure::from))
             .and(print_notification(global, &delivery.notification));
     }
+
     save_alert_memory(&path, &memory).with_context(|| format!("can't write {}", path.display()))?;
     print_check(global, has_active_run, &memory.open.0)?;
     result?;
@@ -197,8 +204,8 @@ async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
     }
 }
 
-/// Samples into `tracker` for up to 2 minutes, until new alerts have lasted or ended; returns the last snapshot.
-/// It waits only for alerts with a short delay, and not while a run is active.
+/// Samples into `tracker` until new alerts with a short delay have lasted or ended, and returns the
+/// last snapshot. It does not wait while a run is active.
 async fn wait_for_pending_alerts(
     collector: &Collector,
     args: &WatchArgs,
@@ -225,7 +232,7 @@ async fn wait_for_pending_alerts(
     }
 }
 
-/// Plans a deploy, and returns an alert if it would change something or is refused; fails if no plan can be made.
+/// Returns an alert if a deploy would change something, or would be refused.
 async fn find_drift(run: &CommandRun) -> Result<Option<Alert>, CommandFailure> {
     let request = RequestedAction::Deploy(DeployOptions::default()).into();
     let session = run.session.without_events();
@@ -247,7 +254,6 @@ async fn find_drift(run: &CommandRun) -> Result<Option<Alert>, CommandFailure> {
     }))
 }
 
-/// Prints a notification as a line of text or of JSON.
 fn print_notification(
     global: &GlobalArgs,
     notification: &AlertNotification,
@@ -261,7 +267,6 @@ fn print_notification(
     printed.map_err(output_error)
 }
 
-/// Prints a line with the time and the open alerts, or that a run is active; nothing if the output is quiet or JSON.
 fn print_check(
     global: &GlobalArgs,
     has_active_run: bool,
