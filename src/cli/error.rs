@@ -1,6 +1,7 @@
 //! How a command ends if it does not succeed.
 
 use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 
 /// The result of a whole command.
@@ -44,4 +45,15 @@ impl From<anyhow::Error> for CommandError {
     fn from(error: anyhow::Error) -> Self {
         Self::Failed(error.into())
     }
+}
+
+/// Creates the failure for an invalid argument. An empty `help` is left out.
+pub fn usage_error(cause: impl Into<String>, help: &str) -> CommandFailure {
+    let problem = Problem::new(ErrorCode::InvalidArgument, cause);
+    let problem = if help.is_empty() {
+        problem
+    } else {
+        problem.with_help(help)
+    };
+    CommandFailure::new(FailureKind::Usage, problem)
 }

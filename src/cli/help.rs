@@ -79,7 +79,7 @@ const NEXT_STEPS: &str = "\
 const MAX_WIDTH: usize = 100;
 
 /// Returns the command line of `sdtd` with groups and examples in its help.
-pub(super) fn add_help(root: Command) -> Command {
+pub(crate) fn add_help(root: Command) -> Command {
     // clap has no groups of subcommands, so we list them ourselves.
     let template = format!(
         "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{}{{after-help}}",
@@ -192,7 +192,7 @@ do each task. Scripts can rely on the [exit codes](exit-codes.md).
 ";
 
 /// Returns the reference of all commands as Markdown: their groups, summaries and examples.
-pub(super) fn command_reference(root: &Command) -> String {
+pub(crate) fn command_reference(root: &Command) -> String {
     let mut text = REFERENCE_HEAD.to_owned();
     for (heading, names) in GROUPS {
         let _ = writeln!(
@@ -220,7 +220,7 @@ pub(super) fn command_reference(root: &Command) -> String {
 }
 
 /// Returns the reference of all exit codes as Markdown.
-pub(super) fn exit_code_reference() -> String {
+pub(crate) fn exit_code_reference() -> String {
     let mut text = "\
 # Exit codes
 

@@ -1,84 +1,34 @@
 //! The command line: parses the arguments, runs the command, and returns its exit code.
+//!
+//! This file only dispatches. `commands` has the commands, `args` the arguments that they share,
+//! and `context` what they stand on: the inventory, the run and its reporters.
 
-mod backup;
-mod backup_schedule;
-mod bench;
-mod bundle;
-mod change;
-mod check;
-mod consume;
-mod dashboard;
-mod deploy;
-mod destroy;
-mod diagram;
-mod disconnect;
-mod drill;
-mod drill_event;
-mod drill_setup;
-mod drills;
-mod elect;
+mod args;
+mod commands;
+mod context;
 mod error;
-mod exec;
-mod explain;
-mod groups;
 mod help;
-mod history;
-mod host_selection;
-mod init;
-mod inventory_arg;
-mod inventory_edit;
-mod jobs;
-mod last_inventory;
-mod live_cluster;
-mod lock_requirements;
-mod maintain;
-mod migrate;
-mod operator;
-mod plan;
-mod produce;
-mod questions;
-mod replace;
-mod restore;
-mod roll_args;
-mod rollback;
-mod scale;
-mod secret;
-mod security;
-mod serve_dashboard;
-mod service;
-mod service_handle;
-mod setup;
-mod sockets;
-mod start_stop;
-mod status;
-mod sudo_prompt;
-mod support;
-mod termination;
-mod top;
-mod topic_lookup;
-mod topics;
-mod unlock;
-mod upgrade;
-mod user_folders;
-mod users;
-mod verify;
-mod watch;
+mod output;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
-use sdtd_plan::view::plan_text::PlanDetail;
-use sdtd_run::exec::RelayPolicy;
-use sdtd_traffic::message_text::MessageFormat;
 
 use crate::exit_code::exit_code;
-use crate::report::{Verbosity, standard_output};
-use error::{CommandError, CommandResult};
-pub use inventory_arg::InventoryArg;
+
+use self::args::global::GlobalArgs;
+use self::commands::change::{maintain, migrate, rebalance, rollback, scale, start_stop, upgrade};
+use self::commands::data::{consume, groups, jobs, produce, topics};
+use self::commands::fix::{disconnect, exec, explain, history, replace, support, unlock};
+use self::commands::look::{dashboard, diagram, logs, serve_dashboard, status, top, watch};
+use self::commands::protect::{backup, restore, secret, security, users};
+use self::commands::setup::{check, deploy, destroy, init, plan};
+use self::commands::testing::{bench, drill, verify};
+use self::commands::tools::{bundle, completions, lock_requirements, reference, schema, service};
+use self::error::{CommandError, CommandResult};
 
 /// Turns a handful of Linux hosts into a correct, highly available data cluster, over SSH.
 #[derive(Debug, Parser)]
@@ -88,130 +38,6 @@ pub struct Cli {
     global: GlobalArgs,
     #[command(subcommand)]
     command: Command,
-}
-
-/// The options of all commands.
-#[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Options of all commands")]
-pub struct GlobalArgs {
-    /// Print JSON: one event or document per line.
-    #[arg(long, global = true)]
-    json: bool,
-    /// Print only failures and the summary.
-    #[arg(short, long, global = true, conflicts_with = "verbose")]
-    quiet: bool,
-    /// Print every step.
-    #[arg(short, long, global = true)]
-    verbose: bool,
-    /// Answer yes to all questions.
-    #[arg(short, long, global = true)]
-    yes: bool,
-    /// Work on at most N hosts at once.
-    #[arg(
-        long,
-        global = true,
-        hide_short_help = true,
-        default_value_t = 32,
-        value_name = "N"
-    )]
-    forks: usize,
-    /// Wait N times as long as usual for services to start and stop, for slow hosts.
-    #[arg(long, global = true, hide_short_help = true, default_value_t = 1)]
-    #[arg(value_name = "N", env = "SDTD_PATIENCE")]
-    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
-    patience: u32,
-    /// Always let hosts pass packages on to each other, even if this machine could send them quickly.
-    #[arg(
-        long,
-        global = true,
-        hide_short_help = true,
-        conflicts_with = "no_fan_out"
-    )]
-    fan_out: bool,
-    /// Send each package from this machine to every host; hosts never pass packages on.
-    #[arg(long, global = true, hide_short_help = true)]
-    no_fan_out: bool,
-    /// Folder of a service, or of several, that extend or override the built-in ones (may be repeated).
-    #[arg(
-        long,
-        global = true,
-        hide_short_help = true,
-        value_name = "DIR",
-        env = "SDTD_TEMPLATES"
-    )]
-    templates: Vec<PathBuf>,
-    /// Folder of package files, or a bundle; nothing is downloaded then.
-    #[arg(long, global = true, hide_short_help = true, value_name = "DIR|FILE")]
-    packages: Option<PathBuf>,
-    /// Accept and save the SSH keys of unknown hosts.
-    #[arg(long, global = true, hide_short_help = true)]
-    accept_new: bool,
-    /// Wait up to this many seconds if another run holds the cluster's lock.
-    #[arg(
-        long,
-        global = true,
-        hide_short_help = true,
-        default_value_t = 0,
-        value_name = "SECONDS",
-        value_parser = sdtd_model::units::parse_seconds
-    )]
-    lock_wait: u64,
-    /// Ask for the sudo password even if one is stored, in the secrets or in SDTD_SUDO_PASSWORD.
-    #[arg(long, global = true, hide_short_help = true)]
-    ask_sudo_password: bool,
-    #[arg(skip)]
-    sudo_keyring: sdtd_run::fleet::sudo::SudoKeyring,
-}
-
-impl GlobalArgs {
-    /// Returns a copy that hides progress, for commands that print their own output.
-    fn without_screen(&self) -> Self {
-        Self {
-            quiet: true,
-            json: false,
-            ..self.clone()
-        }
-    }
-
-    /// Returns a copy with `--yes`, for commands that run unattended.
-    fn without_questions(&self) -> Self {
-        Self {
-            yes: true,
-            ..self.clone()
-        }
-    }
-
-    fn relay_policy(&self) -> RelayPolicy {
-        match (self.fan_out, self.no_fan_out) {
-            (_, true) => RelayPolicy::Never,
-            (true, _) => RelayPolicy::Always,
-            _ => RelayPolicy::WhenFaster,
-        }
-    }
-
-    fn message_format(&self, given: Option<MessageFormat>) -> MessageFormat {
-        given.unwrap_or(if self.json {
-            MessageFormat::Json
-        } else {
-            MessageFormat::Text
-        })
-    }
-
-    fn plan_detail(&self) -> PlanDetail {
-        if self.verbose {
-            PlanDetail::Full
-        } else {
-            PlanDetail::Usual
-        }
-    }
-
-    fn verbosity(&self) -> Verbosity {
-        match (self.quiet, self.verbose) {
-            (true, _) => Verbosity::Quiet,
-            (_, true) => Verbosity::Verbose,
-            _ => Verbosity::default(),
-        }
-    }
 }
 
 /// The subcommands of `sdtd`.
@@ -284,7 +110,7 @@ enum Command {
     /// It changes both the inventory and the cluster.
     Scale(scale::ScaleArgs),
     /// Distribute data evenly among the members.
-    Rebalance(scale::RebalanceArgs),
+    Rebalance(rebalance::RebalanceArgs),
     /// Run a command such as `reboot` on one host at a time.
     ///
     /// Each host's services are stopped meanwhile, and only while the cluster is healthy.
@@ -314,7 +140,7 @@ enum Command {
     /// It first lists what will be deleted.
     Destroy(destroy::DestroyArgs),
     /// Show or follow the logs of instances.
-    Logs(exec::LogsArgs),
+    Logs(logs::LogsArgs),
     /// Run a command as root on all hosts at once.
     Exec(exec::ExecArgs),
     /// List earlier runs, or show the output of one again.
@@ -448,7 +274,7 @@ async fn run_command(cli: &Cli) -> CommandResult {
         Command::Stop(args) => start_stop::run_stop(global, args).await?,
         Command::Restart(args) => start_stop::run_restart(global, args).await?,
         Command::Scale(args) => scale::run_scale_command(global, args).await?,
-        Command::Rebalance(args) => scale::run_rebalance(global, args).await?,
+        Command::Rebalance(args) => rebalance::run_rebalance(global, args).await?,
         Command::Maintain(args) => maintain::run_maintain_command(global, args).await?,
         Command::Replace(args) => replace::run_replace_command(global, args).await?,
         Command::Upgrade(args) => upgrade::run_upgrade_command(global, args).await?,
@@ -457,7 +283,7 @@ async fn run_command(cli: &Cli) -> CommandResult {
         Command::Backup(args) => backup::run_backup_command(global, args).await?,
         Command::Restore(args) => restore::run_restore_command(global, args).await?,
         Command::Destroy(args) => destroy::run_destroy_command(global, args).await?,
-        Command::Logs(args) => exec::run_logs(global, args).await?,
+        Command::Logs(args) => logs::run_logs(global, args).await?,
         Command::Exec(args) => exec::run_exec_command(global, args).await?,
         Command::History(args) => history::run_history_command(global, args)?,
         Command::Support(args) => support::run_support_command(global, args).await?,
@@ -474,40 +300,14 @@ async fn run_command(cli: &Cli) -> CommandResult {
         Command::Service(command) => service::run_service_command(global, command)?,
         Command::Explain(args) => explain::run_explain_command(global, args)?,
         Command::Completions { shell } => {
-            let mut text = Vec::new();
-            clap_complete::generate(*shell, &mut Cli::command(), "sdtd", &mut text);
-            print_text(&String::from_utf8_lossy(&text))?;
+            completions::run_completions_command(Cli::command(), *shell)?
         }
-        Command::Schema => {
-            let catalog = setup::load_catalog(global)?;
-            let schema = sdtd_inventory::inventory_schema(&catalog);
-            print_text(&serde_json::to_string_pretty(&schema).unwrap_or_default())?;
-        }
+        Command::Schema => schema::run_schema_command(global)?,
         Command::Reference { which } => {
-            let catalog = setup::load_catalog(global)?;
-            print_text(&match which.as_str() {
-                "catalog" => sdtd_catalog::catalog_reference(),
-                "templates" => sdtd_catalog::template_reference(),
-                "commands" => help::command_reference(&Cli::command()),
-                "exit-codes" => help::exit_code_reference(),
-                "errors" => crate::report::error_reference(),
-                "drills" => sdtd_drill::drill_spec::drill_reference(),
-                _ => sdtd_inventory::inventory_reference(&catalog),
-            })?;
+            reference::run_reference_command(global, &Cli::command(), which)?
         }
     }
     Ok(())
-}
-
-/// Prints a text to the standard output, with a single line break at its end.
-fn print_text(text: &str) -> Result<(), CommandFailure> {
-    let mut out = standard_output();
-    out.write_line(text.trim_end()).map_err(output_error)
-}
-
-/// Converts an error while writing output into a command's failure.
-fn output_error(error: std::io::Error) -> CommandFailure {
-    CommandFailure::from_error(FailureKind::Failed, ErrorCode::OutputFailed, error)
 }
 
 /// Prints a command's error, unless the user has seen it, and returns its exit code.

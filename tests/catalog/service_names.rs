@@ -8,13 +8,16 @@ use crate::support::service_cases::service_folders;
 
 /// The only line outside Kafka's crate that may name a service: it registers the driver.
 const EXCEPTIONS: [(&str, &str); 1] = [(
-    "src/cli/setup.rs",
+    "src/cli/context/resources.rs",
     r#"DriverRegistry::default().with("kafka", Arc::new(sdtd_kafka::driver::KafkaDriver))"#,
 )];
 
 /// These print sdtd's own metrics as a dashboard for any Grafana. They know its file format, but
 /// not the service.
-const GRAFANA_EXPORT: [&str; 2] = ["crates/monitor/src/prometheus", "src/cli/dashboard.rs"];
+const GRAFANA_EXPORT: [&str; 2] = [
+    "crates/monitor/src/prometheus",
+    "src/cli/commands/look/dashboard.rs",
+];
 
 /// Service names that are also ordinary terms in the engine.
 const GENERIC_NAMES: [&str; 3] = ["dashboard", "java", "python"];

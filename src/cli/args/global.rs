@@ -1,0 +1,139 @@
+//! The options that every command accepts.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use sdtd_plan::view::plan_text::PlanDetail;
+use sdtd_run::exec::RelayPolicy;
+use sdtd_traffic::message_text::MessageFormat;
+
+use crate::report::Verbosity;
+
+/// The options of all commands.
+#[derive(Debug, Clone, Args)]
+#[command(next_help_heading = "Options of all commands")]
+pub struct GlobalArgs {
+    /// Print JSON: one event or document per line.
+    #[arg(long, global = true)]
+    pub json: bool,
+    /// Print only failures and the summary.
+    #[arg(short, long, global = true, conflicts_with = "verbose")]
+    pub quiet: bool,
+    /// Print every step.
+    #[arg(short, long, global = true)]
+    pub verbose: bool,
+    /// Answer yes to all questions.
+    #[arg(short, long, global = true)]
+    pub yes: bool,
+    /// Work on at most N hosts at once.
+    #[arg(
+        long,
+        global = true,
+        hide_short_help = true,
+        default_value_t = 32,
+        value_name = "N"
+    )]
+    pub forks: usize,
+    /// Wait N times as long as usual for services to start and stop, for slow hosts.
+    #[arg(long, global = true, hide_short_help = true, default_value_t = 1)]
+    #[arg(value_name = "N", env = "SDTD_PATIENCE")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub patience: u32,
+    /// Always let hosts pass packages on to each other, even if this machine could send them quickly.
+    #[arg(
+        long,
+        global = true,
+        hide_short_help = true,
+        conflicts_with = "no_fan_out"
+    )]
+    pub fan_out: bool,
+    /// Send each package from this machine to every host; hosts never pass packages on.
+    #[arg(long, global = true, hide_short_help = true)]
+    pub no_fan_out: bool,
+    /// Folder of a service, or of several, that extend or override the built-in ones (may be repeated).
+    #[arg(
+        long,
+        global = true,
+        hide_short_help = true,
+        value_name = "DIR",
+        env = "SDTD_TEMPLATES"
+    )]
+    pub templates: Vec<PathBuf>,
+    /// Folder of package files, or a bundle; nothing is downloaded then.
+    #[arg(long, global = true, hide_short_help = true, value_name = "DIR|FILE")]
+    pub packages: Option<PathBuf>,
+    /// Accept and save the SSH keys of unknown hosts.
+    #[arg(long, global = true, hide_short_help = true)]
+    pub accept_new: bool,
+    /// Wait up to this many seconds if another run holds the cluster's lock.
+    #[arg(
+        long,
+        global = true,
+        hide_short_help = true,
+        default_value_t = 0,
+        value_name = "SECONDS",
+        value_parser = sdtd_model::units::parse_seconds
+    )]
+    pub lock_wait: u64,
+    /// Ask for the sudo password even if one is stored, in the secrets or in SDTD_SUDO_PASSWORD.
+    #[arg(long, global = true, hide_short_help = true)]
+    pub ask_sudo_password: bool,
+    #[arg(skip)]
+    pub sudo_keyring: sdtd_run::fleet::sudo::SudoKeyring,
+}
+
+impl GlobalArgs {
+    /// Returns a copy that hides progress, for commands that print their own output.
+    pub fn without_screen(&self) -> Self {
+        Self {
+            quiet: true,
+            json: false,
+            ..self.clone()
+        }
+    }
+
+    /// Returns a copy with `--yes`, for commands that run unattended.
+    pub fn without_questions(&self) -> Self {
+        Self {
+            yes: true,
+            ..self.clone()
+        }
+    }
+
+    /// Returns when hosts pass packages on to each other.
+    pub fn relay_policy(&self) -> RelayPolicy {
+        match (self.fan_out, self.no_fan_out) {
+            (_, true) => RelayPolicy::Never,
+            (true, _) => RelayPolicy::Always,
+            _ => RelayPolicy::WhenFaster,
+        }
+    }
+
+    /// Returns the format of messages: `given`, else JSON with `--json`, else text.
+    pub fn message_format(&self, given: Option<MessageFormat>) -> MessageFormat {
+        given.unwrap_or(if self.json {
+            MessageFormat::Json
+        } else {
+            MessageFormat::Text
+        })
+    }
+
+    /// Returns how much of a plan is printed.
+    pub fn plan_detail(&self) -> PlanDetail {
+        if self.verbose {
+            PlanDetail::Full
+        } else {
+            PlanDetail::Usual
+        }
+    }
+
+    /// Returns how much of the run is printed.
+    pub fn verbosity(&self) -> Verbosity {
+        match (self.quiet, self.verbose) {
+            (true, _) => Verbosity::Quiet,
+            (_, true) => Verbosity::Verbose,
+            _ => Verbosity::default(),
+        }
+    }
+}

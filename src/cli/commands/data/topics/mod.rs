@@ -1,0 +1,538 @@
+//! `sdtd topics`: lists, describes, creates, alters and deletes topics, or applies those of the
+//! inventory.
+//!
+//! A change is shown and confirmed first. It is compared again under the cluster's lock, and
+//! refused if it is no longer what the user has seen.
+
+mod elect;
+
+use std::collections::BTreeMap;
+
+use clap::{Args, Subcommand};
+use serde_json::json;
+
+use sdtd_driver::TopicInfo;
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, RunSummary, SCHEMA};
+use sdtd_model::id::ServiceName;
+use sdtd_model::{DesiredTopic, TopicKeys};
+use sdtd_plan::records::unlisted_topics::recorded_topic_keys;
+use sdtd_plan_model::{ClusterView, ResourceChange};
+use sdtd_run::Observed;
+use sdtd_run::observe::observe_all;
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::{InventoryArg, InventoryOption};
+use crate::cli::context::inventory::open_inventory;
+use crate::cli::context::operator::ask_to_continue;
+use crate::cli::context::run::{CommandRun, RootNeed, begin_run_with};
+use crate::cli::context::service_handle::ServiceHandle;
+use crate::cli::context::topic_lookup::take_topic;
+use crate::cli::context::unreachable::UnreachablePolicy;
+use crate::cli::error::CommandResult;
+use crate::cli::output::output_error;
+use crate::exit_code::exit_code;
+use crate::report::{self, standard_output};
+
+use self::elect::{ElectArgs, join_ids, run_elect_command};
+
+#[derive(Debug, Args)]
+pub struct TopicsArgs {
+    #[command(subcommand)]
+    what: TopicsCommand,
+}
+
+/// The subcommands of `sdtd topics`.
+#[derive(Debug, Clone, Subcommand)]
+enum TopicsCommand {
+    /// List all topics.
+    List {
+        #[command(flatten)]
+        inventory: InventoryArg,
+        /// Include the service's internal topics.
+        #[arg(long)]
+        all: bool,
+    },
+    /// Show a topic: its partitions with their leaders and replicas, and its settings.
+    Describe {
+        /// The topic.
+        name: String,
+        #[command(flatten)]
+        inventory: InventoryArg,
+    },
+    /// Create a topic.
+    Create {
+        /// The topic.
+        name: String,
+        #[command(flatten)]
+        inventory: InventoryArg,
+        /// Number of partitions.
+        #[arg(long, default_value_t = 1)]
+        partitions: i32,
+        /// Replicas of each partition; by default one per broker, at most 3.
+        #[arg(long)]
+        replication: Option<i16>,
+        /// Set a topic setting (may be repeated).
+        #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
+        config: Vec<(String, String)>,
+    },
+    /// Change a topic's number of partitions or replicas, or its settings.
+    Alter {
+        /// The topic.
+        name: String,
+        #[command(flatten)]
+        inventory: InventoryArg,
+        /// Number of partitions; it can only grow.
+        #[arg(long)]
+        partitions: Option<i32>,
+        /// Replicas of each partition; the topic stays available while they are added or removed.
+        #[arg(long, value_parser = clap::value_parser!(i16).range(1..))]
+        replication: Option<i16>,
+        /// Set a topic setting (may be repeated).
+        #[arg(long, value_name = "KEY=VALUE", value_parser = parse_setting)]
+        config: Vec<(String, String)>,
+    },
+    /// Delete topics and all their messages.
+    Delete {
+        /// The topics.
+        #[arg(required = true)]
+        names: Vec<String>,
+        #[command(flatten)]
+        inventory: InventoryOption,
+    },
+    /// Elect a leader for partitions that have none, from a live replica.
+    ///
+    /// Messages that only dead replicas have are lost.
+    Elect(ElectArgs),
+    /// Create and change topics as the inventory says.
+    Apply {
+        #[command(flatten)]
+        inventory: InventoryArg,
+    },
+}
+
+/// Parses `KEY=VALUE`.
+fn parse_setting(text: &str) -> Result<(String, String), String> {
+    let parts = text.split_once('=').filter(|(key, _)| !key.is_empty());
+    parts
+        .map(|(k, v)| (k.to_owned(), v.to_owned()))
+        .ok_or_else(|| "write KEY=VALUE".to_owned())
+}
+
+impl TopicsCommand {
+    /// Returns the subcommand's inventory, and separates it from the names of topics.
+    fn take_inventory(&mut self) -> Result<InventoryArg, CommandFailure> {
+        match self {
+            Self::List { inventory, .. } | Self::Apply { inventory } => Ok(inventory.clone()),
+            Self::Describe { name, inventory }
+            | Self::Create {
+                name, inventory, ..
+            }
+            | Self::Alter {
+                name, inventory, ..
+            } => {
+                inventory.separate_from_subject("topic", name)?;
+                Ok(inventory.clone())
+            }
+            Self::Elect(args) => {
+                args.inventory
+                    .separate_from_subject("topic", &mut args.what)?;
+                Ok(args.inventory.clone())
+            }
+            Self::Delete { names, inventory } => {
+                let inventory = inventory.take_from(names);
+                if names.is_empty() {
+                    return Err(CommandFailure::from_cause(
+                        FailureKind::Usage,
+                        ErrorCode::InvalidArgument,
+                        "name the topics to delete",
+                    ));
+                }
+                Ok(inventory)
+            }
+        }
+    }
+}
+
+/// Runs `sdtd topics`.
+pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -> CommandResult {
+    let mut what = args.what.clone();
+    let inventory = what.take_inventory()?;
+    let opened = open_inventory(global, &inventory)?;
+    if let TopicsCommand::Elect(args) = &what {
+        return run_elect_command(global, opened, args).await;
+    }
+
+    let run = begin_run_with(
+        &global.without_screen(),
+        opened,
+        "topics",
+        UnreachablePolicy::Fatal,
+        RootNeed::IfFree,
+    )
+    .await?;
+
+    let result = run_topic_subcommand(global, &what, &run).await;
+    let exit = result
+        .as_ref()
+        .map_or_else(|error| exit_code(error.kind()), |()| 0);
+    run.finish_with_summary(RunSummary {
+        exit,
+        ..RunSummary::default()
+    })
+    .await;
+    result
+}
+
+async fn run_topic_subcommand(
+    global: &GlobalArgs,
+    what: &TopicsCommand,
+    run: &CommandRun,
+) -> CommandResult {
+    let observed = observe_all(&run.session).await?;
+    let handle = ServiceHandle::find(run, &observed, |d| d.topics.as_ref(), "supports topics")?;
+
+    match what {
+        TopicsCommand::List { all, .. } => {
+            let mut topics = handle.list_topics().await?;
+            topics.retain(|topic| *all || !topic.internal);
+            Ok(print_topics(global, &topics)?)
+        }
+        TopicsCommand::Describe { name, .. } => {
+            Ok(print_topic(global, &handle.find_topic(name).await?)?)
+        }
+        TopicsCommand::Create {
+            name,
+            partitions,
+            replication,
+            config,
+            ..
+        } => {
+            if handle
+                .list_topics()
+                .await?
+                .iter()
+                .any(|topic| &topic.name == name)
+            {
+                return Err(CommandFailure::from_cause(
+                    FailureKind::Failed,
+                    ErrorCode::TopicExists,
+                    format!("the topic `{name}` exists already"),
+                )
+                .into());
+            }
+            let topic = DesiredTopic {
+                partitions: *partitions,
+                replication: replication
+                    .unwrap_or_else(|| default_replication(&handle.prober.view, &handle.service)),
+                config: config.iter().cloned().collect(),
+            };
+            confirm_and_change_topics(
+                global,
+                run,
+                &observed,
+                &handle,
+                [(name.clone(), topic)].into(),
+                &TopicKeys::new(),
+            )
+            .await
+        }
+        TopicsCommand::Alter {
+            name,
+            partitions,
+            replication,
+            config,
+            ..
+        } => {
+            let now = handle.find_topic(name).await?;
+            let topic = DesiredTopic {
+                partitions: partitions.unwrap_or(i32::try_from(now.partitions.len()).unwrap_or(1)),
+                replication: replication
+                    .unwrap_or_else(|| i16::try_from(now.replication).unwrap_or(1)),
+                config: config.iter().cloned().collect(),
+            };
+            confirm_and_change_topics(
+                global,
+                run,
+                &observed,
+                &handle,
+                [(name.clone(), topic)].into(),
+                &TopicKeys::new(),
+            )
+            .await
+        }
+        TopicsCommand::Delete { names, .. } => {
+            confirm_and_delete_topics(global, run, &observed, &handle, names).await
+        }
+        TopicsCommand::Elect(_) | TopicsCommand::Apply { .. } => {
+            let managed = recorded_topic_keys(run.session.plan_input(&observed));
+            confirm_and_change_topics(
+                global,
+                run,
+                &observed,
+                &handle,
+                run.session.inventory.topics.clone(),
+                &managed,
+            )
+            .await
+        }
+    }
+}
+
+/// One replica for each instance that serves clients, and three at most.
+fn default_replication(view: &ClusterView, service: &ServiceName) -> i16 {
+    i16::try_from(view.client_facing_instances(service).take(3).count()).unwrap_or(3)
+}
+
+fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), CommandFailure> {
+    if global.json {
+        return standard_output().write_json(&topics).map_err(output_error);
+    }
+
+    let in_sync = |t: &TopicInfo| {
+        t.partitions
+            .iter()
+            .all(|p| p.in_sync.len() == p.replicas.len())
+    };
+    let topic_row = |t: &TopicInfo| {
+        let settings: Vec<String> = t.config.iter().map(|(k, v)| format!("{k}={v}")).collect();
+        let state = if in_sync(t) { "in sync" } else { "NOT in sync" };
+        vec![
+            t.name.clone(),
+            t.partitions.len().to_string(),
+            t.replication.to_string(),
+            state.to_owned(),
+            settings.join(" "),
+        ]
+    };
+    let rows: Vec<Vec<String>> = topics.iter().map(topic_row).collect();
+    standard_output()
+        .write_table(
+            &["Topic", "Partitions", "Replication", "State", "Settings"],
+            &rows,
+        )
+        .map_err(output_error)
+}
+
+fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFailure> {
+    if global.json {
+        return standard_output().write_json(topic).map_err(output_error);
+    }
+
+    let mut lines = vec![format!(
+        "{}: {} partitions, {} replicas",
+        topic.name,
+        topic.partitions.len(),
+        topic.replication
+    )];
+    lines.extend(
+        topic
+            .config
+            .iter()
+            .map(|(key, value)| format!("  {key} = {value}")),
+    );
+    standard_output()
+        .write_lines(&lines)
+        .map_err(output_error)?;
+
+    let partition_row = |p: &sdtd_driver::PartitionInfo| {
+        let leader = p
+            .leader
+            .map_or_else(|| "none".to_owned(), |id| id.to_string());
+        vec![
+            p.index.to_string(),
+            leader,
+            join_ids(&p.replicas),
+            join_ids(&p.in_sync),
+        ]
+    };
+    let rows: Vec<Vec<String>> = topic.partitions.iter().map(partition_row).collect();
+    standard_output()
+        .write_table(&["Partition", "Leader", "Replicas", "In sync"], &rows)
+        .map_err(output_error)
+}
+
+/// Creates or alters topics to match `wanted`.
+async fn confirm_and_change_topics(
+    global: &GlobalArgs,
+    run: &CommandRun,
+    observed: &Observed,
+    service: &ServiceHandle,
+    wanted: BTreeMap<String, DesiredTopic>,
+    managed: &TopicKeys,
+) -> CommandResult {
+    let topics = service.driver.require_topics()?;
+    let changes = topics
+        .compare_topics(service.driver_request(), &wanted, managed)
+        .await;
+    let changes: Vec<ResourceChange> =
+        changes.map_err(|p| CommandFailure::new(FailureKind::Refused, p))?;
+
+    let lines: Vec<String> = changes.iter().map(|change| change.text.clone()).collect();
+    let document = json!({ "v": SCHEMA, "changes": lines });
+    if changes.is_empty() {
+        return Ok(print_outcome(
+            global,
+            &document,
+            "No changes: the topics are up to date.",
+        )?);
+    }
+
+    for line in &lines {
+        print_planned_change(global, line)?;
+    }
+    ask_to_continue(global, run).await?;
+
+    run.change_service(observed, async || {
+        // The topics may have changed while the question was open, or while this run waited.
+        let now = topics
+            .compare_topics(service.driver_request(), &wanted, managed)
+            .await;
+        check_same_changes(&changes, now)
+            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+        for change in &changes {
+            service
+                .driver
+                .apply_change(service.driver_request(), change)
+                .await?;
+        }
+        Ok(())
+    })
+    .await?;
+
+    let count = report::count_noun(changes.len(), "change");
+    print_outcome(global, &document, &format!("{count} applied."))?;
+    Ok(())
+}
+
+/// Fails unless a second comparison has succeeded, and found the changes that were shown.
+fn check_same_changes<T: PartialEq>(
+    shown: &[T],
+    compared: Result<Vec<T>, Problem>,
+) -> Result<(), Problem> {
+    let needed = compared?;
+    if needed.as_slice() == shown {
+        return Ok(());
+    }
+    let cause = "the topics have changed since the changes were shown; nothing was changed";
+    Err(Problem::new(ErrorCode::PlanOutdated, cause).with_help("run the same command again"))
+}
+
+async fn confirm_and_delete_topics(
+    global: &GlobalArgs,
+    run: &CommandRun,
+    observed: &Observed,
+    service: &ServiceHandle,
+    names: &[String],
+) -> CommandResult {
+    let lines = describe_deletions(service, names).await?;
+    for line in &lines {
+        print_planned_change(global, line)?;
+    }
+    ask_to_continue(global, run).await?;
+    let topics = service.driver.require_topics()?;
+
+    run.change_service(observed, async || {
+        let now = describe_deletions(service, names).await;
+        check_same_changes(&lines, now)
+            .map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
+        Ok(topics
+            .delete_topics(service.driver_request(), names)
+            .await?)
+    })
+    .await?;
+
+    let document = json!({ "v": SCHEMA, "deleted": names });
+    let count = report::count_noun(names.len(), "topic");
+    print_outcome(global, &document, &format!("{count} deleted."))?;
+    Ok(())
+}
+
+/// Returns a line for each topic that says what is deleted. Fails if one does not exist.
+async fn describe_deletions(
+    service: &ServiceHandle,
+    names: &[String],
+) -> Result<Vec<String>, Problem> {
+    let topics = service.driver.require_topics()?;
+    let existing = topics.list_topics(service.driver_request()).await?;
+    let mut lines = Vec::new();
+    for name in names {
+        let count = take_topic(existing.clone(), name)?.partitions.len();
+        lines.push(format!(
+            "delete {name}: {count} partitions and all messages in them"
+        ));
+    }
+    Ok(lines)
+}
+
+/// Prints a change that the user is about to confirm; with `--json` as a note on standard error.
+fn print_planned_change(global: &GlobalArgs, line: &str) -> Result<(), CommandFailure> {
+    let mut out = standard_output();
+    if global.json {
+        report::print_note(&out.format_text(line));
+        return Ok(());
+    }
+    out.write_line(line).map_err(output_error)
+}
+
+/// Prints how a change of topics ended: `document` with `--json`, else `text`.
+fn print_outcome(
+    global: &GlobalArgs,
+    document: &serde_json::Value,
+    text: &str,
+) -> Result<(), CommandFailure> {
+    let mut out = standard_output();
+    match global.json {
+        true => out.write_json(document),
+        false => out.write_line(text),
+    }
+    .map_err(output_error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sdtd_catalog::Catalog;
+    use sdtd_facts::HostFacts;
+    use sdtd_inventory::load_inventory;
+    use sdtd_model::id::{CpuArchitecture, HostName};
+    use sdtd_plan::plan_of_facts;
+
+    #[test]
+    fn a_failed_second_comparison_stops_the_changes() {
+        let none: &[ResourceChange] = &[];
+        assert_eq!(check_same_changes(none, Ok(Vec::new())), Ok(()));
+        let problem = Problem::new(ErrorCode::TopicChangeRefused, "too many partitions");
+        assert_eq!(check_same_changes(none, Err(problem.clone())), Err(problem));
+    }
+
+    #[test]
+    fn a_topic_has_no_more_replicas_than_there_are_members_that_hold_them() {
+        let catalog = Catalog::load(&[]).unwrap();
+        let keeps_topics = |service: &&ServiceName| {
+            let folder = catalog.service_folder(service);
+            folder.is_some_and(|folder| folder.descriptor.topics.is_some())
+        };
+        let service = catalog
+            .iter()
+            .map(|(name, _)| name)
+            .find(keeps_topics)
+            .unwrap();
+        for (brokers, replicas) in [(1, 1), (2, 2), (5, 3)] {
+            let text = format!(
+                "cluster: c\nhosts: {{ a: 10.0.0.1, b: 10.0.0.2, c: 10.0.0.3, d: 10.0.0.4, e: 10.0.0.5 }}\n\
+                 services: {{ {service}: {{ mode: kraft, controllers: 3, brokers: {brokers} }} }}\n"
+            );
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(file.path(), text).unwrap();
+            let loaded = load_inventory(file.path(), None, &catalog, &BTreeMap::new()).unwrap();
+            let bare =
+                |name: &HostName| HostFacts::bare(name.as_str(), CpuArchitecture::X86_64, 4096);
+            let hosts = loaded.cluster.hosts.keys();
+            let facts = hosts.map(|name| (name.clone(), bare(name))).collect();
+            let plan = plan_of_facts(&loaded.cluster, &catalog, &facts).unwrap();
+            assert_eq!(default_replication(&plan.view, service), replicas);
+        }
+    }
+}

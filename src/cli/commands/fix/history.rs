@@ -1,0 +1,159 @@
+//! `sdtd history`: lists earlier runs from this machine, and replays their output from their logs.
+
+use std::path::Path;
+
+use anyhow::Context;
+use clap::{Args, Subcommand};
+use tracing::debug;
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Event, Problem, SCHEMA};
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::context::user_folders::UserFolders;
+use crate::cli::output::output_error;
+use crate::report::{
+    self, PastRun, PlainReporter, format_duration, phase_timings, standard_output,
+};
+
+#[derive(Debug, Args)]
+pub struct HistoryArgs {
+    #[command(subcommand)]
+    what: Option<HistoryCommand>,
+    /// Show only runs of this cluster.
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    /// Show the latest N runs.
+    #[arg(short = 'n', long, default_value_t = 20, value_name = "N")]
+    last: usize,
+}
+
+/// The only subcommand of `sdtd history`, `show`, which prints a run's output or timings.
+#[derive(Debug, Subcommand)]
+enum HistoryCommand {
+    /// Show the output of a run again, even if it was killed.
+    Show {
+        /// The run's id or the beginning of it; by default the latest run.
+        id: Option<String>,
+        /// Show how long each part of the run took instead.
+        #[arg(long)]
+        timings: bool,
+    },
+}
+
+/// Runs `sdtd history`.
+///
+/// # Errors
+/// When there is no such run, or a log can't be read.
+pub fn run_history_command(global: &GlobalArgs, args: &HistoryArgs) -> Result<(), CommandFailure> {
+    let past = list_runs(&UserFolders::find()?.state, args.cluster.as_deref())?;
+    match &args.what {
+        None => print_runs(global, &past[past.len().saturating_sub(args.last)..]),
+        Some(HistoryCommand::Show { id, timings }) => {
+            let past_run = find_run(&past, id.as_deref())?;
+            if *timings {
+                print_timings(global, &past_run.log)
+            } else {
+                replay_run(global, &past_run.log)
+            }
+        }
+    }
+}
+
+/// Lists earlier runs, oldest first. Skips unreadable logs and runs of `sdtd plan`.
+fn list_runs(state: &Path, cluster: Option<&str>) -> anyhow::Result<Vec<PastRun>> {
+    let describe_error = || format!("can't read {}", state.display());
+    let mut all = Vec::new();
+    let clusters = match std::fs::read_dir(state) {
+        Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(all),
+        other => other.with_context(describe_error)?,
+    };
+
+    for entry in clusters {
+        let dir = entry.with_context(describe_error)?.path();
+        let logs = report::list_logs(&dir)
+            .inspect_err(|error| debug!(?dir, %error, "could not list the logs"))
+            .unwrap_or_default();
+        all.extend(logs.into_iter().filter_map(report::summarize_run));
+    }
+
+    all.retain(|run| cluster.is_none_or(|name| run.cluster == name));
+    all.sort_by(|a, b| (a.time, &a.run).cmp(&(b.time, &b.run)));
+    Ok(all)
+}
+
+/// Finds the latest run whose id begins with `id`. Without an id, it returns the latest run.
+fn find_run<'a>(past: &'a [PastRun], id: Option<&str>) -> Result<&'a PastRun, CommandFailure> {
+    let matches_id = |run: &&PastRun| id.is_none_or(|id| run.run.starts_with(id));
+    past.iter().rev().find(matches_id).ok_or_else(|| {
+        let problem = match id {
+            Some(id) => Problem::new(
+                ErrorCode::InvalidArgument,
+                format!("there is no run `{id}`"),
+            ),
+            None => Problem::new(ErrorCode::InvalidArgument, "there are no runs yet"),
+        };
+        CommandFailure::new(
+            FailureKind::Usage,
+            problem.with_help("`sdtd history` lists the runs from this machine"),
+        )
+    })
+}
+
+fn print_runs(global: &GlobalArgs, past: &[PastRun]) -> Result<(), CommandFailure> {
+    let mut out = standard_output();
+    let now = sdtd_model::unix_time_seconds();
+    let run_row = |run: &PastRun| {
+        vec![
+            run.run.clone(),
+            format!(
+                "{} ago",
+                format_duration(now.saturating_sub(run.time) * 1000)
+            ),
+            run.cluster.clone(),
+            run.command.clone(),
+            format_duration(run.took_ms),
+            run.exit
+                .map_or_else(|| "-".to_owned(), |exit| exit.to_string()),
+            run.result.clone(),
+        ]
+    };
+
+    let printed = if global.json {
+        out.write_json(&serde_json::json!({ "v": SCHEMA, "runs": past }))
+    } else {
+        let rows: Vec<Vec<String>> = past.iter().map(run_row).collect();
+        let headers = [
+            "Run", "When", "Cluster", "Command", "Took", "Exit", "Result",
+        ];
+        out.write_table(&headers, &rows)
+    };
+    printed.map_err(output_error)
+}
+
+fn read_events(log: &Path) -> anyhow::Result<Vec<Event>> {
+    report::read_log(log).with_context(|| format!("can't read {}", log.display()))
+}
+
+fn replay_run(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {
+    let events = read_events(log)?;
+    let out = standard_output();
+    let printed = if global.json {
+        report::replay(&events, &mut report::JsonReporter::new(out))
+    } else {
+        report::replay(&events, &mut PlainReporter::new(out, global.verbosity()))
+    };
+    printed.map_err(output_error)
+}
+
+fn print_timings(global: &GlobalArgs, log: &Path) -> Result<(), CommandFailure> {
+    let rows = phase_timings(&read_events(log)?);
+    let mut out = standard_output();
+    let printed = if global.json {
+        out.write_json(&serde_json::json!({ "v": SCHEMA, "timings": rows }))
+    } else {
+        out.write_lines(&report::timing_lines(&rows))
+    };
+    printed.map_err(output_error)
+}

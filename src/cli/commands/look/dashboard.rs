@@ -1,0 +1,305 @@
+//! `sdtd dashboard`: serves a live web page of the cluster, and its metrics for Prometheus.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use tokio::net::TcpListener;
+use tracing::debug;
+
+use sdtd_drill::drill_spec::{DrillSpec, FaultSpec};
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_monitor::prometheus::{format_alerting_rules, format_grafana_dashboard};
+use sdtd_plan::check::memory_budget::planned_memory_budgets;
+use sdtd_plan::view::cluster_description::find_topic_service;
+use sdtd_plan::view::diagram::Diagram;
+use sdtd_run::fleet::Fleet;
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::{RunConfig, Session};
+use sdtd_traffic::quantities::parse_duration;
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::context::inventory::{OpenedInventory, open_inventory};
+use crate::cli::context::live_cluster::{
+    MessageService, begin_silent_run, create_deployed_prober, start_health_collector,
+};
+use crate::cli::context::resources::self_invocation;
+use crate::cli::context::run::CommandRun;
+use crate::cli::error::CommandResult;
+use crate::cli::output::{output_error, print_text};
+use crate::dashboard::{
+    AccessGuard, AccessOptions, ClusterConnection, Dashboard, DashboardPlace, OperatorFiles,
+    PeerDashboards, serve_requests,
+};
+use crate::report::{hide_secrets, print_note, standard_output};
+
+/// The variable, in the secrets or in the environment, that has the dashboard's password.
+const PASSWORD_VARIABLE: &str = "DASHBOARD_PASSWORD";
+/// The fewest characters of that password.
+pub(crate) const SHORTEST_PASSWORD: usize = 12;
+/// How long pages wait for the first samples: a frozen instance answers no probe.
+pub(crate) const FIRST_SAMPLES_WITHIN: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Args)]
+pub struct DashboardArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Listen on this address. Beyond loopback it needs DASHBOARD_PASSWORD, is read-only, and hides messages.
+    #[arg(long, value_name = "ADDRESS:PORT", default_value = "127.0.0.1:7380")]
+    listen: SocketAddr,
+    /// Accept requests for this host name too, such as that of a proxy (may be repeated).
+    #[arg(long, value_name = "HOST")]
+    name: Vec<String>,
+    /// Offer no actions.
+    #[arg(long)]
+    read_only: bool,
+    /// Hide the contents of messages.
+    #[arg(long, conflicts_with = "messages")]
+    no_messages: bool,
+    /// Show the contents of messages beyond loopback too.
+    #[arg(long)]
+    messages: bool,
+    /// Print a file for the metrics, and end; contacts no host.
+    #[arg(long, value_name = "FILE")]
+    print: Option<MonitoringFile>,
+    /// With `--print prometheus-rules`: fire every alert after this time, instead of its own.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, requires = "print")]
+    alert_after: Option<Duration>,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum MonitoringFile {
+    /// Alerting rules for Prometheus.
+    PrometheusRules,
+    /// A dashboard that Grafana imports.
+    GrafanaDashboard,
+}
+
+/// Runs `sdtd dashboard`: serves the web page until Ctrl-C, whichever hosts are down.
+///
+/// # Errors
+/// When the inventory is wrong, the address is taken, or a needed password is missing.
+pub(crate) async fn run_dashboard_command(
+    global: &GlobalArgs,
+    args: &DashboardArgs,
+) -> CommandResult {
+    let opened = open_inventory(global, &args.inventory)?;
+    if let Some(file) = args.print {
+        return Ok(print_text(&format_monitoring_file(
+            &opened,
+            file,
+            args.alert_after,
+        ))?);
+    }
+
+    let is_loopback = args.listen.ip().is_loopback();
+    let password = find_password(&opened, args.listen.ip())?;
+    let listener = TcpListener::bind(args.listen).await.map_err(|error| {
+        let cause = format!("the dashboard can't listen on {}: {error}", args.listen);
+        Problem::new(ErrorCode::DashboardCannotListen, cause)
+            .with_help("choose another address with `--listen`")
+    })?;
+
+    let guard = AccessGuard::new(AccessOptions {
+        place: DashboardPlace::Operator,
+        address: listener.local_addr().map_err(output_error)?,
+        names: args.name.clone(),
+        password,
+        allows_actions: is_loopback && !args.read_only,
+        shows_messages: args.messages || is_loopback && !args.no_messages,
+    });
+    let cluster = opened.loaded.cluster.name.to_string();
+    let operator = OperatorFiles {
+        invocation: self_invocation(global, &opened.loaded.path)?,
+        state_folder: opened.dirs.cluster_state_folder(&cluster),
+    };
+    let dashboard = Arc::new(Dashboard::new(cluster, guard, Some(operator)));
+
+    print_link(global, &dashboard.guard, &listener)?;
+    tokio::spawn(Arc::clone(&dashboard).refresh_forever());
+    let server = tokio::spawn(serve_requests(listener, Arc::clone(&dashboard)));
+    let global = global.without_questions();
+    let result = tokio::select! {
+        result = stay_connected(&global, &args.inventory, opened, &dashboard) => result,
+        Ok(Err(error)) = server => {
+            Err(Problem::new(ErrorCode::DashboardCannotListen, error.to_string()).into())
+        }
+        _ = tokio::signal::ctrl_c() => Ok(()),
+    };
+
+    if dashboard.has_running_action() {
+        print_note("an action that was confirmed runs on to its end; `sdtd history show` shows it");
+    }
+    result
+}
+
+fn format_monitoring_file(
+    opened: &OpenedInventory,
+    file: MonitoringFile,
+    alert_after: Option<Duration>,
+) -> String {
+    let cluster = &opened.loaded.cluster;
+    let service = find_topic_service(cluster, &opened.catalog)
+        .map(|(name, _)| name.as_str().replace('-', "_"));
+    match file {
+        MonitoringFile::PrometheusRules => {
+            format_alerting_rules(service.as_deref(), alert_after.map(|delay| delay.as_secs()))
+        }
+        MonitoringFile::GrafanaDashboard => {
+            format_grafana_dashboard(cluster.name.as_str(), service.as_deref())
+        }
+    }
+}
+
+/// Returns the password from the secrets or the environment, and masks it in all later output. Only
+/// a dashboard on loopback may have none.
+fn find_password(
+    opened: &OpenedInventory,
+    listen_address: std::net::IpAddr,
+) -> Result<Option<String>, CommandFailure> {
+    let stored = opened
+        .secret_store
+        .secrets()
+        .variables
+        .get(PASSWORD_VARIABLE)
+        .cloned();
+    let cause = match stored.or_else(|| std::env::var(PASSWORD_VARIABLE).ok()) {
+        None if listen_address.is_loopback() => return Ok(None),
+        None => "other machines could reach the dashboard, and it has no password".to_owned(),
+        Some(password) if password.chars().count() < SHORTEST_PASSWORD => {
+            format!("the dashboard's password has fewer than {SHORTEST_PASSWORD} characters")
+        }
+        Some(password) => {
+            hide_secrets(vec![password.clone()]);
+            return Ok(Some(password));
+        }
+    };
+
+    let help = format!(
+        "set {PASSWORD_VARIABLE} under `variables:` in {}, or in the environment",
+        opened.secret_store.source()
+    );
+    Err(CommandFailure::new(
+        FailureKind::Usage,
+        Problem::new(ErrorCode::DashboardNeedsPassword, cause).with_help(help),
+    ))
+}
+
+fn print_link(
+    global: &GlobalArgs,
+    guard: &AccessGuard,
+    listener: &TcpListener,
+) -> Result<(), CommandFailure> {
+    let (url, login) = match guard.uses_login_link() {
+        true => (guard.login_link(), "The link works once."),
+        false => (
+            format!("http://{}/", listener.local_addr().map_err(output_error)?),
+            "Log in with any name and the password.",
+        ),
+    };
+    if global.json {
+        let event = serde_json::json!({ "v": SCHEMA, "event": "listening", "url": url });
+        return standard_output()
+            .write_json_line(&event)
+            .map_err(output_error);
+    }
+    print_text(&format!("Open {url}\n{login} Ctrl-C ends the dashboard."))
+}
+
+/// Reads the inventory again and reconnects whenever the dashboard is outdated. Returns only if the
+/// first attempt can't begin.
+async fn stay_connected(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    opened: OpenedInventory,
+    dashboard: &Dashboard,
+) -> CommandResult {
+    let mut run = begin_silent_run(global, opened, "dashboard").await?;
+    let connection = open_connection(&run).await;
+    if tokio::time::timeout(FIRST_SAMPLES_WITHIN, connection.collector.first_snapshot())
+        .await
+        .is_err()
+    {
+        debug!("the first samples are late");
+    }
+    dashboard.replace_connection(connection);
+
+    loop {
+        dashboard.wait_until_outdated().await;
+        match open_inventory(global, inventory) {
+            Ok(opened) => reconnect_session(&mut run, opened).await,
+            Err(failure) => print_note(&format!(
+                "the dashboard keeps the previous inventory: {failure}"
+            )),
+        }
+        let connection = open_connection(&run).await;
+        // The previous connection serves until the new one knows its rates, so that the charts have
+        // no gap.
+        connection.collector.snapshot_with_rates().await;
+        dashboard.replace_connection(connection);
+    }
+}
+
+/// Replaces the run's session by one for an inventory that was read again.
+async fn reconnect_session(run: &mut CommandRun, opened: OpenedInventory) {
+    let connector = run.session.fleet.connector().clone();
+    let hosts = opened.loaded.cluster.hosts.values().cloned().collect();
+    let config = RunConfig {
+        catalog: opened.catalog,
+        ..RunConfig::clone(&run.session.config)
+    };
+    run.session = Session {
+        config: Arc::new(config),
+        fleet: Fleet::new(connector.connect(hosts).await, connector),
+        inventory: opened.loaded.cluster,
+        secrets: opened.secret_store.secrets().clone(),
+        events: run.events.clone(),
+        stop: run.session.stop.clone(),
+    };
+}
+
+async fn open_connection(run: &CommandRun) -> ClusterConnection {
+    let observed = observe_reachable(&run.session).await;
+    let session = &run.session;
+    let prober = create_deployed_prober(run, &observed);
+
+    let roles = prober.view.roles.iter().map(|role| &role.role);
+    let scalable = roles.filter(|role| {
+        session
+            .config
+            .catalog
+            .role_spec(&role.service, &role.role)
+            .is_some_and(|spec| spec.scale.is_some())
+    });
+
+    let mut drills = DrillSpec::load_all(&session.config.catalog)
+        .inspect_err(|problem| debug!(?problem, "could not load the drills"))
+        .unwrap_or_default();
+    drills.retain(|drill| session.inventory.drills && drill.fault != FaultSpec::Lose);
+
+    let budgets = planned_memory_budgets(session.plan_input(&observed)).into_iter();
+    ClusterConnection {
+        collector: start_health_collector(run, &observed),
+        peers: PeerDashboards::default(),
+        client: MessageService::find(run, &observed)
+            .inspect_err(|failure| debug!(%failure, "the dashboard shows no messages"))
+            .ok()
+            .map(|service| service.client),
+        absent_hosts: observed
+            .missing
+            .iter()
+            .map(|(host, _)| host.clone())
+            .collect(),
+        planned_memory_mb: budgets
+            .map(|budget| (budget.host, budget.planned_mb))
+            .collect(),
+        diagram: Diagram::new(&observed.cluster, &session.config.catalog, &prober.view),
+        scalable_roles: scalable.map(ToString::to_string).collect(),
+        drills,
+        prober,
+    }
+}

@@ -1,0 +1,108 @@
+//! `sdtd logs`: prints or follows the logs of instances.
+
+use std::time::Duration;
+
+use clap::Args;
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::format::shell::quote;
+use sdtd_monitor::instance_logs::{READ_FACTOR, log_choice_script, log_tail_script};
+use sdtd_plan::operations::start_stop::InstanceSelection;
+use sdtd_plan_model::{ClusterView, InstanceView};
+use sdtd_run::exec::log_excerpt::compile_patterns;
+use sdtd_run::observe::observe_reachable;
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::context::run::begin_unlogged_run;
+use crate::cli::context::scripts::{
+    ALIVE, LineFilter, ScriptJob, end_interrupted_run, finish_run, run_scripts,
+};
+use crate::cli::error::CommandResult;
+
+#[derive(Debug, Args)]
+pub struct LogsArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Only this service, `service.role`, `service.role@host` or host (may be repeated).
+    #[arg(long, value_name = "WHAT")]
+    only: Vec<String>,
+    /// Follow the logs until interrupted.
+    #[arg(short, long)]
+    follow: bool,
+    /// Show the last N lines of each log.
+    #[arg(short = 'n', long, default_value_t = 20, value_name = "N")]
+    lines: usize,
+}
+/// The longest that a log is followed.
+const LONGEST_FOLLOWING: Duration = Duration::from_secs(24 * 60 * 60);
+const TAIL_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Runs `sdtd logs`.
+pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandResult {
+    let run = begin_unlogged_run(global, &args.inventory, "logs").await?;
+    let observed = observe_reachable(&run.session).await;
+    let view = run.session.cluster_view(&observed);
+
+    let selection = InstanceSelection(args.only.clone());
+    let wanted = view.members.iter().filter(|m| selection.includes(m));
+    let jobs: Vec<ScriptJob> = wanted.map(|member| log_job(&view, member, args)).collect();
+    if jobs.is_empty() {
+        run.close().await;
+        return Err(CommandFailure::from_cause(
+            FailureKind::Usage,
+            ErrorCode::UnknownInstance,
+            "`--only` matches no instance of this cluster",
+        )
+        .into());
+    }
+
+    let ended = match run_scripts(global, &run, jobs).await? {
+        Some(ended) => ended,
+        // Ctrl-C is the usual end of following.
+        None if args.follow => Vec::new(),
+        None => return Err(end_interrupted_run(run).await.into()),
+    };
+    Ok(finish_run(run, observed.missing, ended).await?)
+}
+
+/// Lines that sdtd's own probes cause are hidden, so more lines are read than shown.
+fn log_job(view: &ClusterView, member: &InstanceView, args: &LogsArgs) -> ScriptJob {
+    let role = view.role_view(&member.id);
+    let shown = LineFilter {
+        without: compile_patterns(
+            role.map(|role| role.hidden_log_lines.as_slice())
+                .unwrap_or_default(),
+        ),
+        last: (!args.follow).then_some(args.lines),
+    };
+    let hides_lines = !shown.without.is_empty() && !args.follow;
+    let more = if hides_lines { READ_FACTOR } else { 1 };
+    let n = args.lines.saturating_mul(more);
+
+    let (log, unit) = ("\"$log\"", quote(&member.unit));
+    let choose_log = log_choice_script(member);
+    let script = if args.follow {
+        format!(
+            "{choose_log}\n(while echo {ALIVE}; do sleep 10; done) & alive=$!\n\
+             if [ -e {log} ]; then tail -n {n} -F --pid=$alive {log} </dev/null 2>/dev/null\n\
+             else journalctl --no-pager -q -o cat -n {n} -f -u {unit} </dev/null 2>&1 & of=$!\n\
+             while kill -0 $alive 2>/dev/null; do sleep 1; done; kill $of; fi"
+        )
+    } else {
+        log_tail_script(member, n)
+    };
+
+    ScriptJob {
+        who: member.id.to_string(),
+        host: member.id.host.clone(),
+        script,
+        within: if args.follow {
+            LONGEST_FOLLOWING
+        } else {
+            TAIL_TIMEOUT
+        },
+        shown,
+    }
+}

@@ -1,0 +1,9 @@
+//! The commands that look at a running cluster.
+
+pub mod dashboard;
+pub mod diagram;
+pub mod logs;
+pub mod serve_dashboard;
+pub mod status;
+pub mod top;
+pub mod watch;

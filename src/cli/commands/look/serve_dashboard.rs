@@ -1,0 +1,274 @@
+//! `sdtd serve-dashboard`: the process of the service `dashboard` on a host. See
+//! `docs/design/dashboard.md`.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tokio::net::TcpListener;
+use tokio::signal::unix::{SignalKind, signal};
+use tracing::debug;
+
+use sdtd_driver::messaging::MessageClient;
+use sdtd_host::{CommandChannel, DirectNetwork, LocalMachine, RemoteHost, ShellHost};
+use sdtd_model::error::CommandFailure;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{HostName, InstanceId};
+use sdtd_monitor::Collector;
+use sdtd_plan::view::cluster_description::ClusterDescription;
+use sdtd_run::verify::Prober;
+use sdtd_security::{ClientIdentity, Credentials, IssuedCertificate};
+
+use crate::cli::context::resources::create_drivers;
+use crate::cli::output::output_error;
+use crate::dashboard::{
+    AccessGuard, AccessOptions, AlertSettings, ClusterConnection, Dashboard, DashboardPlace,
+    PeerDashboards, send_alerts_forever, serve_requests,
+};
+use crate::report::notification::AlertSender;
+use crate::report::{hide_secrets, print_note};
+
+use super::dashboard::{FIRST_SAMPLES_WITHIN, SHORTEST_PASSWORD};
+
+#[derive(Debug, Args)]
+pub struct ServeDashboardArgs {
+    /// The file with its settings, which a deploy writes.
+    settings: PathBuf,
+}
+
+/// The content of `templates/dashboard/files/settings.json.j2`.
+#[derive(Deserialize)]
+struct HostedSettings {
+    instance: InstanceId,
+    listen: SocketAddr,
+    /// The host names under which it is reached, besides those of the cluster and its hosts.
+    names: Vec<String>,
+    password: String,
+    peer_token: String,
+    shows_messages: bool,
+    /// The address to which alerts are posted; empty for none.
+    webhook: String,
+    /// The seconds that replace the delays of all alerts; 0 leaves them.
+    alert_after_s: u64,
+    /// The file in which it remembers the alerts that were sent.
+    messages_file: PathBuf,
+    /// The file with the [`ClusterDescription`].
+    description_file: PathBuf,
+    /// The file with the instance's key and certificate, which exists only with security.
+    key_file: PathBuf,
+}
+
+/// Runs `sdtd serve-dashboard` until it is killed. SIGHUP reads the cluster's files again.
+///
+/// # Errors
+/// When a file can't be read, a setting is invalid, or the address is taken.
+pub(crate) async fn run_serve_dashboard_command(
+    args: &ServeDashboardArgs,
+) -> Result<(), CommandFailure> {
+    let mut reloads = signal(SignalKind::hangup()).map_err(output_error)?;
+    let settings: HostedSettings = read_json_file(&args.settings)?;
+    hide_secrets(vec![settings.password.clone(), settings.peer_token.clone()]);
+    let guard = AccessGuard::new(build_access_options(&settings)?);
+    let webhook = Some(&settings.webhook)
+        .filter(|url| !url.is_empty())
+        .map(|url| url.parse());
+    let webhook = webhook
+        .transpose()
+        .context("the webhook in the inventory is not a URL")?;
+
+    let connection = open_connection(&settings).await?;
+    let listener = TcpListener::bind(settings.listen).await.map_err(|error| {
+        let cause = format!("the dashboard can't listen on {}: {error}", settings.listen);
+        Problem::new(ErrorCode::DashboardCannotListen, cause)
+    })?;
+
+    let cluster = connection.prober.view.cluster.to_string();
+    let dashboard = Arc::new(Dashboard::new(cluster, guard, None));
+    replace_connection_and_names(&dashboard, connection);
+    tokio::spawn(Arc::clone(&dashboard).refresh_forever());
+
+    if webhook.is_some() {
+        let alert_settings = AlertSettings {
+            sender: AlertSender {
+                webhook,
+                command: None,
+                alert_after: (settings.alert_after_s > 0)
+                    .then(|| Duration::from_secs(settings.alert_after_s)),
+            },
+            messages_file: settings.messages_file.clone(),
+        };
+        tokio::spawn(send_alerts_forever(Arc::clone(&dashboard), alert_settings));
+    }
+    print_note(&format!("listening on {}", settings.listen));
+
+    let reload_forever = async {
+        while reloads.recv().await.is_some() {
+            // A failure ends the process: a deploy notices that, but not a page that shows the
+            // previous cluster.
+            let connection = open_connection(&settings).await?;
+            // The previous connection serves until the new one knows its rates, so that the charts
+            // have no gap.
+            connection.collector.snapshot_with_rates().await;
+            replace_connection_and_names(&dashboard, connection);
+        }
+        Ok(())
+    };
+    tokio::select! {
+        result = serve_requests(listener, Arc::clone(&dashboard)) => result.map_err(output_error),
+        result = reload_forever => result,
+    }
+}
+
+/// Also makes the dashboard accept requests for the names of the cluster and its hosts.
+fn replace_connection_and_names(dashboard: &Dashboard, connection: ClusterConnection) {
+    // The load balancer's checks name the cluster.
+    let mut names = vec![connection.diagram.title.clone()];
+    for host in &connection.diagram.hosts {
+        names.extend([host.name.clone(), host.address.clone()]);
+    }
+    dashboard.guard.replace_cluster_names(names);
+    dashboard.replace_connection(connection);
+}
+
+fn read_json_file<T: DeserializeOwned>(path: &Path) -> anyhow::Result<T> {
+    let bytes = std::fs::read(path).with_context(|| format!("can't read {}", path.display()))?;
+    serde_json::from_slice(&bytes).with_context(|| {
+        format!(
+            "{} is damaged, or from another version of sdtd",
+            path.display()
+        )
+    })
+}
+
+fn build_access_options(settings: &HostedSettings) -> Result<AccessOptions, Problem> {
+    if settings.password.chars().count() < SHORTEST_PASSWORD {
+        let cause =
+            format!("the dashboard's password has fewer than {SHORTEST_PASSWORD} characters");
+        return Err(Problem::new(ErrorCode::DashboardNeedsPassword, cause)
+            .with_help("change or remove `password:` in the inventory"));
+    }
+    Ok(AccessOptions {
+        place: DashboardPlace::Host {
+            peer_token: settings.peer_token.clone(),
+        },
+        address: settings.listen,
+        names: settings.names.clone(),
+        password: Some(settings.password.clone()),
+        allows_actions: false,
+        shows_messages: settings.shows_messages,
+    })
+}
+
+/// Reads the cluster's files, and starts to sample this host, the brokers and the other dashboards.
+async fn open_connection(settings: &HostedSettings) -> Result<ClusterConnection, CommandFailure> {
+    let description: ClusterDescription = read_json_file(&settings.description_file)?;
+    let own_host = description
+        .hosts
+        .iter()
+        .find(|host| host.name == settings.instance.host);
+    let own = own_host.zip(description.view.find_instance(&settings.instance));
+    let (own_host, own_instance) =
+        own.with_context(|| format!("the cluster has no {}", settings.instance))?;
+
+    let credentials = read_credentials(&description, &settings.key_file)?;
+    let prober = create_prober(&description, &own_host.name, credentials);
+    let mut collector = Collector::default();
+    collector.watch_own_host(own_host, &description.metrics, &prober);
+    collector.watch_statuses(&prober);
+    let client = watch_topic_service(&mut collector, &description, &prober);
+    let peers = PeerDashboards::start_polling(&prober, own_instance, &settings.peer_token);
+    if tokio::time::timeout(FIRST_SAMPLES_WITHIN, collector.first_snapshot())
+        .await
+        .is_err()
+    {
+        debug!("the first samples are late");
+    }
+    Ok(ClusterConnection {
+        collector,
+        peers,
+        prober,
+        client,
+        absent_hosts: Vec::new(),
+        planned_memory_mb: [(own_host.name.clone(), description.planned_memory_mb)].into(),
+        diagram: description.diagram,
+        scalable_roles: Vec::new(),
+        drills: Vec::new(),
+    })
+}
+
+/// The key file exists only if the cluster has security.
+fn read_credentials(
+    description: &ClusterDescription,
+    key_file: &Path,
+) -> anyhow::Result<Credentials> {
+    let security = &description.view.security;
+    if security.is_plain() {
+        return Ok(Credentials::from_identity(None));
+    }
+    let pem = std::fs::read_to_string(key_file)
+        .with_context(|| format!("can't read {}", key_file.display()))?;
+    let own = IssuedCertificate {
+        key: pem.clone(),
+        certificate: pem,
+    };
+    Ok(Credentials::from_identity(Some(ClientIdentity {
+        issued: own,
+        trust: security.trust_pem(),
+    })))
+}
+
+/// The prober runs commands only on `own_host`, and reaches the other hosts only by TCP.
+fn create_prober(
+    description: &ClusterDescription,
+    own_host: &HostName,
+    credentials: Credentials,
+) -> Prober {
+    let mut view = description.view.clone();
+    for member in view
+        .members
+        .iter_mut()
+        .filter(|member| member.id.host != *own_host)
+    {
+        member.local_address.clone_from(&member.address);
+    }
+
+    let mut hosts = BTreeMap::new();
+    for host in &description.hosts {
+        let channel = match host.name == *own_host {
+            true => CommandChannel::Local(LocalMachine),
+            false => CommandChannel::PortsOnly(DirectNetwork::default()),
+        };
+        hosts.insert(
+            host.name.clone(),
+            RemoteHost::Shell(ShellHost::new(&host.name, channel)),
+        );
+    }
+    Prober::from_credentials(
+        Arc::new(view),
+        hosts.into_iter().collect(),
+        create_drivers(),
+        credentials,
+    )
+}
+
+/// Makes a collector sample the brokers, and returns their client; `None` if no service has topics.
+fn watch_topic_service(
+    collector: &mut Collector,
+    description: &ClusterDescription,
+    prober: &Prober,
+) -> Option<Arc<dyn MessageClient>> {
+    let (service, action) = description.topics.as_ref()?;
+    let messaging = prober.drivers.get(&action.driver)?.messaging()?;
+    let request = prober.driver_request(&action.action, service, None);
+    let brokers = messaging.list_brokers(request);
+    let client = messaging.create_client(Arc::clone(request.dialer), &brokers);
+    collector.watch_brokers(&client, &brokers);
+    Some(client)
+}

@@ -1,0 +1,69 @@
+//! `sdtd top`: shows hosts, instances, topics and groups in a terminal, refreshed each second.
+
+use clap::Args;
+use tracing::debug;
+
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event::SCHEMA;
+use sdtd_run::Observed;
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::context::live_cluster::{MessageService, with_reachable_hosts};
+use crate::cli::context::run::CommandRun;
+use crate::cli::error::CommandResult;
+use crate::cli::output::{output_error, print_text};
+use crate::report::{self, Output, standard_output, top_screen};
+
+#[derive(Debug, Args)]
+pub struct TopArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Measure for 5 seconds, print all tables, and end; the default without a terminal and with --json.
+    #[arg(long)]
+    once: bool,
+}
+
+/// Runs `sdtd top`. Fails only if no host can be reached, or the output can't be written.
+pub(crate) async fn run_top_command(global: &GlobalArgs, args: &TopArgs) -> CommandResult {
+    // A host that comes back must not cause a question about its key on the full screen.
+    let unattended = global.without_questions();
+    with_reachable_hosts(
+        &unattended,
+        &args.inventory,
+        "top",
+        async |run, observed| Ok(show_metrics(global, args, run, observed).await?),
+    )
+    .await
+}
+
+async fn show_metrics(
+    global: &GlobalArgs,
+    args: &TopArgs,
+    run: &CommandRun,
+    observed: &Observed,
+) -> Result<(), CommandFailure> {
+    let session = &run.session;
+    let mut collector = MessageService::find(run, observed)
+        .map(|service| service.start_collector())
+        .inspect_err(|failure| debug!(%failure, "no brokers are sampled"))
+        .unwrap_or_default();
+    let prober = session.create_prober(session.cluster_view(observed));
+    collector.watch_hosts(session, observed, &prober);
+
+    let cluster = observed.cluster.name.as_str();
+    if !args.once && !global.json && Output::is_terminal() && report::can_ask() {
+        return top_screen::show_until_quit(cluster, &collector, &session.stop)
+            .await
+            .map_err(output_error);
+    }
+
+    let snapshot = collector.snapshot_with_rates().await;
+    if global.json {
+        let document = serde_json::json!({ "v": SCHEMA, "cluster": cluster, "snapshot": snapshot });
+        return standard_output()
+            .write_json(&document)
+            .map_err(output_error);
+    }
+    print_text(&report::format_all_views(cluster, &snapshot))
+}

@@ -1,0 +1,284 @@
+//! `sdtd watch`: checks the cluster every few minutes, and sends each alert once, and one message
+//! when it is over.
+//!
+//! 1. A check looks until every new condition with a delay of at most a minute has lasted or ended.
+//! 2. While a run of sdtd holds the cluster's lock, a check sends only alerts that no run causes.
+//! 3. What was sent is kept in a file, so separate checks from a timer behave as one program. What
+//!    could not be sent is sent again by the next check.
+//! 4. Checks go on during a backup. With `--once` the backup comes first, so that the check reports
+//!    its failure.
+
+mod backup_schedule;
+
+use std::time::Duration;
+
+use anyhow::Context;
+use clap::Args;
+use serde::{Deserialize, Serialize};
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::unix_time_seconds;
+use sdtd_monitor::alert_kind::AlertKind;
+use sdtd_monitor::alerts::{Alert, AlertTracker, OpenAlerts};
+use sdtd_monitor::{ClusterSnapshot, Collector};
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::prepare::{DeployOptions, PackagePolicy, RequestedAction, prepare_plan};
+use sdtd_traffic::quantities::{format_local_time, now_ms, parse_duration};
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::context::inventory::open_inventory;
+use crate::cli::context::live_cluster::{begin_silent_run, start_health_collector};
+use crate::cli::context::run::CommandRun;
+use crate::cli::context::termination::TerminationSignals;
+use crate::cli::error::{CommandError, CommandResult};
+use crate::cli::output::{output_error, print_text};
+use crate::report::notification::{
+    AlertNotification, AlertSender, load_alert_memory, save_alert_memory,
+};
+use crate::report::{print_failure, standard_output};
+
+use self::backup_schedule::BackupSchedule;
+
+/// The longest delay of an alert for which a check waits; longer ones span several checks.
+const LONGEST_WAIT_S: u64 = 60;
+
+#[derive(Debug, Args)]
+pub struct WatchArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Check once and end, for a timer; the exit code is 4 while an alert is open.
+    #[arg(long)]
+    once: bool,
+    /// The pause between two checks.
+    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = parse_duration, conflicts_with = "once")]
+    every: Duration,
+    /// Post each alert to this address as JSON; Slack, Mattermost and Discord understand it.
+    #[arg(long, value_name = "URL", env = "SDTD_WEBHOOK", hide_env_values = true)]
+    webhook: Option<reqwest::Url>,
+    /// Run this shell command for each alert, with the text on its input and the fields in SDTD_ALERT_*.
+    #[arg(long, value_name = "COMMAND")]
+    command: Option<String>,
+    /// Send every alert after this time, instead of its own.
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    alert_after: Option<Duration>,
+    /// Send a made-up alert, and end; contacts no host.
+    #[arg(long)]
+    test: bool,
+    #[command(flatten)]
+    backups: BackupSchedule,
+}
+
+impl WatchArgs {
+    fn alert_sender(&self) -> AlertSender {
+        AlertSender {
+            webhook: self.webhook.clone(),
+            command: self.command.clone(),
+            alert_after: self.alert_after,
+        }
+    }
+}
+
+/// The tracked conditions and the open alerts that one check passes on to the next.
+/// They are in the file `watch.json` of the cluster's state folder.
+#[derive(Debug, Default, Serialize, Deserialize)]
+struct WatchMemory {
+    tracker: AlertTracker,
+    open: OpenAlerts,
+}
+
+/// Runs `sdtd watch`.
+///
+/// # Errors
+/// When the inventory is wrong at the start; with `--once` also when an alert is open or can't be
+/// sent.
+pub(crate) async fn run_watch_command(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
+    let cluster = open_inventory(global, &args.inventory)?.loaded.cluster.name;
+    if args.test {
+        let notification = AlertNotification::for_test(cluster.as_str());
+        let delivery = args.alert_sender().send(notification).await;
+        print_notification(global, &delivery.notification)?;
+        return Ok(delivery.result?);
+    }
+
+    let global = global.without_questions();
+    let back_up = async || Box::pin(args.backups.back_up_if_due(&global, &args.inventory)).await;
+    let check = async || Box::pin(check_cluster(&global, args)).await;
+    let watching = async {
+        if args.once {
+            let backed_up = back_up().await;
+            return check().await.and(backed_up);
+        }
+        tokio::join!(
+            repeat_forever(&global, args.every, back_up),
+            repeat_forever(&global, args.every, check)
+        );
+        Ok(())
+    };
+
+    let mut signals = TerminationSignals::listen();
+    tokio::select! {
+        result = watching => result,
+        _ = tokio::signal::ctrl_c() => Ok(()),
+        // Once a backup has taken the lock, these signals no longer end the process by themselves.
+        () = signals.receive() => Ok(()),
+    }
+}
+
+/// Runs a task again and again with a pause in between, and prints its errors.
+async fn repeat_forever(
+    global: &GlobalArgs,
+    pause: Duration,
+    task: impl AsyncFn() -> CommandResult,
+) {
+    loop {
+        if let Err(CommandError::Failed(failure)) = task().await {
+            print_failure(&failure, global.json);
+        }
+        tokio::time::sleep(pause).await;
+    }
+}
+
+/// Checks health and drift, and sends the alerts that began or ended. Fails if one is open or can't
+/// be sent.
+async fn check_cluster(global: &GlobalArgs, args: &WatchArgs) -> CommandResult {
+    let run = begin_silent_run(global, open_inventory(global, &args.inventory)?, "watch").await?;
+    let cluster = run.session.inventory.name.to_string();
+    let path = run.state_folder().join("watch.json");
+    let mut memory: WatchMemory = load_alert_memory(&path);
+
+    let observed = observe_reachable(&run.session).await;
+    let collector = start_health_collector(&run, &observed);
+    let snapshot = wait_for_pending_alerts(&collector, args, &mut memory.tracker).await;
+    let mut current = memory.tracker.current_alerts().to_vec();
+
+    // A plan would also start what is down, so it shows drift only in a cluster without outages.
+    let can_plan =
+        !snapshot.has_active_run() && !current.iter().any(|alert| alert.kind.is_outage());
+    let open = memory.open.0.iter();
+    let earlier_drift = open
+        .filter(|alert| alert.kind == AlertKind::ClusterDrifted)
+        .cloned();
+    if can_plan {
+        match find_drift(&run).await {
+            Ok(drift) => current.extend(drift),
+            Err(failure) => {
+                current.extend(earlier_drift);
+                current.push(Alert {
+                    cause: standard_output().format_text(&failure.to_string()),
+                    ..Alert::new(AlertKind::DriftUnknown, "")
+                });
+            }
+        }
+    } else {
+        current.extend(earlier_drift);
+    }
+    current.extend(args.backups.read_alert(&run.state_folder()));
+
+    // A run may have begun while the plan was made.
+    let has_active_run = snapshot.has_active_run() || collector.snapshot().has_active_run();
+    drop(collector);
+    run.close().await;
+
+    let sender = args.alert_sender();
+    let mut result = Ok(());
+    for change in sender.list_due_changes(&memory.open, &current, &snapshot, has_active_run) {
+        let delivery = sender.send(AlertNotification::new(&cluster, &change)).await;
+        if delivery.is_sent {
+            memory.open.record_sent_change(change);
+        }
+        result = result
+            .and(delivery.result.map_err(CommandFailure::from))
+            .and(print_notification(global, &delivery.notification));
+    }
+
+    save_alert_memory(&path, &memory).with_context(|| format!("can't write {}", path.display()))?;
+    print_check(global, has_active_run, &memory.open.0)?;
+    result?;
+    match memory.open.0.is_empty() {
+        true => Ok(()),
+        false => Err(CommandError::Reported(FailureKind::Unverified)),
+    }
+}
+
+/// Samples into `tracker` until new alerts with a short delay have lasted or ended, and returns the
+/// last snapshot. It does not wait while a run is active.
+async fn wait_for_pending_alerts(
+    collector: &Collector,
+    args: &WatchArgs,
+    tracker: &mut AlertTracker,
+) -> ClusterSnapshot {
+    let mut snapshot = collector.snapshot_with_rates().await;
+    let deadline = unix_time_seconds() + 2 * LONGEST_WAIT_S;
+    loop {
+        let now = unix_time_seconds();
+        tracker.add_snapshot(&snapshot, now);
+        if snapshot.has_active_run() {
+            tracker.forget_alerts_caused_by_runs();
+            return snapshot;
+        }
+        let is_pending = tracker.current_alerts().iter().any(|alert| {
+            let delay_s = alert.effective_delay_s(args.alert_after);
+            delay_s <= LONGEST_WAIT_S && !alert.has_lasted(delay_s, now)
+        });
+        if !is_pending || now >= deadline {
+            return snapshot;
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        snapshot = collector.snapshot();
+    }
+}
+
+/// Returns an alert if a deploy would change something, or would be refused.
+async fn find_drift(run: &CommandRun) -> Result<Option<Alert>, CommandFailure> {
+    let request = RequestedAction::Deploy(DeployOptions::default()).into();
+    let session = run.session.without_events();
+    let cause = match prepare_plan(&session, &request, PackagePolicy::OnlyName).await {
+        Ok(prepared) if prepared.plan.is_empty() => return Ok(None),
+        Ok(prepared) => {
+            let titles = prepared.plan.waves.iter().map(|wave| wave.title.clone());
+            format!(
+                "a deploy would: {}",
+                sdtd_model::text_for_people::join_first(titles, 3, "; ")
+            )
+        }
+        Err(failure) if failure.kind == FailureKind::Refused => failure.to_string(),
+        Err(failure) => return Err(failure),
+    };
+    Ok(Some(Alert {
+        cause,
+        ..Alert::new(AlertKind::ClusterDrifted, "")
+    }))
+}
+
+fn print_notification(
+    global: &GlobalArgs,
+    notification: &AlertNotification,
+) -> Result<(), CommandFailure> {
+    let mut output = standard_output();
+    let printed = if global.json {
+        output.write_json_line(notification)
+    } else {
+        output.write_line(&notification.text)
+    };
+    printed.map_err(output_error)
+}
+
+fn print_check(
+    global: &GlobalArgs,
+    has_active_run: bool,
+    open: &[Alert],
+) -> Result<(), CommandFailure> {
+    if global.quiet || global.json {
+        return Ok(());
+    }
+    let result = match open {
+        _ if has_active_run => "a run of sdtd is under way".to_owned(),
+        [] => "no alerts".to_owned(),
+        _ => format!(
+            "open: {}",
+            Vec::from_iter(open.iter().map(Alert::sentence)).join("; ")
+        ),
+    };
+    print_text(&format!("{}  {result}", format_local_time(now_ms())))
+}

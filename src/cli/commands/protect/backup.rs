@@ -1,0 +1,238 @@
+//! `sdtd backup`: saves the data of the cluster's stores in a folder, or lists or rehearses the
+//! backups there.
+
+use clap::Args;
+use serde_json::json;
+
+use sdtd_backup::{
+    BackupFolder, BackupLocation, BackupOptions, Manifest, PreparedRestore, StoredBackup,
+    create_backup,
+};
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::event::{Problem, RunSummary, SCHEMA};
+use sdtd_model::id::ServiceName;
+use sdtd_plan::records::unfinished_restores::find_unfinished_restores;
+use sdtd_run::observe::observe_majority;
+use sdtd_traffic::quantities::format_local_time;
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::context::inventory::open_inventory;
+use crate::cli::context::live_cluster::{begin_silent_run, create_store_prober};
+use crate::cli::context::run::{CommandRun, begin_run};
+use crate::cli::context::unreachable::UnreachablePolicy;
+use crate::cli::error::{CommandResult, usage_error};
+use crate::cli::output::output_error;
+use crate::report::{count_noun, format_bytes, standard_output};
+
+#[derive(Debug, Args)]
+pub struct BackupArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// The folder in which the backup gets a folder of its own: on this machine, or on a host of the inventory.
+    #[arg(long, value_name = "[HOST:]DIR", required_unless_present_any = ["list", "verify"])]
+    to: Option<BackupLocation>,
+    /// Afterwards delete all but the newest N backups of this cluster there.
+    #[arg(long, value_name = "N", requires = "to", value_parser = clap::value_parser!(u32).range(1..))]
+    keep: Option<u32>,
+    /// Only the data of this service (may be repeated).
+    #[arg(long, value_name = "SERVICE")]
+    only: Vec<ServiceName>,
+    /// Rehearse the restore, beside the live data: of the new backup, or without --to of this backup or the newest in this folder.
+    #[arg(long, value_name = "[HOST:]DIR", num_args = 0..=1)]
+    verify: Option<Option<BackupLocation>>,
+    /// List the backups in this folder instead.
+    #[arg(long, value_name = "[HOST:]DIR", conflicts_with_all = ["to", "keep", "only", "verify"])]
+    list: Option<BackupLocation>,
+}
+
+/// Runs `sdtd backup`: writes a backup while the cluster runs, also if hosts are down; or lists or
+/// rehearses backups.
+///
+/// # Errors
+/// When the folder or a store fails, a rehearsal fails, or another run holds the cluster's lock.
+pub(crate) async fn run_backup_command(global: &GlobalArgs, args: &BackupArgs) -> CommandResult {
+    let opened = open_inventory(global, &args.inventory)?;
+
+    if let Some(location) = &args.list {
+        let run = begin_silent_run(global, opened, "backup").await?;
+        let listed = print_backups(global, &run, location).await;
+        run.close().await;
+        return Ok(listed?);
+    }
+
+    let location = match (&args.to, args.verify.as_ref().and_then(Option::as_ref)) {
+        (Some(location), None) | (None, Some(location)) => location,
+        _ => {
+            let help =
+                "write `--to DIR --verify` for a new backup, or `--verify DIR` for one that exists";
+            return Err(usage_error("`--verify` needs exactly one folder", help).into());
+        }
+    };
+    let options = BackupOptions {
+        only: args.only.iter().cloned().collect(),
+        keep: args.keep,
+        rehearses: args.verify.is_some(),
+    };
+
+    let run = begin_run(global, opened, "backup", UnreachablePolicy::OutOfReach).await?;
+    let (done, failed_headline) = if args.to.is_some() {
+        let done = Box::pin(back_up_cluster(&run, location, &options)).await;
+        let done = done.map(|(backup, failures)| (describe_backup(&backup, location), failures));
+        (done, "no backup was made")
+    } else {
+        let done = Box::pin(rehearse_backup(&run, location, &options)).await;
+        (done, "the backup was not rehearsed")
+    };
+
+    match done {
+        Err(failure) => Err(run.fail(failure, failed_headline).await),
+        Ok((headline, problems)) if problems.is_empty() => {
+            run.finish_with_summary(RunSummary {
+                headline,
+                ..RunSummary::default()
+            })
+            .await;
+            Ok(())
+        }
+        Ok((headline, problems)) => {
+            let failure = CommandFailure::of_problems(FailureKind::Failed, problems);
+            Err(run.fail(failure, &headline).await)
+        }
+    }
+}
+
+/// Saves the stores' data as a new backup in `location`, using the reachable hosts. Also returns
+/// the problems that left it incomplete.
+///
+/// # Errors
+/// When another run holds the cluster's lock, or the folder or all stores fail.
+pub(crate) async fn back_up_cluster(
+    run: &CommandRun,
+    location: &BackupLocation,
+    options: &BackupOptions,
+) -> Result<(StoredBackup, Vec<Problem>), CommandFailure> {
+    let observed = observe_majority(&run.session).await?;
+    let destination = BackupFolder::open(&run.session, location)?;
+    let prober = create_store_prober(run, &observed);
+    let unfinished = find_unfinished_restores(run.session.plan_input(&observed));
+    let backing_up = Box::pin(create_backup(
+        &run.session,
+        &prober,
+        &destination,
+        options,
+        &unfinished,
+    ));
+
+    // The lock keeps repairs waiting, and silences the alerts. Only a rehearsal needs it, since it
+    // uses the names under which a restore stages its data.
+    if options.rehearses {
+        return run.with_lock(&observed, async |_| backing_up.await).await?;
+    }
+    // Any other backup only waits until no change is under way.
+    run.with_lock(&observed, async |_| ()).await?;
+    backing_up.await
+}
+
+/// Rehearses a backup that exists. Returns the headline, and the problems of the stores that fail.
+async fn rehearse_backup(
+    run: &CommandRun,
+    location: &BackupLocation,
+    options: &BackupOptions,
+) -> Result<(String, Vec<Problem>), CommandFailure> {
+    let observed = observe_majority(&run.session).await?;
+    let source = BackupFolder::open(&run.session, location)?;
+    let prober = create_store_prober(run, &observed);
+    let restore = PreparedRestore::prepare(&run.session, prober, &source, &options.only).await?;
+
+    let failed = run
+        .with_lock(&observed, async |_| restore.rehearse().await)
+        .await?;
+
+    let problems: Vec<Problem> = failed?.into_iter().map(|(_, problem)| problem).collect();
+    let backup = &restore.folder.location;
+    let headline = match problems.is_empty() {
+        true => format!(
+            "{backup} can be restored{}",
+            describe_gaps(&restore.manifest)
+        ),
+        false => format!("{backup} can't be restored completely; the live data were not touched"),
+    };
+    Ok((headline, problems))
+}
+
+fn describe_backup(backup: &StoredBackup, location: &BackupLocation) -> String {
+    let manifest = &backup.manifest;
+    let done = if manifest.is_rehearsed {
+        "backed up and rehearsed"
+    } else {
+        "backed up"
+    };
+    let size = format_bytes(manifest.size());
+    format!(
+        "{done} {size} as {} in {location}{}",
+        backup.name,
+        describe_gaps(manifest)
+    )
+}
+
+/// Returns the end of a sentence that says what a backup lacks; empty if it lacks nothing.
+pub(crate) fn describe_gaps(manifest: &Manifest) -> String {
+    let failed = Vec::from_iter(
+        manifest
+            .failed_services()
+            .iter()
+            .map(|service| service.as_str()),
+    )
+    .join(", ");
+    match manifest.gaps.len() {
+        0 => String::new(),
+        gaps if failed.is_empty() => format!(", with {}", count_noun(gaps, "named gap")),
+        _ => format!(", but it is incomplete: {failed}"),
+    }
+}
+
+async fn print_backups(
+    global: &GlobalArgs,
+    run: &CommandRun,
+    location: &BackupLocation,
+) -> Result<(), CommandFailure> {
+    let folder = BackupFolder::open(&run.session, location)?;
+    let (backups, problems) = folder.list_backups().await?;
+    let mut output = standard_output();
+    if global.json {
+        let document = json!({ "v": SCHEMA, "backups": backups, "problems": problems });
+        return output.write_json(&document).map_err(output_error);
+    }
+
+    for problem in &problems {
+        output.write_note(problem).map_err(output_error)?;
+    }
+    let rows: Vec<_> = backups.iter().map(backup_row).collect();
+    let written = match rows.is_empty() {
+        true => output.write_line(&format!("There are no backups in {location}.")),
+        false => output.write_table(&["BACKUP", "TIME", "SIZE", "STORES"], &rows),
+    };
+    written.map_err(output_error)
+}
+
+fn backup_row(backup: &StoredBackup) -> Vec<String> {
+    let manifest = &backup.manifest;
+    let mut stores = Vec::from_iter(manifest.stores.iter().map(|dump| dump.service.as_str()));
+    stores.dedup();
+    let rehearsed = if manifest.is_rehearsed {
+        "; rehearsed"
+    } else {
+        ""
+    };
+    vec![
+        backup.name.clone(),
+        format_local_time(manifest.time.cast_signed().saturating_mul(1000)),
+        format_bytes(manifest.size()),
+        format!(
+            "{}{rehearsed}{}",
+            stores.join(", "),
+            describe_gaps(manifest)
+        ),
+    ]
+}

@@ -1,0 +1,292 @@
+//! `sdtd restore`: fills the stores of a deployed cluster from a backup, while their clients are
+//! stopped.
+
+use clap::Args;
+
+use sdtd_backup::{
+    BackupFolder, BackupLocation, PreparedRestore, RestoreOptions, RestoreReport, StoreClients,
+    StoreState, describe_counts,
+};
+use sdtd_model::StopSignal;
+use sdtd_model::error::CommandFailure;
+use sdtd_model::event::{EventKind, RunSummary};
+use sdtd_model::id::ServiceName;
+use sdtd_plan::records::unfinished_restores::{UnfinishedRestores, find_unfinished_restores};
+use sdtd_plan_model::job_model::JobStart;
+use sdtd_run::Observed;
+use sdtd_run::observe::observe_all;
+use sdtd_traffic::quantities::format_local_time;
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::context::change::UNCHANGED;
+use crate::cli::context::inventory::open_inventory;
+use crate::cli::context::live_cluster::create_store_prober;
+use crate::cli::context::operator::{ask_to_continue, confirm_by_name};
+use crate::cli::context::run::{CommandRun, begin_run};
+use crate::cli::context::unreachable::UnreachablePolicy;
+use crate::cli::error::{CommandError, CommandResult};
+
+#[derive(Debug, Args)]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// A backup, or a folder of backups from which this cluster's newest is taken.
+    #[arg(long, value_name = "[HOST:]DIR")]
+    from: BackupLocation,
+    /// Only the data of this service (may be repeated).
+    #[arg(long, value_name = "SERVICE")]
+    only: Vec<ServiceName>,
+    /// Restore into stores that have data: their databases, topics and folders that the backup has too are replaced.
+    #[arg(long)]
+    replace: bool,
+    /// Leave the apps, services and jobs that use the stores stopped, to look at the data first.
+    #[arg(long)]
+    no_start: bool,
+}
+
+/// A restore to which the user has agreed.
+struct ConfirmedRestore {
+    restore: PreparedRestore,
+    clients: StoreClients,
+    unfinished: UnfinishedRestores,
+    /// The topics with messages that are older than their retention.
+    expiring: Vec<String>,
+}
+
+/// Runs `sdtd restore`: checks the backup, asks the user, and restores it under the lock.
+///
+/// # Errors
+/// When the backup is damaged or refused, stores have data and `--replace` is missing, a store
+/// fails, or its data differ from the backup afterwards.
+pub(crate) async fn run_restore_command(global: &GlobalArgs, args: &RestoreArgs) -> CommandResult {
+    let opened = open_inventory(global, &args.inventory)?;
+    let run = begin_run(global, opened, "restore", UnreachablePolicy::Fatal).await?;
+    let (observed, confirmed) = match Box::pin(confirm_restore(global, args, &run)).await {
+        Ok(confirmed) => confirmed,
+        Err(error) => return Err(run.fail(error, UNCHANGED).await),
+    };
+
+    let locked = run.with_lock(&observed, async |lock| {
+        let restored = Box::pin(apply_restore(args, &run, confirmed)).await;
+        if let Some(problem) = lock.loss_reason() {
+            run.events.emit_warning(problem);
+        }
+        restored
+    });
+    match locked.await {
+        Err(failure) => Err(run.fail(failure, UNCHANGED).await),
+        Ok((Err(failure), summary)) => Err(run.fail_with_summary(failure, summary).await),
+        Ok((Ok(()), summary)) => {
+            run.finish_with_summary(summary).await;
+            Ok(())
+        }
+    }
+}
+
+async fn confirm_restore(
+    global: &GlobalArgs,
+    args: &RestoreArgs,
+    run: &CommandRun,
+) -> Result<(Observed, ConfirmedRestore), CommandError> {
+    let observed = observe_all(&run.session).await?;
+    let unfinished = find_unfinished_restores(run.session.plan_input(&observed));
+    for (store, restore) in &unfinished {
+        run.events.emit_warning(restore.to_note(store));
+    }
+
+    let source = BackupFolder::open(&run.session, &args.from)?;
+    let prober = create_store_prober(run, &observed);
+    let only = args.only.iter().cloned().collect();
+    let restore = PreparedRestore::prepare(&run.session, prober, &source, &only).await?;
+
+    run.events.emit_phase("plan");
+    let present = restore.find_present_data().await?;
+    if !present.is_empty() && !args.replace {
+        return Err(PreparedRestore::refuse_present_data(present).into());
+    }
+    let present: Vec<String> = present
+        .iter()
+        .map(|(name, counts)| format!("{name} has {}", describe_counts(counts)))
+        .collect();
+
+    let expiring = restore.warn_of_changes().await?;
+    let clients = StoreClients::find(&run.session, &observed, &restore.manifest).await?;
+    run.events.emit(EventKind::Planned {
+        text: describe_restore(args, &restore, &clients, &present),
+        steps: restore.manifest.stores.len(),
+        unchanged: 0,
+    });
+
+    if present.is_empty() {
+        ask_to_continue(global, run).await?;
+    } else {
+        let consequence = "The backup will replace data that the cluster has now.";
+        confirm_by_name(global, run, "replacing data", consequence).await?;
+    }
+    let confirmed = ConfirmedRestore {
+        restore,
+        clients,
+        unfinished,
+        expiring,
+    };
+    Ok((observed, confirmed))
+}
+
+/// Returns the text that the user confirms: the backup, the data that are there now, and the steps.
+fn describe_restore(
+    args: &RestoreArgs,
+    restore: &PreparedRestore,
+    clients: &StoreClients,
+    present: &[String],
+) -> String {
+    let manifest = &restore.manifest;
+    let time = format_local_time(manifest.time.cast_signed().saturating_mul(1000));
+    let mut lines = vec![format!("backup {} of {time}", restore.folder.location)];
+
+    let services = clients.services.iter().map(ToString::to_string);
+    let jobs = clients.jobs.iter().map(|job| format!("job {job}"));
+    let names = Vec::from_iter(services.chain(jobs)).join(", ");
+    if !names.is_empty() {
+        lines.push(format!("  stop {names}"));
+    }
+    for dump in &manifest.stores {
+        let counts = describe_counts(&dump.summary.counts);
+        lines.push(format!("  restore {} ({counts})", dump.name()));
+    }
+    if !names.is_empty() && !args.no_start {
+        lines.push(format!("  start {names}"));
+    }
+
+    if !clients.jobs.is_empty() && clients.job_start == JobStart::Fresh {
+        lines.push("  jobs start without their state, which is not in the backup".to_owned());
+    }
+    if !present.is_empty() {
+        lines.push(
+            "this deletes the data in the databases, topics and folders that the backup has too"
+                .to_owned(),
+        );
+        lines.extend(present.iter().map(|line| format!("  {line}")));
+    }
+    lines.join("\n") + "\n"
+}
+
+/// Restores the stores, and starts their clients again if the data are whole. Returns the result,
+/// and a summary with the headline and the next steps.
+async fn apply_restore(
+    args: &RestoreArgs,
+    run: &CommandRun,
+    confirmed: ConfirmedRestore,
+) -> (Result<(), CommandFailure>, RunSummary) {
+    let ConfirmedRestore {
+        restore,
+        mut clients,
+        unfinished,
+        expiring,
+    } = confirmed;
+    let was_whole = unfinished.is_empty();
+    let options = RestoreOptions {
+        may_replace: args.replace,
+        folder_for_saved_data: &run.state_folder().join("replaced"),
+        unfinished,
+    };
+    let report = restore.restore(&clients, options).await;
+
+    let mut summary = RunSummary::default();
+    let starts_clients = if report.result.is_ok() {
+        "restored, and the data agree with the backup".clone_into(&mut summary.headline);
+        if !expiring.is_empty() {
+            summary.headline += &format!(
+                ", but old messages of {} will be deleted soon",
+                expiring.join(", ")
+            );
+        }
+        !args.no_start
+    } else if report.is_unchanged() {
+        UNCHANGED.clone_into(&mut summary.headline);
+        clients.job_start = JobStart::Resume;
+        was_whole
+    } else {
+        summary = describe_incomplete_restore(&restore, &report);
+        false
+    };
+
+    let mut result = report.result;
+    if !report.has_stopped_clients {
+        return (result, summary);
+    }
+    if !starts_clients {
+        let commands = start_commands(&clients).into_iter();
+        summary.next.extend(
+            commands.map(|command| format!("to start the clients with these data: {command}")),
+        );
+        return (result, summary);
+    }
+
+    // After an interruption too: this only undoes the stop.
+    let mut session = run.session.clone();
+    if session.stop.is_requested() {
+        session.stop = StopSignal::default();
+    }
+    if let Err(failure) = clients.start(&session).await {
+        summary.headline += "; not all clients have started";
+        summary.next.push("sdtd status".to_owned());
+        match &mut result {
+            Ok(()) => result = Err(failure),
+            Err(first) => first.problems.extend(failure.problems),
+        }
+    }
+    (result, summary)
+}
+
+/// Says which data each store has after a restore that has failed on its way, and how to go on.
+fn describe_incomplete_restore(restore: &PreparedRestore, report: &RestoreReport) -> RunSummary {
+    let mut parts = vec!["not restored completely".to_owned()];
+    for (state, label) in [
+        (StoreState::Restored, "loaded from the backup"),
+        (StoreState::Unchanged, "unchanged"),
+        (StoreState::Partial, "only partly loaded"),
+    ] {
+        let stores = restore.manifest.stores.iter().zip(&report.states);
+        let names: Vec<String> = stores
+            .filter(|(_, one)| **one == state)
+            .map(|(dump, _)| dump.name())
+            .collect();
+        if !names.is_empty() {
+            parts.push(format!("{label}: {}", names.join(", ")));
+        }
+    }
+
+    // By its own folder, since a scheduled backup may be the newest one by then.
+    let mut next = vec![format!(
+        "run the same command again, with `--replace --from {}`",
+        restore.folder.location
+    )];
+    if let Some(saved) = &report.saved {
+        next.push(format!(
+            "what was overwritten is saved: `sdtd restore --replace --from {}` brings it back",
+            saved.location
+        ));
+    }
+    RunSummary {
+        headline: parts.join("; "),
+        next,
+        ..RunSummary::default()
+    }
+}
+
+/// Returns the commands that start the jobs and services which a restore has stopped.
+fn start_commands(clients: &StoreClients) -> Vec<String> {
+    let option = match clients.job_start {
+        JobStart::Fresh => " --fresh",
+        _ => "",
+    };
+    let jobs = clients.jobs.iter();
+    let mut commands: Vec<_> = jobs
+        .map(|job| format!("sdtd jobs start {job}{option}"))
+        .collect();
+    if !clients.services.is_empty() {
+        commands.push("sdtd start".to_owned());
+    }
+    commands
+}

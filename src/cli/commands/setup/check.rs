@@ -1,0 +1,228 @@
+//! `sdtd check`: checks whether the hosts are suitable for the cluster, before anything changes.
+
+use clap::Args;
+use serde::Serialize;
+
+use sdtd_host::HostError;
+use sdtd_model::error::FailureKind;
+use sdtd_model::error_code::code_suffix;
+use sdtd_model::event::{Problem, SCHEMA};
+use sdtd_model::id::HostName;
+use sdtd_plan::check::{
+    CheckVerdict, HostCheck, SUDO, foreign_thing_problems, group_equal_checks, sudo_password_check,
+};
+use sdtd_plan::hosts::sudoers::{SudoUsers, sudoers_rule};
+use sdtd_plan::packages::PackageOffers;
+use sdtd_plan::planner;
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::observe::security::check_certificates;
+use sdtd_run::prepare::connections::check_connections;
+use sdtd_run::prepare::{
+    Request, RequestedAction, check_apt_packages, check_local_tools, plan_failure,
+};
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::args::timings::TimingsArg;
+use crate::cli::context::change::apply_request;
+use crate::cli::context::inventory::open_inventory;
+use crate::cli::context::run::{begin_run, begin_unlogged_run};
+use crate::cli::context::unreachable::{UnreachablePolicy, fail_if_unreachable, split_host_errors};
+use crate::cli::error::{CommandError, CommandResult};
+use crate::cli::output::output_error;
+use crate::report::{StatusMark, standard_output};
+
+#[derive(Debug, Args)]
+pub struct CheckArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Fix problems that are safe to fix, and offer sudo without a password; shows each plan, with how to undo it, and asks.
+    #[arg(long)]
+    apply: bool,
+}
+
+/// The JSON output of `sdtd check`.
+#[derive(Serialize)]
+struct CheckDocument<'a> {
+    v: u32,
+    cluster: String,
+    verdict: CheckVerdict,
+    checks: &'a [HostCheck],
+    unreachable: Vec<String>,
+    /// The problems of hosts that answer, but refuse the login or sudo.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    refused: Vec<Problem>,
+}
+
+/// Runs `sdtd check`. With `--apply` it fixes what it can, and checks again.
+///
+/// # Errors
+/// `Failed` for a failed check, `Refused` if something on a host conflicts with the cluster, and
+/// `Unreachable`.
+pub(crate) async fn run_check_command(global: &GlobalArgs, args: &CheckArgs) -> CommandResult {
+    let mut found = check_hosts(global, args).await?;
+    found
+        .sudo_users
+        .retain(|_, user| sudoers_rule(user).is_some());
+    if !args.apply || !found.can_fix && found.sudo_users.is_empty() {
+        return found.result;
+    }
+
+    if found.can_fix {
+        apply_fixes(global, args, RequestedAction::FixHosts).await?;
+    }
+    // This has a question of its own: the user may want the other fixes, and keep the password.
+    if !found.sudo_users.is_empty() {
+        let action = RequestedAction::AddSudoersRules(found.sudo_users);
+        apply_fixes(global, args, action).await?;
+    }
+
+    // Check again: the problems that remain decide the exit code.
+    check_hosts(global, args).await?.result
+}
+
+struct HostFindings {
+    /// Whether sdtd can fix any of the problems.
+    can_fix: bool,
+    /// The users whose sudo asks for a password that is not in the secrets.
+    sudo_users: SudoUsers,
+    /// The command's result if nothing is fixed: an error if a check failed or a host was unreachable.
+    result: CommandResult,
+}
+
+/// Checks the hosts and prints the results. Failed checks are returned inside `Ok`.
+async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindings, CommandError> {
+    let run = begin_unlogged_run(global, &args.inventory, "check").await?;
+    let observed = observe_reachable(&run.session).await;
+    let input = run.session.plan_input(&observed);
+    let checks = planner::host_checks(input).map_err(plan_failure);
+    let connections = check_connections(&run.session, input, |_| true).await;
+    let packages = check_apt_packages(&run.session, input, &PackageOffers::new()).await;
+    let certificates = check_certificates(&run.session, &observed);
+    let tools = check_local_tools(&run.session, input).await;
+    let cluster = run.session.inventory.name.to_string();
+    let sudo_users = global
+        .sudo_keyring
+        .users_not_in(&run.session.secrets.variables);
+    run.close().await;
+
+    let mut checks = checks?;
+    checks.extend(connections?);
+    checks.extend(packages);
+    checks.extend(certificates);
+    checks.extend(tools?);
+    checks.extend(
+        sudo_users
+            .iter()
+            .map(|(host, user)| sudo_password_check(host, user)),
+    );
+
+    let (unreachable, refused) = split_host_errors(&observed.missing);
+    let verdict = checks.iter().map(|check| check.verdict).max();
+    let document = CheckDocument {
+        v: SCHEMA,
+        cluster,
+        verdict: verdict.unwrap_or(CheckVerdict::Pass),
+        checks: &checks,
+        unreachable,
+        refused,
+    };
+    print_checks(global, args, &document).map_err(output_error)?;
+
+    Ok(HostFindings {
+        can_fix: checks.iter().any(|check| check.fix.is_some()),
+        sudo_users,
+        result: fail_by_verdict(global, &document, &observed.missing),
+    })
+}
+
+/// An unreachable host takes precedence over a failed check.
+fn fail_by_verdict(
+    global: &GlobalArgs,
+    document: &CheckDocument<'_>,
+    failed: &[(HostName, HostError)],
+) -> CommandResult {
+    fail_if_unreachable(global, failed)?;
+    let kind = match foreign_thing_problems(document.checks).is_empty() {
+        true => FailureKind::Failed,
+        false => FailureKind::Refused,
+    };
+    match document.verdict {
+        CheckVerdict::Fail => Err(CommandError::Reported(kind)),
+        _ => Ok(()),
+    }
+}
+
+async fn apply_fixes(
+    global: &GlobalArgs,
+    args: &CheckArgs,
+    action: RequestedAction,
+) -> CommandResult {
+    let opened = open_inventory(global, &args.inventory)?;
+    let run = begin_run(
+        global,
+        opened,
+        "check --apply",
+        UnreachablePolicy::OutOfReach,
+    )
+    .await?;
+    apply_request(
+        global,
+        run,
+        Request::from(action).into(),
+        &TimingsArg::default(),
+    )
+    .await
+}
+
+fn print_checks(
+    global: &GlobalArgs,
+    args: &CheckArgs,
+    document: &CheckDocument<'_>,
+) -> std::io::Result<()> {
+    let mut out = standard_output();
+    if global.json {
+        return out.write_json(document);
+    }
+
+    let mut kinds: Vec<&str> = Vec::new();
+    for check in document.checks {
+        if !kinds.contains(&check.what) {
+            kinds.push(check.what);
+        }
+    }
+    let width = kinds.iter().map(|what| what.len()).max().unwrap_or(0);
+
+    for what in kinds {
+        let of_kind = || document.checks.iter().filter(|check| check.what == what);
+        let passed: Vec<&HostCheck> = of_kind()
+            .filter(|c| c.verdict == CheckVerdict::Pass)
+            .collect();
+        if !passed.is_empty() {
+            let mut hosts: Vec<&str> = passed.iter().map(|c| c.host.as_str()).collect();
+            hosts.dedup();
+            out.write_check(StatusMark::Done, what, width, &hosts.join(", "))?;
+            for check in passed.iter().filter(|_| global.verbose) {
+                out.write_wrapped(&format!("    {}: {}", check.host, check.found))?;
+            }
+        }
+
+        for (hosts, check) in
+            group_equal_checks(of_kind().filter(|c| c.verdict != CheckVerdict::Pass))
+        {
+            let found = format!("{hosts}: {}{}", check.found, code_suffix(check.code));
+            let mark = match check.verdict {
+                CheckVerdict::Fail => StatusMark::Failed,
+                _ => StatusMark::Warning,
+            };
+            out.write_check(mark, what, width, &found)?;
+            if let Some(help) = &check.help {
+                out.write_wrapped(&format!("    help: {help}"))?;
+            }
+            if args.apply && check.fix.is_none() && check.what != SUDO {
+                out.write_line("    sdtd can't fix this for you")?;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,108 @@
+//! `sdtd deploy`: makes the cluster what the inventory says, and proves that it works.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::{InstanceId, ServiceName};
+use sdtd_run::apply::{RunOutcome, apply_prepared};
+use sdtd_run::prepare::{
+    DeployOptions, DriftPolicy, PackagePolicy, Request, RequestedAction, prepare_plan,
+};
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::args::roll::RollArgs;
+use crate::cli::args::timings::TimingsArg;
+use crate::cli::context::change::{apply_request, create_operator, report_outcome};
+use crate::cli::context::inventory::open_inventory;
+use crate::cli::context::run::{CommandRun, begin_run};
+use crate::cli::context::unreachable::UnreachablePolicy;
+use crate::cli::error::CommandResult;
+
+use super::plan::{SavedPlan, load_saved_plan};
+
+#[derive(Debug, Args)]
+pub struct DeployArgs {
+    #[command(flatten)]
+    inventory: InventoryArg,
+    /// Apply a plan that was saved with `plan --out`, exactly as it is.
+    #[arg(long, value_name = "FILE")]
+    plan: Option<PathBuf>,
+    /// Start an instance with empty data because its data are lost (may be repeated). Refused if the service can
+    /// tell that the other instances lack some of them.
+    #[arg(long, value_name = "INSTANCE")]
+    reinitialize: Vec<InstanceId>,
+    /// Delete the data of a service or an app that is no longer in the inventory, or that leaves a
+    /// host on which it has data of its own (may be repeated). Without this, such data are never deleted.
+    #[arg(long, value_name = "SERVICE")]
+    delete_data: Vec<ServiceName>,
+    /// Compare every file of the installed packages with the original, and send damaged packages again.
+    #[arg(long)]
+    deep: bool,
+    #[command(flatten)]
+    roll: RollArgs,
+    #[command(flatten)]
+    timings: TimingsArg,
+}
+
+/// Runs `sdtd deploy`.
+pub(crate) async fn run_deploy_command(global: &GlobalArgs, args: &DeployArgs) -> CommandResult {
+    let saved = args.plan.as_deref().map(load_saved_plan).transpose()?;
+    let opened = open_inventory(global, &args.inventory)?;
+    let run = begin_run(global, opened, "deploy", UnreachablePolicy::OutOfReach).await?;
+    let request = args.roll.request(RequestedAction::Deploy(DeployOptions {
+        instances_to_reinitialize: args.reinitialize.iter().cloned().collect(),
+        data_to_delete: args.delete_data.iter().cloned().collect(),
+        verifies_packages: args.deep,
+    }));
+    let Some(saved) = saved else {
+        return apply_request(global, run, request.into(), &args.timings).await;
+    };
+
+    let log = run.log_file();
+    let result = apply_saved_plan(global, run, &request, saved).await;
+    args.timings.show_after_run(global, &log, result)
+}
+
+/// Applies a saved plan, unless the hosts or the inventory have changed since.
+async fn apply_saved_plan(
+    global: &GlobalArgs,
+    run: CommandRun,
+    request: &Request,
+    saved: SavedPlan,
+) -> CommandResult {
+    // A masked plan can't be applied. The fresh one stands in for it, and so needs its packages.
+    let package_policy = if saved.is_masked {
+        PackagePolicy::Fetch
+    } else {
+        PackagePolicy::OnlyName
+    };
+    let mut prepared = match prepare_plan(&run.session, request, package_policy).await {
+        Ok(prepared) => prepared,
+        Err(failure) => return report_outcome(run, request, RunOutcome::NoPlan(failure)).await,
+    };
+
+    if !saved.is_still_valid(&prepared.plan) {
+        let cause = "the cluster or the inventory has changed since the plan was saved";
+        let problem = Problem::new(ErrorCode::PlanOutdated, cause)
+            .with_help("make a new plan with `sdtd plan --out`");
+        let failure = CommandFailure::new(FailureKind::Refused, problem);
+        return Err(run
+            .fail(failure, "the saved plan was refused; nothing was changed")
+            .await);
+    }
+
+    if !saved.is_masked {
+        prepared.plan = saved.plan;
+    }
+    prepared.files = saved.files;
+    prepared.on_drift = DriftPolicy::Refuse;
+
+    let mut operator = create_operator(global, &run, request, None);
+    let outcome = apply_prepared(&run.session, prepared, &mut operator).await;
+    report_outcome(run, request, outcome).await
+}

@@ -1,0 +1,7 @@
+//! The commands that set up a cluster, and remove it.
+
+pub mod check;
+pub mod deploy;
+pub mod destroy;
+pub mod init;
+pub mod plan;

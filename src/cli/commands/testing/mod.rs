@@ -1,0 +1,5 @@
+//! The commands that test a cluster.
+
+pub mod bench;
+pub mod drill;
+pub mod verify;

@@ -1,0 +1,165 @@
+//! Opens the catalog, the inventory and its secrets. Nothing here contacts a host.
+//!
+//! The secrets are opened first, since the inventory may use their variables. From then on their
+//! values are masked in all output.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use sdtd_catalog::Catalog;
+use sdtd_inventory::{
+    FindingSeverity, FindingStyle, InventoryError, InventoryVariables, LoadedInventory,
+    ReadContext, find_secrets_source,
+};
+use sdtd_model::error::{CommandFailure, FailureKind};
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_plan::PlanInput;
+use sdtd_plan::transitions::secret_settings::secrets_to_mask;
+use sdtd_run::fleet::assign_local_roots;
+use sdtd_security::SecretStore;
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::report::{self, Output};
+
+use super::last_inventory::find_inventory;
+use super::user_folders::UserFolders;
+
+/// Loads the built-in catalog, extended by the folders of `--templates`.
+pub fn load_catalog(global: &GlobalArgs) -> Result<Catalog, CommandFailure> {
+    Catalog::load(&global.templates)
+        .map_err(|e| CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e))
+}
+
+/// A checked inventory, with what it was checked against.
+pub struct OpenedInventory {
+    /// The inventory.
+    pub loaded: LoadedInventory,
+    /// The operator's secrets.
+    pub secret_store: SecretStore,
+    /// The service descriptors, with those of the inventory's apps.
+    pub catalog: Catalog,
+    /// The folders for sdtd's own files on this machine.
+    pub dirs: UserFolders,
+}
+
+/// Finds, reads and checks the inventory, and masks its secrets in all later output. Contacts no
+/// host.
+pub fn open_inventory(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+) -> Result<OpenedInventory, CommandFailure> {
+    open_edited_inventory(global, inventory, |_, text| Ok(text.to_owned()))
+}
+
+/// Like [`open_inventory`], but applies `edit` to the text in memory. The file stays as it is.
+///
+/// # Errors
+/// `Usage` if the inventory is missing or invalid, `Refused` if the edit makes it invalid, and the
+/// error of `edit`.
+pub fn open_edited_inventory(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    edit: impl FnOnce(&Catalog, &str) -> Result<String, CommandFailure>,
+) -> Result<OpenedInventory, CommandFailure> {
+    let dirs = UserFolders::find()?;
+    let mut catalog = load_catalog(global)?;
+    let path = find_inventory(inventory, &dirs)?;
+
+    let mut env: InventoryVariables = std::env::vars().collect();
+    // A pipe can be read only once. The loader reports a file that can't be read.
+    let first_text = std::fs::read_to_string(&path).ok();
+    let secret_store = open_secret_store(
+        &path,
+        first_text.as_deref().unwrap_or_default(),
+        &catalog,
+        &env,
+    )?;
+    env.extend(
+        secret_store
+            .iter()
+            .flat_map(|store| store.secrets().variables.clone()),
+    );
+
+    let read = |text: Option<&str>| {
+        let loaded = sdtd_inventory::load_inventory(&path, text, &catalog, &env);
+        loaded.map_err(|error| inventory_failure(global, &error))
+    };
+    let mut loaded = read(first_text.as_deref())?;
+    let secret_store = secret_store.ok_or_else(|| {
+        Problem::new(
+            ErrorCode::InternalError,
+            "a valid inventory names no place for secrets",
+        )
+    })?;
+
+    let text = edit(&catalog, &loaded.text)?;
+    if text != loaded.text {
+        let kind = FailureKind::Refused;
+        loaded = read(Some(&text)).map_err(|failure| failure.with_kind(kind))?;
+    }
+
+    catalog.add_apps(&loaded.cluster.apps).map_err(|e| {
+        CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e)
+    })?;
+    assign_local_roots(&mut loaded.cluster, &dirs.data);
+    report::hide_secrets(secrets_to_mask(PlanInput::of_facts(
+        &loaded.cluster,
+        &catalog,
+        &BTreeMap::new(),
+    )));
+
+    Ok(OpenedInventory {
+        secret_store,
+        loaded,
+        catalog,
+        dirs,
+    })
+}
+
+/// Opens the secret store that an inventory's text names, and masks its values in all output.
+/// Returns `None` if the text can't be parsed.
+fn open_secret_store(
+    path: &Path,
+    text: &str,
+    catalog: &Catalog,
+    variables: &InventoryVariables,
+) -> Result<Option<SecretStore>, CommandFailure> {
+    let path = std::path::absolute(path).unwrap_or_default();
+    let context = ReadContext {
+        catalog,
+        variables,
+        folder: path.parent().unwrap_or(&path),
+    };
+    let Some(source) = find_secrets_source(text, &context) else {
+        return Ok(None);
+    };
+
+    let store = SecretStore::open(source)
+        .map_err(|problem| CommandFailure::new(FailureKind::Usage, problem))?;
+    report::hide_secrets(store.secrets().values_to_mask());
+    Ok(Some(store))
+}
+
+/// Converts the errors of an inventory into a usage error: one problem for each with `--json`, else
+/// one text that shows them with their lines.
+pub(crate) fn inventory_failure(global: &GlobalArgs, error: &InventoryError) -> CommandFailure {
+    let kind = FailureKind::Usage;
+    let findings = match error {
+        InventoryError::Findings(findings) => findings,
+        InventoryError::Read { .. } => {
+            let code = ErrorCode::InventoryUnreadable;
+            return CommandFailure::from_cause(kind, code, error.to_string());
+        }
+    };
+    if global.json {
+        let problems = findings.to_problems(FindingSeverity::Error);
+        return CommandFailure::of_problems(kind, problems);
+    }
+    let style = match Output::is_terminal() {
+        true => FindingStyle::Coloured,
+        false => FindingStyle::Plain,
+    };
+    CommandFailure::from_cause(kind, ErrorCode::InventoryInvalid, findings.render(style))
+}

@@ -1,0 +1,214 @@
+//! What the commands share that use a running cluster. They work while hosts are down, and nothing
+//! here takes the lock.
+
+use std::sync::Arc;
+
+use tracing::debug;
+
+use sdtd_driver::TopicInfo;
+use sdtd_driver::messaging::{BrokerAddress, MessageClient};
+use sdtd_model::error::CommandFailure;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::Problem;
+use sdtd_model::id::LoginName;
+use sdtd_monitor::Collector;
+use sdtd_plan_model::ClusterView;
+use sdtd_run::Observed;
+use sdtd_run::observe::observe_reachable;
+use sdtd_run::verify::Prober;
+
+use crate::cli::args::global::GlobalArgs;
+use crate::cli::args::inventory::InventoryArg;
+use crate::cli::error::{CommandError, CommandResult};
+
+use super::inventory::{OpenedInventory, open_inventory};
+use super::run::{CommandRun, RootNeed, begin_run_with};
+use super::service_handle::ServiceHandle;
+use super::topic_lookup::take_topic;
+use super::unreachable::{UnreachablePolicy, fail_if_unreachable};
+
+/// Connects to the reachable hosts, calls `work` with their facts, and disconnects. Fails if none
+/// is reachable.
+pub(crate) async fn with_reachable_hosts(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    command: &str,
+    work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
+) -> CommandResult {
+    with_hosts(global, inventory, command, RootNeed::Always, work).await
+}
+
+/// Like [`with_reachable_hosts`], for a command that only talks to services, and so needs no
+/// password for sudo.
+pub(crate) async fn with_services(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    command: &str,
+    work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
+) -> CommandResult {
+    with_hosts(global, inventory, command, RootNeed::IfFree, work).await
+}
+
+async fn with_hosts(
+    global: &GlobalArgs,
+    inventory: &InventoryArg,
+    command: &str,
+    root_need: RootNeed,
+    work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
+) -> CommandResult {
+    let opened = open_inventory(global, inventory)?;
+    let run = begin_silent_run_with(global, opened, command, root_need).await?;
+    let observed = observe_reachable(&run.session).await;
+    let result = if observed.facts.is_empty() {
+        fail_if_unreachable(&global.without_screen(), &observed.missing)
+    } else {
+        work(&run, &observed).await
+    };
+    run.close().await;
+    result
+}
+
+/// Connects to the reachable hosts, for a run without events, warnings or a log.
+pub(crate) async fn begin_silent_run(
+    global: &GlobalArgs,
+    opened: OpenedInventory,
+    command: &str,
+) -> Result<CommandRun, CommandError> {
+    begin_silent_run_with(global, opened, command, RootNeed::Always).await
+}
+
+async fn begin_silent_run_with(
+    global: &GlobalArgs,
+    mut opened: OpenedInventory,
+    command: &str,
+    root_need: RootNeed,
+) -> Result<CommandRun, CommandError> {
+    // Standard output is for messages and documents alone; `plan` shows these warnings.
+    opened.loaded.warnings.findings.clear();
+    let policy = UnreachablePolicy::Ignore;
+    begin_run_with(&global.without_screen(), opened, command, policy, root_need).await
+}
+
+/// Creates a prober that leaves out new members, which are not deployed yet.
+pub fn create_deployed_prober(run: &CommandRun, observed: &Observed) -> Prober {
+    let joining = run.session.planned_placement(observed).joining;
+    let mut view = run.session.cluster_view(observed);
+    view.members.retain(|member| !joining.contains(&member.id));
+    run.session.create_prober(view)
+}
+
+/// Creates a prober for the instances that have the cluster's data, including leaving ones.
+pub fn create_store_prober(run: &CommandRun, observed: &Observed) -> Prober {
+    let mut view = ClusterView::clone(&create_deployed_prober(run, observed).view);
+    view.members.append(&mut view.leaving);
+    run.session.create_prober(view)
+}
+
+/// Starts to sample all hosts, instances and brokers in the background, even unreachable ones.
+pub fn start_health_collector(run: &CommandRun, observed: &Observed) -> Collector {
+    let prober = create_deployed_prober(run, observed);
+    let mut collector = match MessageService::find(run, observed) {
+        Ok(mut service) => {
+            service
+                .brokers
+                .retain(|broker| prober.view.find_instance(&broker.instance).is_some());
+            service.start_collector()
+        }
+        Err(failure) => {
+            debug!(%failure, "no brokers are sampled");
+            Collector::default()
+        }
+    };
+
+    collector.watch_hosts(&run.session, observed, &prober);
+    collector.watch_statuses(&prober);
+    collector
+}
+
+/// The service with topics, its brokers, and a client that reaches them through the hosts.
+pub struct MessageService {
+    pub handle: ServiceHandle,
+    pub brokers: Vec<BrokerAddress>,
+    pub client: Arc<dyn MessageClient>,
+}
+
+impl MessageService {
+    /// Finds the service with topics and creates its client, without contacting a broker.
+    pub fn find(run: &CommandRun, observed: &Observed) -> Result<Self, CommandFailure> {
+        let handle = ServiceHandle::find(
+            run,
+            observed,
+            |descriptor| descriptor.topics.as_ref(),
+            "has topics",
+        )?;
+        let messaging = handle.driver.require_messaging()?;
+        let request = handle.driver_request();
+        let brokers = messaging.list_brokers(request);
+        let client = messaging.create_client(Arc::clone(request.dialer), &brokers);
+        Ok(Self {
+            handle,
+            brokers,
+            client,
+        })
+    }
+
+    /// Switches the client to a user's login. Fails if that may neither read nor write `topic`.
+    pub(crate) async fn use_login(
+        &mut self,
+        login: &LoginName,
+        topic: &str,
+    ) -> Result<(), CommandFailure> {
+        let users = self.handle.require_users()?;
+        self.client = users.log_in(self.handle.driver_request(), login).await?;
+
+        let visible = self.client.list_topics().await?;
+        if visible.iter().any(|visible| visible.name == topic) {
+            return Ok(());
+        }
+        let cause = format!("`{login}` may neither read nor write the topic `{topic}`");
+        let help = "add the topic to its `read` or `write` under `users:`, and run `sdtd deploy`";
+        Err(Problem::new(ErrorCode::ClientRefused, cause)
+            .with_help(help)
+            .into())
+    }
+
+    /// Starts to sample the brokers in the background.
+    pub fn start_collector(&self) -> Collector {
+        let mut collector = Collector::default();
+        collector.watch_brokers(&self.client, &self.brokers);
+        collector
+    }
+
+    /// Fetches a topic; fails if it does not exist or lacks one of these partitions.
+    pub(crate) async fn find_topic(
+        &self,
+        name: &str,
+        partitions: &[i32],
+    ) -> Result<TopicInfo, CommandFailure> {
+        let topics = self
+            .client
+            .list_topics()
+            .await
+            .map_err(|problem| problem.with_help("`sdtd status` shows which brokers run"))?;
+        let topic = take_topic(topics, name)?;
+
+        if let Some(unknown) = partitions.iter().find(|index| {
+            topic
+                .partitions
+                .iter()
+                .all(|partition| partition.index != **index)
+        }) {
+            let help = format!(
+                "its partitions are 0 to {}",
+                topic.partitions.len().saturating_sub(1)
+            );
+            return Err(Problem::new(
+                ErrorCode::UnknownTopic,
+                format!("topic `{name}` has no partition {unknown}"),
+            )
+            .with_help(help)
+            .into());
+        }
+        Ok(topic)
+    }
+}
