@@ -5,13 +5,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use sdtd_host::lock::{
-    ClusterLock, LEASE, LockOwner, LockRequest, LockResponse, LockWait, acquire_lock,
-    ask_all_hosts, lock_script, parse_response,
+    ClusterLock, LEASE, LockOwner, LockRequest, LockResponse, LockWait, ask_all_hosts, lock_script,
+    parse_response, with_lock,
 };
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{ConnectedHosts, RemoteHost};
 use sdtd_model::StopSignal;
-use sdtd_model::error::FailureKind;
+use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::id::HostName;
 use sdtd_testkit::fake_host::{FakeCluster, FakeHost};
 
@@ -71,12 +71,21 @@ impl LockFixture {
             .map(|(owner, _)| owner.run.clone())
     }
 
-    async fn take(&self, run: &str) -> Result<ClusterLock, sdtd_model::error::CommandFailure> {
+    /// Takes the lock, and releases it at once.
+    async fn take(&self, run: &str) -> Result<(), CommandFailure> {
+        self.with_lock(run, async |_| ()).await
+    }
+
+    async fn with_lock<T>(
+        &self,
+        run: &str,
+        work: impl AsyncFnOnce(&ClusterLock) -> T,
+    ) -> Result<T, CommandFailure> {
         let wait = LockWait {
             timeout: Duration::ZERO,
             stop: &self.stop,
         };
-        acquire_lock(&self.connected, &self.state_paths, run, wait).await
+        with_lock(&self.connected, &self.state_paths, run, wait, work).await
     }
 }
 
@@ -114,9 +123,8 @@ async fn a_minority_of_hosts_is_not_enough_and_is_released() {
 async fn a_majority_is_enough_and_nothing_is_left_behind() {
     let fixture = three_hosts();
     fixture.hold(&["h1"], &remote_owner(), 1);
-    let guard = fixture.take("mine").await.unwrap();
-    assert_eq!(fixture.held_by("h2").as_deref(), Some("mine"));
-    guard.release().await;
+    let owner = fixture.with_lock("mine", async |_| fixture.held_by("h2"));
+    assert_eq!(owner.await.unwrap().as_deref(), Some("mine"));
     assert_eq!((fixture.held_by("h2"), fixture.held_by("h3")), (None, None));
     assert_eq!(
         fixture.held_by("h1").as_deref(),
@@ -201,7 +209,14 @@ async fn a_run_that_waits_for_the_lock_ends_when_it_is_interrupted() {
         timeout: Duration::from_secs(10),
         stop: &fixture.stop,
     };
-    let waited = acquire_lock(&fixture.connected, &fixture.state_paths, "mine", wait).await;
+    let waited = with_lock(
+        &fixture.connected,
+        &fixture.state_paths,
+        "mine",
+        wait,
+        async |_| (),
+    )
+    .await;
     assert_eq!(waited.err().unwrap().kind, FailureKind::Interrupted);
 }
 
@@ -234,37 +249,44 @@ async fn wait_for_stop(stop: &StopSignal) {
 #[tokio::test]
 async fn a_run_that_lost_its_lock_is_asked_to_stop() {
     let fixture = three_hosts();
-    let guard = fixture.take("mine").await.unwrap();
-    fixture.hold(&["h1"], &remote_owner(), 1);
-    fixture.hold(&["h2"], &remote_owner(), 1);
+    let lost = fixture.with_lock("mine", async |lock| {
+        fixture.hold(&["h1", "h2"], &remote_owner(), 1);
+        wait_for_stop(&fixture.stop).await;
+        lock.loss_reason()
+    });
 
-    wait_for_stop(&fixture.stop).await;
-    let lost = guard
-        .loss_reason()
-        .expect("another run holds two of three hosts")
-        .cause;
-    assert!(lost.contains("eve on elsewhere"), "{lost}");
-    guard.release().await;
+    let lost = lost
+        .await
+        .unwrap()
+        .expect("another run holds two of three hosts");
+    assert!(lost.cause.contains("eve on elsewhere"), "{}", lost.cause);
     assert_eq!(fixture.held_by("h1").as_deref(), Some("other"));
 }
 
 #[tokio::test]
 async fn a_host_that_hangs_does_not_hide_a_lost_lock() {
     let fixture = three_hosts();
-    let guard = fixture.take("mine").await.unwrap();
-    fixture.hold(&["h1", "h2"], &remote_owner(), 1);
-    fixture
-        .world
-        .lock()
-        .unwrap()
-        .hosts
-        .get_mut("h3")
-        .unwrap()
-        .hangs = true;
+    let set_hanging = |hangs| {
+        fixture
+            .world
+            .lock()
+            .unwrap()
+            .hosts
+            .get_mut("h3")
+            .unwrap()
+            .hangs = hangs
+    };
+    let lost = fixture.with_lock("mine", async |lock| {
+        fixture.hold(&["h1", "h2"], &remote_owner(), 1);
+        set_hanging(true);
+        wait_for_stop(&fixture.stop).await;
 
-    wait_for_stop(&fixture.stop).await;
+        // A fake host has no time limit, so the release would wait for ever.
+        set_hanging(false);
+        lock.loss_reason()
+    });
 
-    assert!(guard.loss_reason().is_some());
+    assert!(lost.await.unwrap().is_some());
 }
 
 /// Runs the lock script in a real shell, and parses its response.

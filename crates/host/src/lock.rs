@@ -91,7 +91,7 @@ pub async fn with_lock<T>(
 }
 
 /// Locks the cluster on a majority of hosts, and starts the task that renews the lock.
-pub(crate) async fn acquire_lock(
+async fn acquire_lock(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,
     run: &str,
@@ -394,7 +394,7 @@ impl ClusterLock {
     }
 
     /// Stops the renewal and releases the lock on all hosts, ignoring hosts that fail.
-    pub(crate) async fn release(self) {
+    async fn release(self) {
         self.renewing.abort();
         let HeldLock {
             connected_hosts: hosts,

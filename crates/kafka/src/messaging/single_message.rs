@@ -142,15 +142,12 @@ fn is_passing(error: &BrokerError) -> bool {
 
 /// Encodes a value as an uncompressed batch, with the current time and without key or producer ID.
 pub(crate) fn encode_message(value: &[u8]) -> anyhow::Result<Bytes> {
-    let now = std::time::SystemTime::UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default();
     let message = QueuedMessage {
         partition: None,
         due: std::time::Instant::now(),
         content: MessageContent {
             value: Some(Bytes::copy_from_slice(value)),
-            timestamp_ms: i64::try_from(now.as_millis()).unwrap_or(0),
+            timestamp_ms: sdtd_model::unix_time_ms().cast_signed(),
             ..MessageContent::default()
         },
     };

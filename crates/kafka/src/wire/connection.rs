@@ -4,7 +4,6 @@
 //! contents of requests and responses never do.
 
 use std::collections::BTreeMap;
-use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::time::Duration;
 
@@ -78,7 +77,7 @@ impl BrokerConnection {
     /// supports.
     pub async fn over_stream(addr: String, stream: BoxedStream, limit: Duration) -> Result<Self> {
         // A start that cannot be guessed: bytes of another protocol never pass for an answer.
-        let next_id = RandomState::new().hash_one(&addr) as i32 & 0x3fff_ffff;
+        let next_id = fastrand::i32(0..1 << 30);
         let mut this = Self {
             addr,
             stream,
