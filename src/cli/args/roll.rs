@@ -1,0 +1,91 @@
+//! Arguments of all commands that restart members.
+
+use clap::Args;
+
+use sdtd_plan::input::roll_options::RollOptions;
+use sdtd_run::prepare::{Request, RequestedAction};
+
+/// The option `--accept-unavailable`.
+#[derive(Debug, Default, Args)]
+pub struct AcceptOutageArg {
+    /// Restart members even if some of their data have no other replica and are unavailable meanwhile.
+    #[arg(long)]
+    pub accept_unavailable: bool,
+}
+
+impl AcceptOutageArg {
+    /// Creates the request for an action.
+    pub fn request(&self, action: RequestedAction) -> Request {
+        Request {
+            accepts_outage: self.accept_unavailable,
+            ..action.into()
+        }
+    }
+}
+
+/// The options for rolling restarts.
+#[derive(Debug, Default, Args)]
+pub struct RollArgs {
+    #[command(flatten)]
+    accept: AcceptOutageArg,
+    /// Restart the next member as soon as enough replicas are in sync for writes, not only when all are.
+    #[arg(long)]
+    min_isr_only: bool,
+    /// Members of a role that may be down at once, for all roles or one (may be repeated); 1 by default.
+    #[arg(long, value_name = "[SERVICE.ROLE=]N", value_parser = parse_width)]
+    max_unavailable: Vec<RollingWidth>,
+}
+
+/// How many members may be down at once: of the named role, or of every role if there is no name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct RollingWidth(Option<String>, u16);
+
+/// Parses `N` or `SERVICE.ROLE=N`, with N from 1.
+fn parse_width(text: &str) -> Result<RollingWidth, String> {
+    let (role, number) = match text.split_once('=') {
+        Some((role, number)) => (Some(role.to_owned()), number),
+        None => (None, text),
+    };
+    match number.parse() {
+        Ok(0) => Err("the number must be at least 1, or no member could restart".to_owned()),
+        Ok(number) => Ok(RollingWidth(role, number)),
+        Err(_) => Err("write `N` or `service.role=N`".to_owned()),
+    }
+}
+
+impl RollArgs {
+    /// Creates the request for an action, with these options for restarts.
+    pub fn request(&self, action: RequestedAction) -> Request {
+        let mut roll_options = RollOptions {
+            min_isr_only: self.min_isr_only,
+            ..RollOptions::default()
+        };
+        for RollingWidth(role, number) in &self.max_unavailable {
+            match role {
+                Some(role) => _ = roll_options.widths.insert(role.clone(), *number),
+                None => roll_options.width = Some(*number),
+            }
+        }
+        Request {
+            roll_options,
+            ..self.accept.request(action)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_width_is_of_all_roles_or_of_one_and_never_nothing() {
+        assert_eq!(parse_width("2"), Ok(RollingWidth(None, 2)));
+        assert_eq!(
+            parse_width("db.node=3"),
+            Ok(RollingWidth(Some("db.node".to_owned()), 3))
+        );
+        for wrong in ["0", "db.node=0", "-1", "many", "db.node="] {
+            assert!(parse_width(wrong).is_err(), "{wrong}");
+        }
+    }
+}
