@@ -1,10 +1,12 @@
-//! The support bundle: files are masked when they are added, and packed into an archive that only its owner can read.
+//! The support bundle: files are masked when they are added, and packed into an archive that only
+//! its owner can read.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
 use serde::Serialize;
+use tracing::debug;
 
 use sdtd_packages::archive_writer;
 
@@ -31,11 +33,13 @@ impl SupportBundle {
         }
     }
 
-    /// Adds a text file with secrets and what looks like one masked; drops a leading `/` and each `..` from its path.
+    /// Adds a text file, with secrets and whatever looks like one masked.
     pub fn add_text(&mut self, path: &str, text: &str) {
-        // Paths of hosts are absolute, and those of templates are the user's own: none leads outside.
+        // Paths of hosts are absolute, and those of templates are the user's own. Neither may lead
+        // outside the bundle.
         let inside = Path::new(path).components();
         let inside = inside.filter(|part| matches!(part, Component::Normal(_)));
+
         let ended = if text.ends_with('\n') { "" } else { "\n" };
         let text = format!("{}{ended}", self.secrets.mask_for_sharing(text));
         self.entries.insert(inside.collect(), text);
@@ -47,15 +51,19 @@ impl SupportBundle {
         self.entries.insert(PathBuf::from(path), text);
     }
 
-    /// Adds a document as an indented JSON file, with secrets, what looks like one, and keys such as `password` masked.
+    /// Adds a document as an indented JSON file. Besides secrets and whatever looks like one, the
+    /// values of keys such as `password` are masked.
     pub fn add_json(&mut self, path: &str, document: &impl Serialize) {
-        let mut value = serde_json::to_value(document).unwrap_or_default();
+        let mut value = serde_json::to_value(document)
+            .inspect_err(|error| debug!(%path, %error, "could not convert a document to JSON"))
+            .unwrap_or_default();
         self.secrets.mask_value_for_sharing(&mut value);
         let text = serde_json::to_string_pretty(&value).unwrap_or_default();
         self.entries.insert(PathBuf::from(path), text + "\n");
     }
 
-    /// Adds a file with a JSON document on each line, with secrets masked. Other lines are masked as text.
+    /// Adds a file with a JSON document on each line, with secrets masked. Other lines are masked
+    /// as text.
     pub fn add_json_lines(&mut self, path: &str, text: &str) {
         let mask_log_line = |line: &str| match serde_json::from_str(line) {
             Ok(mut value) => {
@@ -77,7 +85,7 @@ impl SupportBundle {
     /// Writes the bundle as a `.tar.gz` file, completely or not at all, readable by its owner only.
     ///
     /// # Errors
-    /// When it can't be written.
+    /// When the file, or the temporary folder in which it is put together, can't be written.
     pub fn write(&self, path: &Path) -> io::Result<()> {
         let aside = tempfile::tempdir()?;
         for (name, text) in &self.entries {
@@ -85,6 +93,7 @@ impl SupportBundle {
             std::fs::create_dir_all(file.parent().unwrap_or(&file))?;
             std::fs::write(file, text)?;
         }
+
         let parent = path.parent().filter(|p| !p.as_os_str().is_empty());
         let file = tempfile::NamedTempFile::new_in(parent.unwrap_or(Path::new(".")))?;
         archive_writer::write_tar_gz(&archive_writer::files_below(aside.path())?, file.as_file())?;

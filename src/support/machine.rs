@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 
 use sdtd_catalog::Catalog;
 
-/// Runs `uname` and `ssh -V`, and returns a text with the versions of sdtd, system, SSH and the catalog's services.
+/// Lists the versions of sdtd, the system, SSH and the catalog's services.
 pub(super) fn describe_machine(catalog: &Catalog) -> String {
     let mut text = format!("sdtd {}\n", env!("CARGO_PKG_VERSION"));
     let _ = writeln!(text, "system: {}", first_output_line("uname", &["-srm"]));
@@ -17,6 +17,7 @@ pub(super) fn describe_machine(catalog: &Catalog) -> String {
         name.unwrap_or("?").trim_matches('"')
     );
     let _ = writeln!(text, "ssh: {}", first_output_line("ssh", &["-V"]));
+
     for (name, folder) in catalog.iter() {
         let versions: Vec<&str> = folder
             .descriptor
@@ -34,7 +35,7 @@ pub(super) fn describe_machine(catalog: &Catalog) -> String {
     text
 }
 
-/// Runs a program, and returns the first line that it prints, or the error if it can't be started.
+/// Returns the error instead if the program can't be started.
 fn first_output_line(program: &str, arguments: &[&str]) -> String {
     let ran = Command::new(program)
         .args(arguments)

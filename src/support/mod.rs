@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use sha2::{Digest as _, Sha256};
+use tracing::debug;
 
 pub use bundle::SupportBundle;
 pub use machine::format_timestamp;
@@ -40,7 +41,7 @@ const PLAN_WITHIN: Duration = Duration::from_secs(60);
 /// The number of recent runs whose logs are included.
 const RUNS: usize = 5;
 
-/// The inputs for a support bundle: inventory text, variables, folder of run logs, number of log lines, and time.
+/// What a support bundle needs besides the session.
 #[derive(Clone, Copy)]
 pub struct SupportInput<'a> {
     /// The inventory's text.
@@ -58,7 +59,7 @@ pub struct SupportInput<'a> {
 /// The configuration files that each instance should have.
 type RenderedFiles = Vec<(InstanceId, Vec<DesiredFile>)>;
 
-/// A support bundle, messages about what could not be collected, and a view of the cluster for further probes.
+/// A support bundle, and what it lacks.
 pub struct SupportData {
     /// The bundle.
     pub bundle: SupportBundle,
@@ -68,8 +69,8 @@ pub struct SupportData {
     pub view: ClusterView,
 }
 
-/// Asks the hosts, and collects inventory, facts, checks, files, logs and plan in a masked support bundle in memory.
-/// Whatever can't be collected is listed in `missed`.
+/// Collects the inventory, facts, checks, files, logs and plan in a bundle in memory. Whatever
+/// can't be collected is listed in `missed`.
 pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> SupportData {
     let observed = observe_reachable(session).await;
     let mut missed: Vec<String> = observed
@@ -82,6 +83,8 @@ pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> Suppor
         missed.push(format!("the services' files: {error}"));
         RenderedFiles::new()
     });
+
+    // Files are masked as they are added, so all secrets must be known first.
     let inventory = redact_inventory(known.inventory, known.variables);
     let secrets = create_secret_mask(
         inventory.secrets,
@@ -95,6 +98,7 @@ pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> Suppor
         format_timestamp(known.now)
     );
     let mut bundle = SupportBundle::new(folder, secrets);
+
     bundle.add_masked_text("inventory.yaml", &inventory.text);
     bundle.add_text(
         "sdtd.txt",
@@ -104,12 +108,14 @@ pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> Suppor
         Ok(checks) => add_checks(&mut bundle, &checks),
         Err(error) => missed.push(format!("the checks: {error}")),
     }
+
     let view = session.cluster_view(&observed);
     add_hosts(&mut bundle, &view, &observed.facts);
     add_rendered_files(&mut bundle, &view, &rendered);
     add_logs(&mut bundle, session, &observed, &view, known.lines).await;
     add_plan(&mut bundle, session, &mut missed).await;
     add_runs(&mut bundle, known.state, &mut missed);
+
     bundle.add_text("README.txt", &readme_text(session, known.now, &missed));
     SupportData {
         bundle,
@@ -118,8 +124,8 @@ pub async fn gather_bundle(session: &Session, known: SupportInput<'_>) -> Suppor
     }
 }
 
-/// Creates a mask for the secrets in the inventory, in variables, and in present and new configuration files.
-/// Present files may contain an older password.
+/// Masks the secrets of the inventory, the variables and the configuration files. The present files
+/// count too, since they may have an older password.
 fn create_secret_mask(
     known: Vec<String>,
     variables: &InventoryVariables,
@@ -130,14 +136,15 @@ fn create_secret_mask(
         .iter()
         .filter(|(name, _)| secret::is_secret_key(name));
     let secret_values = secret_variables.flat_map(|(_, value)| secret::secret_parts(value));
+
     let files = facts.values().flat_map(|facts| facts.files.values());
     let wanted = rendered.iter().flat_map(|(_, files)| files);
     let texts = files.map(|f| &f.text).chain(wanted.map(|f| &f.text));
     let values = texts.flat_map(|text| secret::secret_values(text));
+
     SecretMask::new(known.into_iter().chain(secret_values).chain(values))
 }
 
-/// Adds the results of the host checks, as text and as JSON.
 fn add_checks(bundle: &mut SupportBundle, checks: &[HostCheck]) {
     let mut text = String::new();
     for check in checks {
@@ -155,11 +162,11 @@ fn add_checks(bundle: &mut SupportBundle, checks: &[HostCheck]) {
             let _ = writeln!(text, "         help: {help}");
         }
     }
+
     bundle.add_text("check.txt", &text);
     bundle.add_json("check.json", &checks);
 }
 
-/// Adds the anonymized facts and the present files of each host, except files that only `sdtd check` reads.
 fn add_hosts(bundle: &mut SupportBundle, view: &ClusterView, facts: &Facts) {
     // What only `check` looks into says more of the user's network than of the cluster.
     let checked = PreflightFix::block_locations().map(|(path, _)| path);
@@ -173,19 +180,18 @@ fn add_hosts(bundle: &mut SupportBundle, view: &ClusterView, facts: &Facts) {
     }
 }
 
-/// Returns the facts with file contents replaced by their size, and with a hash instead of the machine ID.
+/// Replaces the contents of files by their size, and the machine ID by a hash.
 fn anonymize_facts(facts: &HostFacts) -> HostFacts {
     let mut facts = facts.clone();
     for file in facts.files.values_mut() {
         file.text = format!("({} bytes, see files/)", file.text.len());
     }
     if !facts.machine_id.is_empty() {
-        facts.machine_id = to_hex(&Sha256::digest(&observed.facts.machine_id))[..12].to_owned();
+        facts.machine_id = to_hex(&Sha256::digest(&facts.machine_id))[..12].to_owned();
     }
     facts
 }
 
-/// Adds the rendered configuration files of each instance to the bundle, below `instances/ID/wanted/`.
 fn add_rendered_files(bundle: &mut SupportBundle, view: &ClusterView, rendered: &RenderedFiles) {
     for (id, files) in rendered {
         for file in files {
@@ -195,13 +201,12 @@ fn add_rendered_files(bundle: &mut SupportBundle, view: &ClusterView, rendered: 
     }
 }
 
-/// Removes the folder that stands in for `/` on a local host from the start of a path; other paths stay as they are.
+/// Removes the folder that stands in for `/` on a local host from the start of a path.
 fn path_inside_root<'a>(view: &ClusterView, host: &HostName, path: &'a str) -> &'a str {
     let root = view.roots.get(host).map_or("", String::as_str);
     path.strip_prefix(root).unwrap_or(path)
 }
 
-/// Fetches the last log lines of all reachable instances, and adds them.
 async fn add_logs(
     bundle: &mut SupportBundle,
     session: &Session,
@@ -218,21 +223,17 @@ async fn add_logs(
     let ask = members.filter_map(|member| {
         let (remote, places) = (hosts.get(&member.id.host)?, &places[&member.id.host]);
         Some(async move {
-            (
-                member,
-                remote.read_log_tail(places, member, lines, None).await,
-            )
+            let tail = remote.read_log_tail(places, member, lines, None).await;
+            (member, tail)
         })
     });
-    for (member, lines) in join_all(ask).await {
-        bundle.add_text(
-            &format!("instances/{}/log.txt", member.id),
-            &lines.join("\n"),
-        );
+
+    for (member, tail) in join_all(ask).await {
+        let path = format!("instances/{}/log.txt", member.id);
+        bundle.add_text(&path, &tail.join("\n"));
     }
 }
 
-/// Plans a deploy without running it, and adds the plan as text and JSON; notes a failure or 60 s timeout in `missed`.
 async fn add_plan(bundle: &mut SupportBundle, session: &Session, missed: &mut Vec<String>) {
     let quiet = session.without_events();
     let request = Request::default();
@@ -253,9 +254,10 @@ async fn add_plan(bundle: &mut SupportBundle, session: &Session, missed: &mut Ve
     }
 }
 
-/// Adds the logs of the cluster's last five runs, and lists those that can't be read in `missed`.
 fn add_runs(bundle: &mut SupportBundle, state: &Path, missed: &mut Vec<String>) {
-    let logs = report::list_logs(state).unwrap_or_default();
+    let logs = report::list_logs(state)
+        .inspect_err(|error| debug!(%error, "could not list the logs of runs"))
+        .unwrap_or_default();
     for log in &logs[logs.len().saturating_sub(RUNS)..] {
         let name = log.file_name().unwrap_or_default().to_string_lossy();
         match std::fs::read(log) {
@@ -278,7 +280,6 @@ fn add_debug_log(bundle: &mut SupportBundle, log: &Path, missed: &mut Vec<String
     }
 }
 
-/// Returns the text of the bundle's README: what each file contains, and what is missing.
 fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
     let mut text = format!(
         "Support information on the cluster `{}`, collected by `sdtd support` at {} UTC.\n\n\
@@ -288,6 +289,7 @@ fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
         format_timestamp(now),
         secret::DOTS
     );
+
     let parts = BTreeMap::from([
         ("inventory.yaml", "the inventory"),
         ("sdtd.txt", "the program and the machine it ran on"),
@@ -304,9 +306,12 @@ fn readme_text(session: &Session, now: u64, missed: &[String]) -> String {
     for (name, what) in parts {
         let _ = writeln!(text, "{name:16}{what}");
     }
+
     if !missed.is_empty() {
         text.push_str("\nMissing:\n");
-        missed.iter().for_each(|one| _ = writeln!(text, "  {one}"));
+        for one in missed {
+            let _ = writeln!(text, "  {one}");
+        }
     }
     text
 }

@@ -1,4 +1,9 @@
-//! Maintains hosts one after another: waits for the gate, stops the instances, runs a command, and starts them again.
+//! Runs a command on hosts while their instances are stopped, one host after another.
+//!
+//! 1. Instances that do not run on these hosts are started first.
+//! 2. For each host, leaders last: wait until the cluster is healthy, stop the instances, run the
+//!    command, wait out a reboot, and start the instances again.
+//! 3. The first failure ends it all. The host's instances are started again, unless it is lost.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -12,8 +17,7 @@ use sdtd_model::event::{EventKind, Outcome, Problem};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
 use sdtd_plan::operations::maintenance;
-use sdtd_plan::operations::start_stop;
-use sdtd_plan::operations::start_stop::InstanceSelection;
+use sdtd_plan::operations::start_stop::{self, InstanceSelection};
 use sdtd_plan::planning_context;
 use sdtd_plan::view::plan_text::warning_text;
 
@@ -27,7 +31,8 @@ use super::operator::{Answer, Confirmation, Operator, outage_policy};
 
 /// The pause between two attempts to reach a host that is rebooting.
 const TRY_EVERY: Duration = Duration::from_secs(1);
-/// How often in a row a host must answer, on the same boot and not shutting down, to count as not rebooted.
+/// How often in a row a host must answer, on the same boot and not shutting down, to count as not
+/// rebooted.
 const STILL_UP: u32 = 5;
 /// How long one check of a host's boot may take.
 const LOOK: Duration = Duration::from_secs(20);
@@ -68,7 +73,7 @@ pub struct MaintenanceTask {
     pub back_within: Duration,
 }
 
-/// Whether a reboot after a maintenance command is certain, or only possible since the connection was lost.
+/// Why a host is waited for after its command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RebootExpectation {
     /// It is shutting down.
@@ -176,7 +181,7 @@ fn describe_maintenance(task: &MaintenanceTask, warnings: &[Problem]) -> String 
     text
 }
 
-/// Probes for the first host of `left` without an instance that must go last (a leader); returns its index, else 0.
+/// Returns the index of the first host that has no leader, or 0 if all have one.
 async fn find_next_host(session: &Session, observed: &Observed, left: &[HostName]) -> usize {
     let prober = session.create_prober(session.cluster_view(observed));
     for (n, host) in left.iter().enumerate() {
@@ -196,7 +201,6 @@ async fn find_next_host(session: &Session, observed: &Observed, left: &[HostName
     0
 }
 
-/// Stops a host's instances, runs the command, and starts them again even if it failed, unless the host is lost.
 async fn maintain_host(
     session: &Session,
     host: &HostName,
@@ -204,10 +208,9 @@ async fn maintain_host(
     observed: &Observed,
 ) -> Result<(), CommandFailure> {
     let input = session.plan_input(observed);
-    let (stop, start) = (
-        maintenance::plan_stop_host(input, host),
-        maintenance::plan_start_host(input, host),
-    );
+    let stop = maintenance::plan_stop_host(input, host);
+    let start = maintenance::plan_start_host(input, host);
+
     let stopped = session
         .execute_plan(&observed.cluster, stop, Default::default())
         .await;
@@ -215,129 +218,140 @@ async fn maintain_host(
     if !stopped.is_complete() && untouched {
         return fail_if_incomplete(&stopped);
     }
-    let mut ran = fail_if_incomplete(&stopped);
-    if ran.is_ok() {
-        ran = run_maintenance_command(session, host, task).await;
-        let (who, what) = (host.to_string(), task.command.clone());
-        let outcome = match &ran {
-            Ok(()) => Outcome::Changed,
-            Err(failure) => {
-                let code = failure.problems.first().and_then(|problem| problem.code);
-                let code = code.unwrap_or(ErrorCode::HostCommandFailed);
-                Outcome::Failed {
-                    error: Problem::new(code, failure.to_string()),
-                }
-            }
-        };
-        session
-            .events
-            .emit(EventKind::Checked { who, what, outcome });
+
+    let mut result = fail_if_incomplete(&stopped);
+    if result.is_ok() {
+        result = run_maintenance_command(session, host, task).await;
+        session.events.emit(EventKind::Checked {
+            who: host.to_string(),
+            what: task.command.clone(),
+            outcome: command_outcome(&result),
+        });
     }
-    if matches!(&ran, Err(failure) if failure.kind == FailureKind::Unreachable) {
-        return ran;
+
+    // The instances are started even after a failure, unless the host is lost.
+    if matches!(&result, Err(failure) if failure.kind == FailureKind::Unreachable) {
+        return result;
     }
-    // Start the instances even if the command failed.
     let started = session
         .execute_plan(&observed.cluster, start, Default::default())
         .await;
-    ran.and(fail_if_incomplete(&started))
+    result.and(fail_if_incomplete(&started))
 }
 
-/// Runs the command on a host and waits out a reboot; fails if it fails, times out, or is cut off without a reboot.
+fn command_outcome(result: &Result<(), CommandFailure>) -> Outcome {
+    let Err(failure) = result else {
+        return Outcome::Changed;
+    };
+    let code = failure.problems.first().and_then(|problem| problem.code);
+    let code = code.unwrap_or(ErrorCode::HostCommandFailed);
+    Outcome::Failed {
+        error: Problem::new(code, failure.to_string()),
+    }
+}
+
+/// Runs the command on a host, and waits out a reboot.
 async fn run_maintenance_command(
     session: &Session,
     host: &HostName,
     task: &MaintenanceTask,
 ) -> Result<(), CommandFailure> {
-    let to_failure = |problem| CommandFailure::new(FailureKind::Failed, problem);
     let hosts = session.fleet.hosts();
     let Some(remote) = hosts.get(host) else {
-        return Err(to_failure(Problem::new(
-            ErrorCode::HostUnreachable,
-            format!("{host} is not connected"),
-        )));
+        let cause = format!("{host} is not connected");
+        let problem = Problem::new(ErrorCode::HostUnreachable, cause);
+        return Err(CommandFailure::new(FailureKind::Failed, problem));
     };
     let before = fetch_boot_state(remote)
         .await
-        .map_err(|e| unreachable_failure(host, &e))?;
-    // The `echo` ends a last line that the command left open.
-    let script = format!(
-        "(\n{}\n) </dev/null 2>&1\ncode=$?\necho\n{BOOT}\n(exit $code)",
-        task.command
-    );
-    let (mut lines, mut after) = (Vec::new(), None);
-    let mut parse_line = |line: &str| match line {
-        "" => {}
-        "@down" => after = Some(true),
-        line if line.starts_with("@boot ") => after = after.or(Some(false)),
-        line => lines.push(line.to_owned()),
+        .map_err(|error| unreachable_failure(host, &error))?;
+
+    let run = CommandRun::execute(remote, task).await;
+
+    let reboot = match &run.ended {
+        Ok(_) if run.is_shutting_down == Some(false) || run.has_timed_out() => None,
+        Ok(_) => Some(RebootExpectation::Certain),
+        Err(error) if error.is_out_of_reach() => Some(RebootExpectation::Possible),
+        Err(error) => return Err(run.to_failure(format!("{host}: {error}"))),
     };
-    let ended = remote
-        .run_script(&script, task.within, &mut parse_line)
-        .await;
-    lines.drain(..lines.len().saturating_sub(LINES));
-    let command_failure =
-        |cause: String| {
-            let mut problem = Problem::new(ErrorCode::HostCommandFailed, cause);
-            problem.log.clone_from(&lines);
-            to_failure(problem.with_help(
-                "its services were started again; the remaining hosts were not maintained",
-            ))
-        };
-    // A timeout kills the script before it prints the boot state. Otherwise the exit code is the command's own.
-    let has_timed_out = after.is_none() && matches!(ended, Ok(Some(TIMED_OUT)));
-    let rebooted = match &ended {
-        Ok(_) if after == Some(false) || has_timed_out => false,
-        Ok(_) => {
-            wait_for_return(
-                session,
-                host,
-                remote,
-                &before,
-                RebootExpectation::Certain,
-                task,
-            )
-            .await?
-        }
-        Err(e) if e.is_out_of_reach() => {
-            wait_for_return(
-                session,
-                host,
-                remote,
-                &before,
-                RebootExpectation::Possible,
-                task,
-            )
-            .await?
-        }
-        Err(e) => return Err(command_failure(format!("{host}: {e}"))),
+    let rebooted = match reboot {
+        Some(reboot) => wait_for_return(session, host, remote, &before, reboot, task).await?,
+        None => false,
     };
-    match ended {
-        Ok(Some(0)) => Ok(()),
-        Ok(_) if has_timed_out => {
+
+    let command = &task.command;
+    let cause = match &run.ended {
+        Ok(Some(0)) => return Ok(()),
+        // A command such as `reboot` may cut its own connection.
+        Err(_) if rebooted => return Ok(()),
+        Ok(_) if run.has_timed_out() => {
             let within = task.within.as_secs();
-            Err(command_failure(format!(
-                "{host}: `{}` took longer than {within} s",
-                task.command
-            )))
+            format!("{host}: `{command}` took longer than {within} s")
         }
-        Ok(code) => {
-            let code = code.map_or_else(|| "a signal".to_owned(), |c| format!("exit {c}"));
-            Err(command_failure(format!(
-                "{host}: `{}` ended with {code}",
-                task.command
-            )))
-        }
-        Err(_) if rebooted => Ok(()),
-        Err(e) => Err(command_failure(format!(
-            "{host}: the connection was lost while `{}` ran ({e}), and the host did not reboot: the result is unknown",
+        Ok(Some(code)) => format!("{host}: `{command}` ended with exit {code}"),
+        Ok(None) => format!("{host}: `{command}` ended with a signal"),
+        Err(error) => format!(
+            "{host}: the connection was lost while `{command}` ran ({error}), and the host did not reboot: the result is unknown"
+        ),
+    };
+    Err(run.to_failure(cause))
+}
+
+/// What a maintenance command has printed, and how it ended.
+struct CommandRun {
+    ended: Result<Option<i32>, HostError>,
+    last_lines: Vec<String>,
+    /// What the host said after the command; `None` if the script did not get that far.
+    is_shutting_down: Option<bool>,
+}
+
+impl CommandRun {
+    async fn execute(remote: &RemoteHost, task: &MaintenanceTask) -> Self {
+        // The `echo` ends a last line that the command left open.
+        let script = format!(
+            "(\n{}\n) </dev/null 2>&1\ncode=$?\necho\n{BOOT}\n(exit $code)",
             task.command
-        ))),
+        );
+
+        let mut lines: Vec<String> = Vec::new();
+        let mut is_shutting_down: Option<bool> = None;
+        let mut parse_line = |line: &str| match line {
+            "" => {}
+            "@down" => is_shutting_down = Some(true),
+            line if line.starts_with("@boot ") => {
+                is_shutting_down = is_shutting_down.or(Some(false));
+            }
+            line => lines.push(line.to_owned()),
+        };
+        let ended = remote
+            .run_script(&script, task.within, &mut parse_line)
+            .await;
+
+        lines.drain(..lines.len().saturating_sub(LINES));
+        Self {
+            ended,
+            last_lines: lines,
+            is_shutting_down,
+        }
+    }
+
+    /// A timeout kills the script before it prints the boot state. If that was printed, the exit
+    /// code is the command's own.
+    fn has_timed_out(&self) -> bool {
+        self.is_shutting_down.is_none() && matches!(self.ended, Ok(Some(TIMED_OUT)))
+    }
+
+    fn to_failure(&self, cause: String) -> CommandFailure {
+        let help = "its services were started again; the remaining hosts were not maintained";
+        let problem = Problem::new(ErrorCode::HostCommandFailed, cause)
+            .with_log(self.last_lines.clone())
+            .with_help(help);
+        CommandFailure::new(FailureKind::Failed, problem)
     }
 }
 
-/// Waits until a host is back, and returns whether it rebooted; if a reboot is certain, only that counts.
-/// Fails if that takes longer than `task.back_within`.
+/// Waits until a host is back, and returns whether it rebooted. If a reboot is certain, the host is
+/// only back with a new boot ID.
 async fn wait_for_return(
     session: &Session,
     host: &HostName,
@@ -347,8 +361,10 @@ async fn wait_for_return(
     task: &MaintenanceTask,
 ) -> Result<bool, CommandFailure> {
     let began = Instant::now();
-    let (mut same, mut last_report) = (0, Instant::now());
+    let mut last_report = began;
+    let mut same_boot_answers = 0;
     let mut why = "it is still shutting down".to_owned();
+
     while began.elapsed() < task.back_within {
         sleep(TRY_EVERY).await;
         let now = match remote.reconnect().await {
@@ -357,13 +373,17 @@ async fn wait_for_return(
         };
         match now {
             Ok(now) if now.id != before.id => return Ok(true),
-            Ok(now) if now.is_shutting_down => same = 0,
-            Ok(_) => same += 1,
-            Err(error) => (same, why) = (0, error.to_string()),
+            Ok(now) if now.is_shutting_down => same_boot_answers = 0,
+            Ok(_) => same_boot_answers += 1,
+            Err(error) => {
+                same_boot_answers = 0;
+                why = error.to_string();
+            }
         }
-        if same >= STILL_UP && reboot == RebootExpectation::Possible {
+        if same_boot_answers >= STILL_UP && reboot == RebootExpectation::Possible {
             return Ok(false);
         }
+
         if last_report.elapsed() > Duration::from_secs(5) {
             last_report = Instant::now();
             session.events.emit(EventKind::Waiting {
@@ -373,6 +393,7 @@ async fn wait_for_return(
             });
         }
     }
+
     let cause = format!(
         "{host} did not come back within {} s after `{}`: {why}",
         task.back_within.as_secs(),
@@ -385,7 +406,8 @@ async fn wait_for_return(
     ))
 }
 
-/// Quotes and joins a program and its arguments into one line for the shell; a single argument is returned as it is.
+/// Quotes and joins a program and its arguments into one line for the shell. A single argument is
+/// taken for such a line already.
 #[must_use]
 pub fn shell_line(arguments: &[String]) -> String {
     match arguments {
@@ -394,27 +416,26 @@ pub fn shell_line(arguments: &[String]) -> String {
     }
 }
 
-/// Asks a host for the ID of its current boot, and whether it is shutting down.
 async fn fetch_boot_state(remote: &RemoteHost) -> Result<BootState, HostError> {
-    let (mut id, mut is_shutting_down) = (None, false);
+    let mut id: Option<String> = None;
+    let mut is_shutting_down = false;
     let mut parse_line = |line: &str| {
         is_shutting_down |= line == "@down";
-        id = id
-            .take()
-            .or_else(|| line.strip_prefix("@boot ").map(str::to_owned));
+        if id.is_none() {
+            id = line.strip_prefix("@boot ").map(str::to_owned);
+        }
     };
     remote.run_script(BOOT, LOOK, &mut parse_line).await?;
-    let no_boot_id_error = || HostError::Lost("it does not report its boot id".to_owned());
-    let id = id
-        .filter(|id| !id.is_empty())
-        .ok_or_else(no_boot_id_error)?;
+
+    let Some(id) = id.filter(|id| !id.is_empty()) else {
+        return Err(HostError::Lost("it does not report its boot id".to_owned()));
+    };
     Ok(BootState {
         id,
         is_shutting_down,
     })
 }
 
-/// Returns the failure for a host that does not answer before its command runs.
 fn unreachable_failure(host: &HostName, error: &HostError) -> CommandFailure {
     let problem = Problem::new(error.code(), format!("{host}: {error}"));
     CommandFailure::new(
@@ -423,7 +444,6 @@ fn unreachable_failure(host: &HostName, error: &HostError) -> CommandFailure {
     )
 }
 
-/// Returns a failure with all problems of a report, or success if the whole plan was executed.
 fn fail_if_incomplete(report: &ExecutionReport) -> Result<(), CommandFailure> {
     if report.interrupted {
         // The user has just interrupted the run, and needs no explanation.
@@ -435,6 +455,7 @@ fn fail_if_incomplete(report: &ExecutionReport) -> Result<(), CommandFailure> {
     if report.is_complete() {
         return Ok(());
     }
+
     let kind = if report.lost.is_empty() {
         FailureKind::Failed
     } else {

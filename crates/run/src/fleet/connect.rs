@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_host::{
     CommandChannel, HostError, LocalMachine, RemoteHost, ShellHost, SocketPaths, SshConnection,
@@ -21,7 +22,7 @@ pub type HostErrors = Vec<(HostName, HostError)>;
 /// The hosts that are connected, and the errors of the others.
 pub type ConnectResult = (BTreeMap<HostName, RemoteHost>, HostErrors);
 
-/// Options for connecting to hosts: unknown host keys, socket folders, and how many connect at once.
+/// The options for connecting to hosts.
 #[derive(Clone)]
 pub struct ConnectOptions {
     /// Whether the keys of unknown hosts are accepted and saved.
@@ -35,7 +36,6 @@ pub struct ConnectOptions {
 }
 
 impl ConnectOptions {
-    /// Returns the folders for control sockets.
     fn socket_paths(&self) -> SocketPaths<'_> {
         SocketPaths {
             run: &self.sockets,
@@ -44,20 +44,23 @@ impl ConnectOptions {
     }
 }
 
-/// Connects to all hosts, several at once. Returns the connections, and the errors of the other hosts.
+/// Connects to all hosts, several at once.
 ///
 /// Commands run as the login user, until [`super::sudo`] has got root's rights for them.
 pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectResult {
     let forks = Arc::new(Semaphore::new(access.forks.max(1)));
     let mut tasks = JoinSet::new();
     for host in hosts {
-        let (name, host, access) = (host.name.clone(), host.clone(), access.clone());
+        let host = host.clone();
+        let access = access.clone();
         let forks = Arc::clone(&forks);
         tasks.spawn(async move {
             let _permit = forks.acquire().await;
-            (name, connect_host(&host, &access).await)
+            let result = connect_host(&host, &access).await;
+            (host.name, result)
         });
     }
+
     let mut connected = BTreeMap::new();
     let mut failed = Vec::new();
     for (name, result) in tasks.join_all().await {
@@ -70,7 +73,6 @@ pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectRe
     (connected, failed)
 }
 
-/// Connects to a host over SSH; for a local host, returns a shell on this machine.
 async fn connect_host(host: &Host, access: &ConnectOptions) -> Result<RemoteHost, HostError> {
     let channel = match ssh_options(host, access.accept_new) {
         None => CommandChannel::Local(LocalMachine),
@@ -107,7 +109,8 @@ pub fn ssh_options(host: &Host, accept_new: bool) -> Option<SshOptions> {
     })
 }
 
-/// Asks the user about unknown host keys, connects to accepted hosts, and moves them from `failed` to the connected.
+/// Asks the user about unknown host keys. Hosts whose keys are accepted are connected to, and move
+/// from `failed` to `connected_hosts`.
 pub async fn accept_host_keys(
     hosts: &[Host],
     access: &ConnectOptions,
@@ -118,13 +121,17 @@ pub async fn accept_host_keys(
     let (asked, other_failures): (Vec<_>, Vec<_>) =
         failed.drain(..).partition(|(_, e)| is_unknown_key(e));
     failed.extend(other_failures);
+
     for (name, error) in asked {
         let Some(host) = hosts.iter().find(|host| host.name == name) else {
             continue;
         };
         let options = ssh_options(host, access.accept_new).unwrap_or_default();
-        let learned = SshConnection::accept_host_key(&options, &access.sockets).await;
-        if !learned.unwrap_or(false) {
+        let is_accepted = SshConnection::accept_host_key(&options, &access.sockets)
+            .await
+            .inspect_err(|error| debug!(host = %name, %error, "could not ask about the host key"))
+            .unwrap_or(false);
+        if !is_accepted {
             failed.push((name, error));
             continue;
         }

@@ -1,7 +1,7 @@
 //! The connections of a run.
 //!
-//! 1. A run first connects to the hosts of its inventory ([`connect_hosts`]), and gets root's rights
-//!    on them ([`sudo`]).
+//! 1. A run first connects to the hosts of its inventory ([`connect_hosts`]), and gets root's
+//!    rights on them ([`sudo`]).
 //! 2. Their records may name more hosts, which have left the inventory. The [`Fleet`] connects to
 //!    those when it is first asked for them.
 //! 3. Each host is tried once in a run, since waiting for one that is off takes many seconds.

@@ -28,7 +28,8 @@ const MAX_TYPED: usize = 3;
 /// Variables of the secrets or of the environment, by name.
 pub type Variables = BTreeMap<String, String>;
 
-/// Asks the user for the password of these hosts. The second argument says why the last one did not do.
+/// Asks the user for the password of these hosts. The second argument says why the last one did not
+/// do.
 pub type AskPassword<'a> = &'a (dyn Fn(&SudoUsers, Option<String>) -> io::Result<String> + Sync);
 
 /// Whether a variable has a password for sudo.
@@ -48,7 +49,8 @@ fn stored_password<'a>(stored: &'a Variables, host: &HostName) -> Option<&'a Str
     values.find(|value| !value.is_empty())
 }
 
-/// What the hosts have said to passwords. All runs of a process share it, so that the user is asked once.
+/// What the hosts have said to passwords. All runs of a process share it, so that the user is asked
+/// once.
 #[derive(Clone, Default)]
 pub struct SudoKeyring(Arc<Mutex<Attempts>>);
 
@@ -109,7 +111,8 @@ impl<H> Candidate<'_, H> {
 }
 
 impl SudoKeyring {
-    /// Gets root's rights on all hosts over SSH. Those where that fails are closed, and join the failed ones.
+    /// Gets root's rights on all hosts over SSH. Those where that fails are closed, and join the
+    /// failed ones.
     ///
     /// `ask` is only used for the first hosts of this process. Later ones connect in the
     /// background, behind a full screen or while nobody is watching.
@@ -244,7 +247,7 @@ impl SudoKeyring {
         }
     }
 
-    /// Returns the variables by which a child process of sdtd gets the passwords that hosts have accepted.
+    /// Returns the variables by which a child process of sdtd gets the accepted passwords.
     #[must_use]
     pub fn child_environment(&self) -> Variables {
         let attempts = self.lock();

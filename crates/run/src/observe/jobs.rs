@@ -17,19 +17,18 @@ use crate::session::Session;
 /// How long an agent may take to start and to answer a query.
 const QUERY_WITHIN: Duration = Duration::from_secs(60);
 
-/// Fetches the jobs and their states from all deployed engines at once; a stopped or silent engine gets an error.
+/// Fetches the jobs and their states from all deployed engines at once. An engine that is stopped
+/// or does not answer has a problem instead.
 pub async fn observe_jobs(session: &Session, observed: &Observed) -> JobsByEngine {
     let engines = observed.cluster.services.keys().filter(|name| {
         session.config.catalog.job_agent_hook(name).is_some() && is_recorded(&observed.facts, name)
     });
     let queries = engines.map(async |engine| {
-        (
-            engine.clone(),
-            query_agent(session, observed, engine, async |agent| {
-                agent.observe_jobs().await
-            })
-            .await,
-        )
+        let jobs = query_agent(session, observed, engine, async |agent| {
+            agent.observe_jobs().await
+        })
+        .await;
+        (engine.clone(), jobs)
     });
     join_all(queries).await.into_iter().collect()
 }
@@ -56,7 +55,7 @@ pub async fn read_job_log(
     .await
 }
 
-/// Starts an engine's agent and runs a query with it; fails after a minute, or at once if no instance runs.
+/// Starts an engine's agent, and runs a query with it.
 async fn query_agent<T>(
     session: &Session,
     observed: &Observed,
@@ -71,27 +70,20 @@ async fn query_agent<T>(
             .is_some_and(|host| host.is_unit_running(&instance.unit))
     });
     if !is_running {
-        return Err(Problem::new(
-            ErrorCode::JobAgentLost,
-            format!("{engine} is not running"),
-        ));
+        let cause = format!("{engine} is not running");
+        return Err(Problem::new(ErrorCode::JobAgentLost, cause));
     }
-    let hook = session
-        .config
-        .catalog
-        .job_agent_hook(engine)
-        .unwrap_or_default();
+
+    let catalog = &session.config.catalog;
+    let hook = catalog.job_agent_hook(engine).unwrap_or_default();
     let answer = async { query(&mut HookAgent::start(&prober, engine, hook).await?).await };
     let answer = tokio::time::timeout(QUERY_WITHIN * session.config.patience, answer).await;
     answer.unwrap_or_else(|_| {
-        Err(Problem::new(
-            ErrorCode::JobAgentLost,
-            format!("{engine} or its storage does not answer"),
-        ))
+        let cause = format!("{engine} or its storage does not answer");
+        Err(Problem::new(ErrorCode::JobAgentLost, cause))
     })
 }
 
-/// Whether the record of any host lists a service.
 fn is_recorded(facts: &Facts, service: &ServiceName) -> bool {
     let mut records = facts.values().filter_map(|host| host.record.as_ref());
     records.any(|record| record.has_deployed(service.as_str()))

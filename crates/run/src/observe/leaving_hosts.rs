@@ -58,8 +58,6 @@ fn is_member(cluster: &Cluster, name: &HostName, facts: &HostFacts) -> bool {
     record.is_some_and(|record| record.host == *name && record.cluster == cluster.name.as_str())
 }
 
-/// Returns the hosts that records list and the cluster does not, as leaving hosts; renamed ones are left out.
-/// Their connections come from the records.
 fn hosts_only_in_records(cluster: &Cluster, facts: &Facts) -> Vec<Host> {
     let host_records = || facts.values().filter_map(|f| f.record.as_ref());
     // A renamed host is asked under its new name.
@@ -96,7 +94,8 @@ pub(super) fn host_from_record(
     }
 }
 
-/// Returns the SSH settings of the inventory's first SSH host, or the defaults, with the recorded user and port.
+/// A record has only the user and the port. The other settings are those of the inventory's first
+/// SSH host, or the defaults.
 fn connection_from_record(host_access: &HostAccess, cluster: &Cluster) -> HostConnection {
     let is_ssh = |host: &&Host| matches!(host.connection, HostConnection::Ssh { .. });
     let mut connection = cluster
@@ -105,7 +104,8 @@ fn connection_from_record(host_access: &HostAccess, cluster: &Cluster) -> HostCo
         .find(is_ssh)
         .map_or_else(HostConnection::default_ssh, |host| host.connection.clone());
     if let HostConnection::Ssh { user, port, .. } = &mut connection {
-        (*user, *port) = (host_access.user.clone(), host_access.port);
+        user.clone_from(&host_access.user);
+        *port = host_access.port;
     }
     connection
 }

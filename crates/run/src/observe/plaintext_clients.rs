@@ -1,10 +1,12 @@
-//! Finds clients on ports that the security phase `closed` takes away, in the kernel's list of connections.
+//! Finds clients on ports that the security phase `closed` takes away, in the kernel's list of
+//! connections.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tracing::debug;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -13,13 +15,14 @@ use sdtd_plan_model::{ClusterView, InstanceView};
 
 use crate::session::Session;
 
-/// Prints the established connections twice: those in both lists are no health checks of a load balancer.
+/// Prints the established connections twice: those in both lists are no health checks of a load
+/// balancer.
 const LIST_TWICE: &str = "grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6; sleep 0.2; grep -h ' 01 ' /proc/net/tcp /proc/net/tcp6";
 /// How long a host may take for that.
 const WITHIN: Duration = Duration::from_secs(10);
 
-/// Asks hosts for plaintext clients, and returns a warning; `None` if there are none, or the phase is not `moved`.
-/// Before that phase, the instances themselves use plaintext.
+/// Returns a warning if clients still connect in plaintext. Only in the phase `moved`: before it,
+/// the instances themselves use plaintext.
 pub(crate) async fn find_plaintext_clients(
     session: &Session,
     view: &ClusterView,
@@ -27,6 +30,7 @@ pub(crate) async fn find_plaintext_clients(
     if view.security.phase != SecurityPhase::Moved {
         return None;
     }
+
     let found = join_all(
         view.members
             .iter()
@@ -34,6 +38,7 @@ pub(crate) async fn find_plaintext_clients(
     )
     .await;
     let clients: BTreeSet<String> = found.into_iter().flatten().flatten().collect();
+
     let list = Vec::from_iter(clients).join(", ");
     let cause = format!("clients still come in plaintext: {list}");
     let help =
@@ -41,16 +46,14 @@ pub(crate) async fn find_plaintext_clients(
     (!list.is_empty()).then(|| Problem::new(ErrorCode::PlaintextClients, cause).with_help(help))
 }
 
-/// Asks the host for the clients on an instance's plaintext ports; `None` if TLS replaces no port, or on an error.
+/// Returns `None` if TLS replaces none of the instance's ports, or its host does not answer.
 async fn plaintext_clients_of(
     session: &Session,
     view: &ClusterView,
     member: &InstanceView,
 ) -> Option<Vec<String>> {
-    let role = session
-        .config
-        .catalog
-        .role_spec(&member.id.service, &member.id.role)?;
+    let catalog = &session.config.catalog;
+    let role = catalog.role_spec(&member.id.service, &member.id.role)?;
     let replaced = role
         .tls
         .as_ref()
@@ -62,12 +65,13 @@ async fn plaintext_clients_of(
     let ports: Vec<u16> = names
         .filter_map(|name| member.ports.get(name).copied())
         .collect();
-    let (mut seen, mut clients) = (BTreeSet::new(), Vec::new());
+
     // Local hosts share one kernel, also with other clusters.
     let is_shared = view.roots.contains_key(&member.id.host);
-    session
-        .fleet
-        .hosts()
+    let mut seen = BTreeSet::new();
+    let mut clients = Vec::new();
+    let hosts = session.fleet.hosts();
+    hosts
         .get(&member.id.host)?
         .run_script(LIST_TWICE, WITHIN, &mut |line| {
             let mut ends = line.split_whitespace().filter_map(parse_socket);
@@ -80,6 +84,7 @@ async fn plaintext_clients_of(
             }
         })
         .await
+        .inspect_err(|error| debug!(instance = %member.id, %error, "could not list connections"))
         .ok()?;
     Some(clients)
 }

@@ -29,20 +29,23 @@ use super::plaintext_clients::find_plaintext_clients;
 /// How long the questions to services for [`security_notes`] may take.
 const NOTES_WITHIN: Duration = Duration::from_secs(10);
 
-/// Copies into the cluster the secret variables' values, and the recorded security state that all instances accept.
+/// Copies into the cluster the values of secret variables, and the recorded state of security that
+/// all instances accept.
 pub(super) fn adopt_recorded_security(session: &Session, observed: &mut Observed) {
-    // sudo's password is in no file. If it is a word such as `server`, storing it must not change a plan.
+    // sudo's password is in no file. If it is a word such as `server`, storing it must not change a
+    // plan.
     let variables = session.secrets.variables.iter();
     observed.cluster.security.secret_values = variables
         .filter(|(name, _)| !is_password_variable(name))
         .map(|(_, value)| value.clone())
         .collect();
+
     if let Some(record) = recorded_security(&observed.cluster, &observed.facts) {
         observed.cluster.security.state = record.common_state().clone();
     }
 }
 
-/// Checks in the facts the hosts' clocks and certificates; returns no checks if the inventory has no `security:`.
+/// Checks the hosts' clocks and certificates by their facts, if the inventory has `security:`.
 #[must_use]
 pub fn check_certificates(session: &Session, observed: &Observed) -> Vec<HostCheck> {
     if observed.cluster.security.is_unset() {
@@ -55,7 +58,8 @@ pub fn check_certificates(session: &Session, observed: &Observed) -> Vec<HostChe
     )
 }
 
-/// Asks the cluster for security issues: pending steps, certificates, logins, and plaintext or refused clients.
+/// Returns what is amiss with the cluster's security: pending steps, certificates, logins, and
+/// clients that use plaintext or were refused.
 pub async fn security_notes(
     session: &Session,
     observed: &Observed,
@@ -64,6 +68,7 @@ pub async fn security_notes(
     let Some(recorded) = recorded_security(&observed.cluster, &observed.facts) else {
         return Vec::new();
     };
+
     let mut notes = match recorded.previous {
         None => pending_security_notes(&observed.cluster.security),
         Some(_) => vec![
@@ -77,6 +82,7 @@ pub async fn security_notes(
             .with_help("`sdtd deploy` continues it"),
         ],
     };
+
     let checks = check_certificates(session, observed);
     notes.extend(
         [CheckVerdict::Fail, CheckVerdict::Warn]
@@ -87,6 +93,7 @@ pub async fn security_notes(
     if prober.view.security.is_plain() {
         return notes;
     }
+
     let members = prober.view.members.iter();
     let (foreign, plaintext, logins, refusals) = tokio::join!(
         join_all(members.map(|member| foreign_certificate_note(observed, prober, member))),
@@ -95,6 +102,10 @@ pub async fn security_notes(
         refused_clients_note(session, prober)
     );
     notes.extend(foreign.into_iter().flatten().chain(plaintext));
+
+    if logins.is_err() {
+        debug!("the logins were not compared in time");
+    }
     let logins = logins.ok().flatten().unwrap_or_default();
     notes.extend(unlisted_login_note(&logins));
     for (login, change) in logins.changes {
@@ -106,8 +117,7 @@ pub async fn security_notes(
     notes
 }
 
-/// Reads an instance's certificate from its host, and returns a note if the cluster's authority did not issue it.
-/// Only the certificate leaves the host, not the key in the same file.
+/// Returns a note if the cluster's authority did not issue an instance's certificate.
 async fn foreign_certificate_note(
     observed: &Observed,
     prober: &Prober,
@@ -115,6 +125,8 @@ async fn foreign_certificate_note(
 ) -> Option<Problem> {
     let identity = prober.credentials.identity().ok()??;
     let path = certificate_paths(&observed.cluster, member).key;
+
+    // Only the certificate leaves the host, not the key in the same file.
     let script = format!(
         "sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' {} 2>/dev/null",
         quote(&path)
@@ -127,6 +139,7 @@ async fn foreign_certificate_note(
     .await
     .inspect_err(|error| debug!(instance = %member.id, %error, "could not read a certificate"))
     .ok()?;
+
     (!pem.is_empty() && identity.is_foreign_certificate(&pem)).then(|| {
         let id = &member.id;
         let cause = format!("the certificate of {id} is not from the cluster's authority");
@@ -137,7 +150,6 @@ async fn foreign_certificate_note(
     })
 }
 
-/// Probes all instances, and returns one note that lists the clients refused lately; `None` if there are none.
 async fn refused_clients_note(session: &Session, prober: &Prober) -> Option<Problem> {
     let members = prober.view.members.iter();
     let found = join_all(members.map(|member| find_refused_clients(session, prober, member))).await;
@@ -147,18 +159,15 @@ async fn refused_clients_note(session: &Session, prober: &Prober) -> Option<Prob
     (!lines.is_empty()).then(|| note.with_log(lines).with_help(help))
 }
 
-/// Probes an instance, and describes the clients it refused lately; `None` if there are none, or it can't tell.
+/// Describes the clients that an instance has refused lately; `None` also if it can't tell.
 async fn find_refused_clients(
     session: &Session,
     prober: &Prober,
     member: &InstanceView,
 ) -> Option<String> {
-    let tls = session
-        .config
-        .catalog
-        .role_spec(&member.id.service, &member.id.role)?
-        .tls
-        .as_ref()?;
+    let catalog = &session.config.catalog;
+    let role = catalog.role_spec(&member.id.service, &member.id.role)?;
+    let tls = role.tls.as_ref()?;
     let probe = tls
         .refused_clients
         .as_ref()
@@ -169,20 +178,11 @@ async fn find_refused_clients(
     }
 }
 
-/// Returns the first service that can manage users, with the driver action for them; `None` if there is none.
+/// Returns the first service that can manage users, with the driver action for them.
 pub(crate) fn user_service(session: &Session) -> Option<(&ServiceName, &DriverAction)> {
     session.inventory.services.keys().find_map(|name| {
-        Some((
-            name,
-            session
-                .config
-                .catalog
-                .service_folder(name)?
-                .descriptor
-                .security
-                .users
-                .as_ref()?,
-        ))
+        let folder = session.config.catalog.service_folder(name)?;
+        Some((name, folder.descriptor.security.users.as_ref()?))
     })
 }
 
@@ -206,11 +206,7 @@ pub(crate) async fn compare_logins(session: &Session, prober: &Prober) -> Option
 pub(crate) fn unlisted_login_note(logins: &LoginComparison) -> Option<Problem> {
     let first = logins.unlisted.first()?;
     let names = Vec::from_iter(logins.unlisted.iter().map(String::as_str)).join(", ");
-    Some(
-        Problem::new(
-            ErrorCode::UnknownLogin,
-            format!("these logins still work, but are not in the inventory: {names}"),
-        )
-        .with_help(format!("`sdtd users delete {first}` deletes one")),
-    )
+    let cause = format!("these logins still work, but are not in the inventory: {names}");
+    let help = format!("`sdtd users delete {first}` deletes one");
+    Some(Problem::new(ErrorCode::UnknownLogin, cause).with_help(help))
 }

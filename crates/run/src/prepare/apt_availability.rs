@@ -18,7 +18,7 @@ use crate::session::Session;
 
 /// The longest that a host may take. A small board may have to download and read new package lists.
 const WITHIN: Duration = Duration::from_secs(300);
-/// The exit code of the host's check if nothing can be installed there, not even what is sent to it.
+/// The exit code of the host's check if nothing can be installed there, not even what is sent.
 const CANNOT_INSTALL: i32 = 2;
 
 /// Returns a check for each host that lacks packages of its distribution: whether it can get them.

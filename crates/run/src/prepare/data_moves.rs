@@ -1,4 +1,7 @@
-//! Plans how drivers move data and votes when members of roles join or leave, or an interrupted run must be continued.
+//! Asks drivers how data and votes must move when members join, leave or start empty.
+//!
+//! Hosts record the moves that a run has begun, so those of an interrupted run are continued, or
+//! canceled if the user asks for that.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,8 +9,7 @@ use std::time::Duration;
 use tracing::debug;
 
 use sdtd_catalog::descriptor::ScalingSpec;
-use sdtd_driver::{DriverRequest, RefillGoal, ReplicaPlacement, ReplicaPlacementGoal, VoterStatus};
-use sdtd_model::DesiredTopic;
+use sdtd_driver::{DriverRequest, RefillGoal, ReplicaPlacementGoal, VoterStatus, Voters};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -31,12 +33,8 @@ const TRY_EVERY: Duration = Duration::from_secs(1);
 /// The number of replicas of a service's internal data, if it has so many members.
 pub(super) const DEFAULT_REPLICAS: usize = 3;
 
-/// The free bytes on the disks of instances.
-type FreeBytes = BTreeMap<InstanceId, u64>;
-
-/// Asks drivers for each role's data moves (scaling, refill, rebalance, resumed), or plans their cancellation.
-///
-/// It asks the running services, and also continues the moves of an interrupted run.
+/// Plans the data moves of each role: for members that start empty, join or leave, for a rebalance,
+/// and those of an interrupted run.
 ///
 /// # Errors
 /// When a service does not answer, or there is no place for its data.
@@ -44,81 +42,44 @@ pub(super) async fn plan_moves(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
 ) -> Result<MovesByRole, CommandFailure> {
-    let session = planner.session;
     let journal = interrupted_moves(&planner.observed.cluster, &planner.observed.facts);
-    let mut moves = MovesByRole::new();
     if matches!(planner.request.action, RequestedAction::CancelMoves) {
         return plan_move_cancellation(planner, placement, &journal);
     }
-    let is_rebalance = planner.request.action.is_rebalance();
-    let is_unchanged_cluster = planner.options.instances_to_reinitialize.is_empty()
-        && ScalingRole::has_no_changes(placement);
-    if !is_rebalance && journal.is_empty() && is_unchanged_cluster {
+
+    let mut moves = MovesByRole::new();
+    let keeps_members = planner.options.instances_to_reinitialize.is_empty()
+        && placement.joining.is_empty()
+        && placement.leaving.is_empty();
+    if keeps_members && journal.is_empty() && !planner.request.action.is_rebalance() {
         return Ok(moves);
     }
+
+    // Leaving members still have their data, so drivers must see them as members.
     let mut view = planner.cluster_view();
     let leaving = std::mem::take(&mut view.leaving);
     view.members.extend(leaving);
-    for role in view.roles.iter().map(|role| &role.role) {
-        let free_bytes = || free_space::free_bytes(planner.input(), role, placement);
-        let refilled = plan_role_refill(planner, role, &view, &free_bytes, journal.get(role)).await;
-        let refilled =
-            refilled.map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
-        moves.extend(refilled.map(|refilled| (role.clone(), refilled)));
-        let role_spec = planner
-            .session
-            .config
-            .catalog
-            .role_spec(&role.service, &role.role);
-        let scale = role_spec.and_then(|spec| spec.scale.as_ref());
-        let action = role_spec.and_then(|spec| spec.data_moves());
-        let (Some(scale), Some(action)) = (scale, action) else {
-            continue;
-        };
-        let change = ScalingRole::of_role(role, placement);
-        let begun = journal.get(role).map(|begun| &begun.changes);
-        let begun = begun.filter(|changes| !changes.is_empty());
-        if change.is_unchanged() && begun.is_none() && !is_rebalance {
-            continue;
+
+    for role_view in &view.roles {
+        let role = &role_view.role;
+        let interrupted = journal.get(role);
+
+        let refill = plan_refill(planner, placement, &view, role, interrupted).await;
+        if let Some(refill) = refill.map_err(refusal)? {
+            moves.insert(role.clone(), refill);
         }
-        let driver = planner.session.config.drivers.get(&action.driver);
-        let Some(placement_driver) = driver.and_then(|driver| driver.replica_placement()) else {
-            continue;
-        };
-        session.events.emit_phase("moves");
-        let prober = session.create_prober(view.clone());
-        let driver_request = prober.driver_request(&action.action, &role.service, None);
-        let query = PlacementQuery {
-            role,
-            scale,
-            change: &change,
-            begun: begun.map_or(&[], Vec::as_slice),
-            free: free_bytes(),
-        };
-        let found = plan_replica_placement(planner, query, placement_driver, driver_request).await;
-        let mut changes =
-            found.map_err(|problem| CommandFailure::new(FailureKind::Refused, problem))?;
-        // Remove leftover throttles first: they would slow down the new moves.
-        let left =
-            begun.and_then(|begun| placement_driver.plan_throttle_removal(driver_request, begun));
-        changes.splice(0..0, left);
-        let gone = change
-            .leaving
-            .iter()
-            .filter_map(|id| view.find_instance(id));
-        let unregistrations = gone
-            .filter_map(|member| placement_driver.plan_unregistration(driver_request, member))
-            .collect();
-        let of_role = moves.entry(role.clone()).or_default();
-        (of_role.changes, of_role.after_removal) = (changes, unregistrations);
+
+        let scaling = plan_scaling(planner, placement, &view, role, interrupted).await;
+        if let Some(scaling) = scaling.map_err(refusal)? {
+            let of_role = moves.entry(role.clone()).or_default();
+            of_role.changes = scaling.changes;
+            of_role.after_removal = scaling.after_removal;
+        }
     }
     Ok(moves)
 }
 
-/// Returns the changes that cancel the data moves of an interrupted run. Fails if members are joining or leaving.
-///
-/// # Errors
-/// When members join or leave: the interrupted moves are part of that change.
+/// Fails if members join or leave: the interrupted moves are part of that change.
 fn plan_move_cancellation(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
@@ -126,18 +87,17 @@ fn plan_move_cancellation(
 ) -> Result<MovesByRole, CommandFailure> {
     let view = planner.cluster_view();
     let mut moves = MovesByRole::new();
-    for (role, begun) in journal
-        .iter()
-        .filter(|(_, begun)| !begun.changes.is_empty())
-    {
-        let role_spec = planner
-            .session
-            .config
-            .catalog
-            .role_spec(&role.service, &role.role);
-        let Some((role_spec, scale)) = role_spec.and_then(|s| Some((s, s.scale.as_ref()?))) else {
+    for (role, begun) in journal {
+        if begun.changes.is_empty() {
+            continue;
+        }
+        let Some(role_spec) = planner.role_spec(role) else {
             continue;
         };
+        let Some(scale) = role_spec.scale.as_ref() else {
+            continue;
+        };
+
         if !ScalingRole::of_role(role, placement).is_unchanged() {
             let cause =
                 format!("the moves can't be canceled, since they add or remove members of {role}");
@@ -145,89 +105,196 @@ fn plan_move_cancellation(
                 "to undo the change, run `sdtd scale --{} N` with the earlier number",
                 scale.option
             );
-            return Err(CommandFailure::new(
-                FailureKind::Refused,
-                Problem::new(ErrorCode::OneChangeAtATime, cause).with_help(help),
-            ));
+            let problem = Problem::new(ErrorCode::OneChangeAtATime, cause).with_help(help);
+            return Err(refusal(problem));
         }
+
         let action = role_spec.data_moves();
-        let driver = action.and_then(|action| planner.session.config.drivers.get(&action.driver));
+        let driver = action.and_then(|action| planner.drivers().get(&action.driver));
         let driver = driver.and_then(|driver| driver.replica_placement());
         if let (Some(action), Some(driver)) = (action, driver) {
             let prober = planner.session.create_prober(view.clone());
             let driver_request = prober.driver_request(&action.action, &role.service, None);
-            let off = driver.plan_cancellation(driver_request, &begun.changes);
-            moves.entry(role.clone()).or_default().changes.extend(off);
+            let cancellation = driver.plan_cancellation(driver_request, &begun.changes);
+            let of_role = moves.entry(role.clone()).or_default();
+            of_role.changes.extend(cancellation);
         }
     }
     Ok(moves)
 }
 
-/// Asks a role's driver how to restore the data of members that start empty; `None` if no member starts empty.
-///
-/// This includes the members of an interrupted run.
-async fn plan_role_refill(
+/// Plans how the members that start empty, in this run or an interrupted one, get their data back.
+/// Returns `None` if the role has no such members.
+async fn plan_refill(
     planner: &RequestPlanner<'_>,
-    role: &RoleRef,
+    placement: &Placement,
     view: &ClusterView,
-    free: &(dyn Fn() -> FreeBytes + Sync),
-    begun: Option<&InterruptedMoves>,
+    role: &RoleRef,
+    interrupted: Option<&InterruptedMoves>,
 ) -> Result<Option<RoleMoves>, Problem> {
-    let before = begun
-        .into_iter()
-        .flat_map(|begun| &begun.instances_to_reinitialize);
-    let selected = planner
-        .options
-        .instances_to_reinitialize
-        .iter()
-        .chain(before)
-        .filter(|id| role.includes(id));
-    let instances_to_reinitialize: BTreeSet<InstanceId> = selected.cloned().collect();
-    if instances_to_reinitialize.is_empty() {
+    let mut reinitialized: BTreeSet<InstanceId> = BTreeSet::new();
+    reinitialized.extend(planner.options.instances_to_reinitialize.iter().cloned());
+    if let Some(interrupted) = interrupted {
+        reinitialized.extend(interrupted.instances_to_reinitialize.iter().cloned());
+    }
+    reinitialized.retain(|id| role.includes(id));
+    if reinitialized.is_empty() {
         return Ok(None);
     }
-    let throttle = planner.request.action.data_moves().throttle;
     let mut moves = RoleMoves {
-        reinitialized: instances_to_reinitialize,
+        reinitialized,
         ..RoleMoves::default()
     };
-    let role_spec = planner
-        .session
-        .config
-        .catalog
-        .role_spec(&role.service, &role.role);
+
+    let role_spec = planner.role_spec(role);
     let refill_spec = role_spec.and_then(|spec| spec.data.as_ref()?.refill.as_ref());
-    let driver =
-        refill_spec.and_then(|spec| planner.session.config.drivers.get(&spec.action.driver));
+    let driver = refill_spec.and_then(|spec| planner.drivers().get(&spec.action.driver));
     let driver = driver.and_then(|driver| driver.replica_placement());
-    if let (Some(spec), Some(driver)) = (refill_spec, driver) {
-        let prober = planner.session.create_prober(view.clone());
-        let driver_request = prober.driver_request(&spec.action.action, &role.service, None);
-        let members: Vec<_> = moves
-            .reinitialized
-            .iter()
-            .filter_map(|id| view.find_instance(id))
-            .collect();
-        let goal = RefillGoal {
-            members: &members,
-            free: &free(),
-            throttle,
-        };
-        let found = driver.plan_refill(driver_request, goal).await?;
-        let left =
-            begun.and_then(|begun| driver.plan_throttle_removal(driver_request, &begun.refill));
-        moves.first = left.into_iter().chain(found.before_start).collect();
-        moves.refill = found.after_start;
-    }
+    let (Some(spec), Some(driver)) = (refill_spec, driver) else {
+        return Ok(Some(moves));
+    };
+
+    let prober = planner.session.create_prober(view.clone());
+    let driver_request = prober.driver_request(&spec.action.action, &role.service, None);
+    let members: Vec<_> = moves
+        .reinitialized
+        .iter()
+        .filter_map(|id| view.find_instance(id))
+        .collect();
+    let free = free_space::free_bytes(planner.input(), role, placement);
+    let goal = RefillGoal {
+        members: &members,
+        free: &free,
+        throttle: planner.request.action.data_moves().throttle,
+    };
+    let refill = driver.plan_refill(driver_request, goal).await?;
+
+    let throttle_removal =
+        interrupted.and_then(|begun| driver.plan_throttle_removal(driver_request, &begun.refill));
+    moves.first.extend(throttle_removal);
+    moves.first.extend(refill.before_start);
+    moves.refill = refill.after_start;
     Ok(Some(moves))
 }
 
-/// Asks quorums for missing votes and old addresses, and adds fixes to `moves`; fails if fixed voters would change.
-///
-/// If members have new addresses, it waits up to 30 seconds until the others have elected a leader.
+/// The moves of a role that is scaled or rebalanced.
+struct ScalingMoves {
+    changes: Vec<ResourceChange>,
+    /// What happens once the leaving members have stopped.
+    after_removal: Vec<ResourceChange>,
+}
+
+/// Plans the moves that drain a role's leaving members, or else balance its data. Returns `None` if
+/// there is no reason to move any, or the role has no driver for that.
+async fn plan_scaling(
+    planner: &RequestPlanner<'_>,
+    placement: &Placement,
+    view: &ClusterView,
+    role: &RoleRef,
+    interrupted: Option<&InterruptedMoves>,
+) -> Result<Option<ScalingMoves>, Problem> {
+    let change = ScalingRole::of_role(role, placement);
+    let begun: &[ResourceChange] = match interrupted {
+        Some(interrupted) => interrupted.changes.as_slice(),
+        None => &[],
+    };
+    if change.is_unchanged() && begun.is_empty() && !planner.request.action.is_rebalance() {
+        return Ok(None);
+    }
+
+    let role_spec = planner.role_spec(role);
+    let scale = role_spec.and_then(|spec| spec.scale.as_ref());
+    let action = role_spec.and_then(|spec| spec.data_moves());
+    let driver = action.and_then(|action| planner.drivers().get(&action.driver));
+    let driver = driver.and_then(|driver| driver.replica_placement());
+    let (Some(scale), Some(action), Some(driver)) = (scale, action, driver) else {
+        return Ok(None);
+    };
+
+    planner.session.events.emit_phase("moves");
+    let is_running = view.members_of_role(role).any(|m| planner.is_running(m));
+    if !is_running {
+        return Err(not_running_problem(role, scale));
+    }
+
+    let prober = planner.session.create_prober(view.clone());
+    let driver_request = prober.driver_request(&action.action, &role.service, None);
+    let goal = placement_goal(planner, placement, view, role, begun);
+    let replica_moves = driver.plan_replica_moves(driver_request, &goal).await?;
+
+    // Leftover throttles are removed first: they would slow down the new moves.
+    let mut changes: Vec<ResourceChange> = Vec::new();
+    if !begun.is_empty() {
+        changes.extend(driver.plan_throttle_removal(driver_request, begun));
+    }
+    changes.extend(replica_moves);
+
+    let after_removal = change
+        .leaving
+        .iter()
+        .filter_map(|id| view.find_instance(id))
+        .filter_map(|member| driver.plan_unregistration(driver_request, member))
+        .collect();
+    Ok(Some(ScalingMoves {
+        changes,
+        after_removal,
+    }))
+}
+
+fn not_running_problem(role: &RoleRef, scale: &ScalingSpec) -> Problem {
+    let cause = format!("no {role} is running, so it is unknown which data they have");
+    let help = format!(
+        "run `sdtd start` first, with the earlier number in the inventory (`--{}`)",
+        scale.option
+    );
+    Problem::new(ErrorCode::ServiceUnreachable, cause).with_help(help)
+}
+
+fn placement_goal(
+    planner: &RequestPlanner<'_>,
+    placement: &Placement,
+    view: &ClusterView,
+    role: &RoleRef,
+    begun: &[ResourceChange],
+) -> ReplicaPlacementGoal {
+    let cluster = &planner.observed.cluster;
+    let options = planner.request.action.data_moves();
+    let ScalingRole { joining, leaving } = ScalingRole::of_role(role, placement);
+
+    let staying = view
+        .members_of_role(role)
+        .filter(|member| !leaving.contains(&member.id))
+        .count();
+    let internal_replicas = u16::try_from(staying.min(DEFAULT_REPLICAS)).unwrap_or(1);
+    let replication = cluster
+        .topics
+        .iter()
+        .filter_map(|(name, topic)| Some((name.clone(), u16::try_from(topic.replication).ok()?)));
+    let racks = view.members_of_role(role).filter_map(|member| {
+        let host = cluster.hosts.get(&member.id.host)?;
+        Some((member.id.clone(), host.rack.clone()?))
+    });
+
+    ReplicaPlacementGoal {
+        even: leaving.is_empty(),
+        leaving,
+        joining,
+        replication: replication.collect(),
+        internal: Some(internal_replicas),
+        racks: racks.collect(),
+        at_least: options.min_replication,
+        free: free_space::free_bytes(planner.input(), role, placement),
+        throttle: options.throttle,
+        begun: begun.to_vec(),
+    }
+}
+
+/// Asks each quorum for members that lack a vote or are listed with an old address, and adds the
+/// repairs to `moves`.
 ///
 /// # Errors
-/// When voters are to come or go where they can't.
+/// When members join or leave a quorum whose voters are fixed, or a quorum does not answer after
+/// addresses have changed.
 pub(super) async fn add_vote_repairs(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
@@ -236,137 +303,88 @@ pub(super) async fn add_vote_repairs(
     let mut view = planner.cluster_view();
     let leaving = view.leaving.clone();
     view.members.extend(leaving);
-    for role in view.roles.iter().map(|role| &role.role) {
-        let role_spec = planner
-            .session
-            .config
-            .catalog
-            .role_spec(&role.service, &role.role);
-        let quorum = role_spec.and_then(|spec| spec.lifecycle.dynamic_quorum.as_ref());
-        let Some(quorum) = quorum else {
+
+    for role_view in &view.roles {
+        let role = &role_view.role;
+        let role_spec = planner.role_spec(role);
+        let Some(quorum) = role_spec.and_then(|spec| spec.lifecycle.dynamic_quorum.as_ref()) else {
             continue;
         };
-        let change = ScalingRole::of_role(role, placement);
-        let running_members = view.members_of_role(role).filter(|m| planner.is_running(m));
-        let is_staying =
-            |m: &&InstanceView| !change.leaving.contains(&m.id) && !change.joining.contains(&m.id);
-        let running_members: Vec<&InstanceView> = running_members.filter(is_staying).collect();
-        let driver = planner.session.config.drivers.get(&quorum.voters.driver);
+        let driver = planner.drivers().get(&quorum.voters.driver);
         let Some(driver) = driver.and_then(|driver| driver.voters()) else {
             continue;
         };
-        if running_members.is_empty() {
+
+        let change = ScalingRole::of_role(role, placement);
+        let members: Vec<&InstanceView> = view
+            .members_of_role(role)
+            .filter(|member| planner.is_running(member) && change.keeps(&member.id))
+            .collect();
+        if members.is_empty() {
             continue;
         }
+
         let prober = planner.session.create_prober(view.clone());
-        let driver_request = prober.driver_request(&quorum.voters.action, &role.service, None);
-        let to_voter_addition = |id: &InstanceId| ResourceChange::add_voter(quorum, id);
-        let mut answer = driver.voter_status(driver_request, &running_members).await;
-        if answer.is_err() {
-            let mut changed = changed_addresses(planner.input(), placement);
-            changed.retain(|one| role.includes(&one.member));
-            // A majority kept its addresses, so it will soon elect a leader again.
-            let can_elect = !changed.is_empty() && 2 * changed.len() < running_members.len();
-            let mut retry = Retry::new("ask for the voters", TRY_EVERY).within(ELECTION);
-            while can_elect
-                && let Err(problem) = &answer
-                && retry.pause_after(&problem.cause).await
-            {
-                answer = driver.voter_status(driver_request, &running_members).await;
-            }
-            if answer.is_err() && !changed.is_empty() {
-                let problem = lost_voters_problem(role, &changed);
-                return Err(CommandFailure::new(FailureKind::Refused, problem));
-            }
-        }
-        match answer {
-            Ok(VoterStatus::Dynamic { lacking, moved })
+        let request = prober.driver_request(&quorum.voters.action, &role.service, None);
+        match fetch_voter_status(planner, placement, role, driver, request, &members).await? {
+            None => {}
+            Some(VoterStatus::Dynamic { lacking, moved })
                 if lacking.is_empty() && moved.is_empty() => {}
-            Ok(VoterStatus::Dynamic { lacking, moved }) => {
-                let of_role = moves.entry(role.clone()).or_default();
-                let to_address_update = |id| ResourceChange::update_voter_address(quorum, id);
-                of_role.votes = moved.iter().map(to_address_update).collect();
-                of_role.votes.extend(lacking.iter().map(to_voter_addition));
+            Some(VoterStatus::Dynamic { lacking, moved }) => {
+                let updates = moved
+                    .iter()
+                    .map(|id| ResourceChange::update_voter_address(quorum, id));
+                let additions = lacking
+                    .iter()
+                    .map(|id| ResourceChange::add_voter(quorum, id));
+                moves.entry(role.clone()).or_default().votes = updates.chain(additions).collect();
             }
-            Ok(VoterStatus::Fixed(problem)) if !change.is_unchanged() => {
-                return Err(CommandFailure::new(FailureKind::Refused, problem));
+            Some(VoterStatus::Fixed(problem)) if !change.is_unchanged() => {
+                return Err(refusal(problem));
             }
-            Ok(VoterStatus::Fixed(_)) => moves.entry(role.clone()).or_default().fixed = true,
-            // A step that changes voters reports the error itself; other plans do not need the answer.
-            Err(problem) => debug!(%role, cause = problem.cause, "could not ask the voters"),
+            Some(VoterStatus::Fixed(_)) => moves.entry(role.clone()).or_default().fixed = true,
         }
     }
     Ok(())
 }
 
-/// Asks a role's driver for moves that drain leaving members, or else balance the data; fails if no member runs.
-async fn plan_replica_placement(
+/// Returns `None` if the quorum does not answer, unless members have new addresses: then it fails.
+async fn fetch_voter_status(
     planner: &RequestPlanner<'_>,
-    query: PlacementQuery<'_>,
-    driver: &dyn ReplicaPlacement,
-    driver_request: DriverRequest<'_>,
-) -> Result<Vec<ResourceChange>, Problem> {
-    let PlacementQuery {
-        role,
-        scale,
-        change,
-        begun,
-        free,
-    } = query;
-    let view: &ClusterView = driver_request.view;
-    if view
-        .members_of_role(role)
-        .filter(|m| planner.is_running(m))
-        .count()
-        == 0
-    {
-        let cause = format!("no {role} is running, so it is unknown which data they have");
-        return Err(
-            Problem::new(ErrorCode::ServiceUnreachable, cause).with_help(format!(
-                "run `sdtd start` first, with the earlier number in the inventory (`--{}`)",
-                scale.option
-            )),
-        );
+    placement: &Placement,
+    role: &RoleRef,
+    driver: &dyn Voters,
+    request: DriverRequest<'_>,
+    members: &[&InstanceView],
+) -> Result<Option<VoterStatus>, CommandFailure> {
+    let mut problem = match driver.voter_status(request, members).await {
+        Ok(status) => return Ok(Some(status)),
+        Err(problem) => problem,
+    };
+    debug!(%role, cause = problem.cause, "could not ask the voters");
+
+    let mut changed = changed_addresses(planner.input(), placement);
+    changed.retain(|one| role.includes(&one.member));
+    if changed.is_empty() {
+        // A step that changes voters reports the error itself; other plans do not need the answer.
+        return Ok(None);
     }
-    let stay = view
-        .members_of_role(role)
-        .filter(|m| !change.leaving.contains(&m.id))
-        .count();
-    let rack_of_instance = |m: &InstanceView| {
-        let host = planner.observed.cluster.hosts.get(&m.id.host)?;
-        Some((m.id.clone(), host.rack.clone()?))
-    };
-    let replicas = u16::try_from(stay.min(DEFAULT_REPLICAS)).unwrap_or(1);
-    let replicas_of = |(name, topic): (&String, &DesiredTopic)| {
-        Some((name.clone(), u16::try_from(topic.replication).ok()?))
-    };
-    let options = planner.request.action.data_moves();
-    let topics = planner.observed.cluster.topics.iter();
-    let wanted = ReplicaPlacementGoal {
-        leaving: change.leaving.clone(),
-        joining: change.joining.clone(),
-        even: change.leaving.is_empty(),
-        replication: topics.filter_map(replicas_of).collect(),
-        internal: Some(replicas),
-        racks: view
-            .members_of_role(role)
-            .filter_map(rack_of_instance)
-            .collect(),
-        at_least: options.min_replication,
-        free,
-        throttle: options.throttle,
-        begun: begun.to_vec(),
-    };
-    driver.plan_replica_moves(driver_request, &wanted).await
+
+    // If a majority has kept its addresses, it will soon elect a leader again.
+    if 2 * changed.len() < members.len() {
+        let mut retry = Retry::new("ask for the voters", TRY_EVERY).within(ELECTION);
+        while retry.pause_after(&problem.cause).await {
+            problem = match driver.voter_status(request, members).await {
+                Ok(status) => return Ok(Some(status)),
+                Err(next) => next,
+            };
+        }
+    }
+    Err(refusal(lost_voters_problem(role, &changed)))
 }
 
-/// The input for planning a role's replica moves: joining and leaving members, interrupted moves, and free disk space.
-struct PlacementQuery<'a> {
-    role: &'a RoleRef,
-    scale: &'a ScalingSpec,
-    change: &'a ScalingRole,
-    begun: &'a [ResourceChange],
-    free: FreeBytes,
+fn refusal(problem: Problem) -> CommandFailure {
+    CommandFailure::new(FailureKind::Refused, problem)
 }
 
 /// The joining and leaving members of a role.
@@ -376,7 +394,6 @@ pub(super) struct ScalingRole {
 }
 
 impl ScalingRole {
-    /// Returns the joining and leaving members of a role.
     pub(super) fn of_role(role: &RoleRef, placement: &Placement) -> Self {
         let leaving = placement.leaving.iter().map(|(id, _)| id);
         Self {
@@ -390,12 +407,11 @@ impl ScalingRole {
         }
     }
 
-    /// Whether no role of the cluster has joining or leaving members.
-    fn has_no_changes(placement: &Placement) -> bool {
-        placement.joining.is_empty() && placement.leaving.is_empty()
+    /// Whether a member neither joins nor leaves.
+    fn keeps(&self, id: &InstanceId) -> bool {
+        !self.joining.contains(id) && !self.leaving.contains(id)
     }
 
-    /// Whether the role has neither joining nor leaving members.
     fn is_unchanged(&self) -> bool {
         self.joining.is_empty() && self.leaving.is_empty()
     }

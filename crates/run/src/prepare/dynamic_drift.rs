@@ -7,10 +7,10 @@ use sdtd_model::error::CommandFailure;
 use sdtd_plan::operations::dynamic_config_questions::dynamic_config_questions;
 use sdtd_plan_model::dynamic_config::{DriftByInstance, DynamicConfig};
 
-use super::planner::RequestPlanner;
-use super::planner::plan_failure;
+use super::planner::{RequestPlanner, plan_failure};
 
-/// Asks instances how their runtime-changeable settings differ from the desired ones; omits silent instances.
+/// Asks the instances how these settings differ from the desired ones. Instances that do not answer
+/// are left out.
 ///
 /// # Errors
 /// When a template can't be rendered.
@@ -21,6 +21,7 @@ pub(super) async fn find_dynamic_drift(
     if asked.is_empty() {
         return Ok(DriftByInstance::new());
     }
+
     let prober = &planner.create_prober();
     let ask_instance = |(action, live): (DriverAction, DynamicConfig)| async move {
         let driver = prober.drivers.get(&action.driver)?;
@@ -28,12 +29,10 @@ pub(super) async fn find_dynamic_drift(
         let member = prober.view.find_instance(&live.member)?;
         let driver_request =
             prober.driver_request(&action.action, &live.member.service, Some(member));
-        Some((
-            live.member.clone(),
-            settings
-                .compare_dynamic_config(driver_request, &live)
-                .await?,
-        ))
+        let drift = settings
+            .compare_dynamic_config(driver_request, &live)
+            .await?;
+        Some((live.member.clone(), drift))
     };
     let found = join_all(asked.into_iter().map(ask_instance)).await;
     Ok(found.into_iter().flatten().collect())

@@ -11,7 +11,8 @@ use crate::verify::Prober;
 
 use super::planner::RequestPlanner;
 
-/// Asks a service for the changes that raise its feature levels; empty unless its version is finalized.
+/// Asks a service for the changes that raise its feature levels. There are none until its version
+/// is finalized.
 ///
 /// # Errors
 /// When this request finalizes the version, and the service refuses to raise its features.
@@ -28,10 +29,11 @@ pub(super) async fn find_feature_raises(
     ) else {
         return Ok(Vec::new());
     };
-    let driver = planner.session.config.drivers.get(&raises.action.driver);
+    let driver = planner.drivers().get(&raises.action.driver);
     let Some(driver) = driver.and_then(|driver| driver.feature_upgrade()) else {
         return Ok(Vec::new());
     };
+
     let driver_request = prober.driver_request(&raises.action.action, service, None);
     match driver.plan_feature_raise(driver_request, to).await {
         Ok(changes) => Ok(changes),

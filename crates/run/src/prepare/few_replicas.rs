@@ -1,5 +1,7 @@
 //! Notes about topics with few replicas: when members join, these topics could have more.
 
+use tracing::debug;
+
 use sdtd_driver::TopicInfo;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
@@ -12,9 +14,10 @@ use super::planner::RequestPlanner;
 /// How many topics are named in the message.
 const NAMED: usize = 10;
 
-/// If members join or rebalance, asks for unlisted topics that could have more replicas (up to 3); returns notes.
+/// Returns notes on the topics that could have more replicas, if members join or are rebalanced.
 ///
-/// Topics that the inventory names are left out, and so is everything if the request sets a minimum.
+/// Topics that the inventory names are left out, and so is everything if the request sets a
+/// minimum.
 pub(super) async fn few_replicas_notes(
     planner: &RequestPlanner<'_>,
     placement: &Placement,
@@ -23,29 +26,33 @@ pub(super) async fn few_replicas_notes(
     let action = &planner.request.action;
     let is_rebalance = action.is_rebalance();
     if action.data_moves().min_replication.is_some()
-        || placement.joining.is_empty() && !is_rebalance
+        || (placement.joining.is_empty() && !is_rebalance)
     {
         return notes;
     }
+
     let view = planner.cluster_view();
     for role in view.roles.iter().map(|role| &role.role) {
-        let role_spec = planner
-            .session
-            .config
-            .catalog
-            .role_spec(&role.service, &role.role);
-        let action = role_spec.and_then(|role_spec| role_spec.data_moves());
-        let driver = action.and_then(|action| planner.session.config.drivers.get(&action.driver));
+        if !is_rebalance && ScalingRole::of_role(role, placement).joining.is_empty() {
+            continue;
+        }
+        let action = planner.role_spec(role).and_then(|spec| spec.data_moves());
+        let driver = action.and_then(|action| planner.drivers().get(&action.driver));
         let driver = driver.and_then(|driver| driver.topics());
-        let joins = !ScalingRole::of_role(role, placement).joining.is_empty();
-        let (Some(action), Some(driver), true) = (action, driver, joins || is_rebalance) else {
+        let (Some(action), Some(driver)) = (action, driver) else {
             continue;
         };
-        let most = view.members_of_role(role).count().min(DEFAULT_REPLICAS);
+
         let prober = planner.session.create_prober(view.clone());
         let driver_request = prober.driver_request(&action.action, &role.service, None);
-        // Ignore a service that does not answer: the code that depends on its answer reports that.
-        let topics = driver.list_topics(driver_request).await.unwrap_or_default();
+        // If the service does not answer, the code that depends on its answer reports that.
+        let topics = driver
+            .list_topics(driver_request)
+            .await
+            .inspect_err(|problem| debug!(%role, cause = problem.cause, "could not list topics"))
+            .unwrap_or_default();
+
+        let most = view.members_of_role(role).count().min(DEFAULT_REPLICAS);
         let is_in_inventory =
             |topic: &TopicInfo| planner.observed.cluster.topics.contains_key(&topic.name);
         let few = topics
@@ -56,7 +63,6 @@ pub(super) async fn few_replicas_notes(
     notes
 }
 
-/// Returns the note that names these topics, which have fewer than `most` replicas; `None` if there are none.
 fn few_replicas_note(few: &[&TopicInfo], most: usize) -> Option<Problem> {
     let describe_topic = |topic: &&TopicInfo| format!("{} ({})", topic.name, topic.replication);
     let named = join_first(few.iter().map(describe_topic), NAMED, ", ");

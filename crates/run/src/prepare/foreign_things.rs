@@ -1,4 +1,5 @@
-//! Ends a run before it changes anything if the hosts have files or services that do not belong to the cluster.
+//! Ends a run before it changes anything if the hosts have files or services that do not belong to
+//! the cluster.
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
@@ -10,12 +11,8 @@ use crate::session::Session;
 
 use super::planner::plan_failure;
 
-/// Fails if no host has a ledger of this cluster, but files that sdtd did not create are at the cluster's paths.
-///
-/// This may be the wrong inventory.
-///
-/// # Errors
-/// When it is so, or a template can't be rendered.
+/// Fails if no host has a ledger of this cluster, but files that sdtd did not create are at the
+/// cluster's paths: this may be the wrong inventory.
 pub(super) fn check_may_destroy(
     session: &Session,
     observed: &Observed,
@@ -27,6 +24,7 @@ pub(super) fn check_may_destroy(
     if foreign.is_empty() {
         return Ok(());
     }
+
     let name = &observed.cluster.name;
     let cause = format!("sdtd has deployed nothing of cluster {name} on these hosts");
     let help =
@@ -38,15 +36,12 @@ pub(super) fn check_may_destroy(
     Err(CommandFailure::new(FailureKind::Refused, problem))
 }
 
-/// Fails if files, units or other things that sdtd did not create are where the cluster needs to put its own.
-///
-/// # Errors
-/// When there is any, or a template can't be rendered.
+/// Fails if files, units or other things that sdtd did not create are where the cluster needs to
+/// put its own.
 pub(super) fn refuse_foreign_things(input: PlanInput<'_>) -> Result<(), CommandFailure> {
     CommandFailure::if_any(FailureKind::Refused, foreign_thing_problems(input)?)
 }
 
-/// Returns a problem for each file, unit or other thing that sdtd did not create, but that is in the cluster's way.
 fn foreign_thing_problems(input: PlanInput<'_>) -> Result<Vec<Problem>, CommandFailure> {
     let checks = planner::host_checks(input).map_err(plan_failure)?;
     Ok(check::foreign_thing_problems(&checks))

@@ -18,11 +18,6 @@ use crate::session::Session;
 const KNOCK: Duration = Duration::from_secs(3);
 
 /// Fails if a host to be replaced is unknown or still alive, or its replacement is unreachable.
-///
-/// A host that this machine can't reach may still be reachable for others.
-///
-/// # Errors
-/// When a host is unknown or alive, or its replacement is unreachable.
 pub(super) async fn check_may_replace(
     session: &Session,
     observed: &Observed,
@@ -32,6 +27,7 @@ pub(super) async fn check_may_replace(
     {
         return Err(CommandFailure::new(FailureKind::Usage, problem));
     }
+
     let under_way = host_replacement::hosts_being_replaced(&observed.cluster, &observed.facts);
     for host in &under_way {
         let by = &observed.cluster.replaced[host].by;
@@ -48,7 +44,8 @@ pub(super) async fn check_may_replace(
     Ok(())
 }
 
-/// Lets the other hosts try to connect to `host` on its instances' ports; fails if one gets through.
+/// A host that this machine can't reach may still be reachable for others. So they try to connect
+/// to the ports of its instances.
 async fn check_is_dead(
     session: &Session,
     host: &HostName,
@@ -59,16 +56,19 @@ async fn check_is_dead(
     let Some(reach) = records.find_map(|record: &HostRecord| record.hosts.get(host)) else {
         return Ok(());
     };
+
+    // The view has the instances on the replacement already.
     let view = session.cluster_view(observed);
-    let there: Vec<&InstanceView> = view
+    let members: Vec<&InstanceView> = view
         .members
         .iter()
-        .filter(|m| &m.id.host == replacement)
+        .filter(|member| &member.id.host == replacement)
         .collect();
-    let ports = there
+    let ports: Vec<u16> = members
         .iter()
-        .flat_map(|member| member.ports.values().copied());
-    let ports: Vec<u16> = ports.collect();
+        .flat_map(|member| member.ports.values().copied())
+        .collect();
+
     let hosts = session.fleet.hosts();
     let knocks = hosts
         .iter()
@@ -83,12 +83,15 @@ async fn check_is_dead(
     let Some((from, port)) = open.find_map(|open| open) else {
         return Ok(());
     };
-    let is_there = |m: &&&InstanceView| m.ports.values().any(|p| *p == port);
-    let id = there.iter().find(is_there).map(|member| &member.id);
-    id.map_or(Ok(()), |id| Err(still_alive_error(host, from, port, id)))
+
+    for member in members {
+        if member.ports.values().any(|own| *own == port) {
+            return Err(still_alive_error(host, from, port, &member.id));
+        }
+    }
+    Ok(())
 }
 
-/// Returns the error that a host can't be replaced because another host still reaches one of its ports.
 fn still_alive_error(
     host: &HostName,
     witness: &HostName,

@@ -19,7 +19,7 @@ const NAMED: usize = 40;
 /// The option by which the user accepts the outage.
 const ACCEPT: &str = "--accept-unavailable";
 
-/// Whether a plan is refused, or only warns, if its restarts would make data unavailable for a moment.
+/// What happens to a plan whose restarts would make data unavailable for a moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OutagePolicy {
     /// The plan is refused.
@@ -28,12 +28,11 @@ pub enum OutagePolicy {
     Warn,
 }
 
-/// Asks drivers what a plan's restarts make unavailable; returns warnings, or fails if that is forbidden.
-///
-/// The services are asked before anything changes.
+/// Asks the services what a plan's restarts make unavailable, and returns warnings.
 ///
 /// # Errors
-/// When a service forbids it, or something would be unavailable and that was not agreed to.
+/// When a service forbids the restarts, or something would be unavailable and `policy` refuses
+/// that.
 pub async fn check_outage(
     session: &Session,
     plan: &Plan,
@@ -51,22 +50,26 @@ pub async fn check_outage(
         if outage.unavailable.is_empty() {
             continue;
         }
+
         let problem = unavailable_problem(&service, &outage.unavailable);
-        if policy == OutagePolicy::Warn {
-            notes.push(
-                problem.with_help("no data are lost, and all are available again afterwards"),
-            );
-        } else {
-            refused.push(problem.with_help(format!(
+        match policy {
+            OutagePolicy::Warn => {
+                let help = "no data are lost, and all are available again afterwards";
+                notes.push(problem.with_help(help));
+            }
+            OutagePolicy::Refuse => {
+                let help = format!(
                     "continue with `{ACCEPT}` (no data are lost, and all are available again afterwards), or add replicas first"
-                )));
+                );
+                refused.push(problem.with_help(help));
+            }
         }
     }
+
     CommandFailure::if_any(FailureKind::Refused, refused)?;
     Ok(notes)
 }
 
-/// Asks a service's driver what becomes unavailable while these instances are stopped; empty without such a driver.
 async fn assess_service_outage(
     session: &Session,
     plan: &Plan,
@@ -81,11 +84,13 @@ async fn assess_service_outage(
     let (Some(action), Some(driver)) = (action, driver) else {
         return Ok(OutageImpact::default());
     };
+
     let planned = plan.waves.iter().flat_map(|wave| &wave.resources);
     let planned: Vec<&ResourceChange> = planned.collect();
     let journal = interrupted_moves(&observed.cluster, &observed.facts);
     let begun = journal.values().flat_map(|begun| &begun.changes);
     let begun: Vec<&ResourceChange> = begun.collect();
+
     // If security changes, the instances can't be reached yet as the plan's own view says.
     let first_view = plan.waves.iter().find_map(|wave| wave.view.as_deref());
     let prober = session.create_prober(first_view.unwrap_or(&plan.view).clone());
@@ -103,16 +108,12 @@ fn stopped_instances<'a>(
     plan: &'a Plan,
     facts: &Facts,
 ) -> Vec<(ServiceName, Vec<&'a InstanceView>)> {
-    let stops_instance = |batch: &&Batch| {
-        batch.steps.iter().any(|step| {
-            matches!(step, Step::Unit { to, .. } if matches!(to, UnitChange::Restart | UnitChange::Stop))
-        })
-    };
     let batches = plan.waves.iter().flat_map(|wave| &wave.batches);
     let ids: BTreeSet<&InstanceId> = batches
-        .filter(stops_instance)
+        .filter(|batch| stops_instance(batch))
         .filter_map(|batch| batch.instance.as_ref())
         .collect();
+
     let mut all: Vec<(ServiceName, Vec<&InstanceView>)> = Vec::new();
     for member in plan.view.members.iter().filter(|m| ids.contains(&m.id)) {
         let host = facts.get(&member.id.host);
@@ -130,7 +131,13 @@ fn stopped_instances<'a>(
     all
 }
 
-/// Returns the problem that names the data that are unavailable during restarts, as they have a single replica.
+fn stops_instance(batch: &Batch) -> bool {
+    batch.steps.iter().any(|step| match step {
+        Step::Unit { to, .. } => matches!(to, UnitChange::Restart | UnitChange::Stop),
+        _ => false,
+    })
+}
+
 fn unavailable_problem(service: &ServiceName, what: &[String]) -> Problem {
     let cause = format!(
         "{service}: data with a single replica are unavailable while its member restarts: {} in total",

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
@@ -30,14 +31,13 @@ pub enum PackagePolicy {
     OnlyName,
 }
 
-/// A package that was found: a file on this machine, or the names of apt packages that hosts install themselves.
+/// A file on this machine, or the names of apt packages that hosts install themselves.
 pub(super) enum FoundPackage {
     File(PackageArchive),
     Distribution(AptPackages),
 }
 
 impl FoundPackage {
-    /// Converts the found package into the form that the planner takes.
     pub(super) fn into_offer(self) -> PackageOffer {
         match self {
             Self::File(artifact) => PackageOffer::File(to_package_file(&artifact)),
@@ -46,7 +46,8 @@ impl FoundPackage {
     }
 }
 
-/// Returns a cached package, or with `fetch` downloads or builds it; else `apt_packages`, else `None` or the error.
+/// Looks for a package in the cache, or with `fetch` downloads or builds it. If that brings
+/// nothing, it falls back on `apt_packages`.
 async fn find_package(
     package_cache: &PackageCache,
     request: &PackageRequest,
@@ -63,24 +64,27 @@ async fn find_package(
             .map(FoundPackage::File)
             .or(distribution_package));
     };
+
     // A user with a bundle is offline, so the distribution's mirrors are unreachable too.
     let distribution_package =
         distribution_package.filter(|_| request.given.is_none() && !package_cache.has_bundle());
     let package = format!("{} {}", request.name, request.version);
-    match (
-        fetch_package(package_cache, request, package, events).await,
-        distribution_package,
-    ) {
-        (Ok(artifact), _) => Ok(Some(FoundPackage::File(artifact))),
-        (Err(_), Some(found)) => Ok(Some(found)),
+    let fetched = fetch_package(package_cache, request, package, events).await;
+    match (fetched, distribution_package) {
+        (Ok(archive), _) => Ok(Some(FoundPackage::File(archive))),
+        (Err(problem), Some(found)) => {
+            debug!(package = %request.name, cause = problem.cause, "falling back on apt");
+            Ok(Some(found))
+        }
         (Err(problem), None) => Err(problem),
     }
 }
 
-/// Downloads or builds these packages at once, unless cached, with progress events; returns all files or all problems.
+/// Downloads or builds those of these packages that are not cached, all at once, and reports the
+/// progress.
 ///
 /// # Errors
-/// With a problem for each that is found nowhere.
+/// With a problem for each package that is found nowhere.
 pub async fn fetch_packages(
     package_cache: &Arc<PackageCache>,
     requests: Vec<PackageRequest>,
@@ -89,22 +93,27 @@ pub async fn fetch_packages(
     open_user_packages(package_cache, events)
         .await
         .map_err(|problem| vec![problem])?;
+
     let mut tasks = JoinSet::new();
     for request in requests {
-        let (package_cache, events) = (Arc::clone(package_cache), events.clone());
+        let package_cache = Arc::clone(package_cache);
+        let events = events.clone();
         tasks.spawn(async move {
             let package = format!("{} {} for {}", request.name, request.version, request.arch);
             let artifact = fetch_package(&package_cache, &request, package, &events).await?;
             Ok((request, artifact))
         });
     }
-    let (mut found, mut problems) = (Vec::new(), Vec::new());
+
+    let mut found = Vec::new();
+    let mut problems = Vec::new();
     for result in tasks.join_all().await {
         match result {
             Ok(one) => found.push(one),
             Err(problem) => problems.push(problem),
         }
     }
+
     problems.sort_by(|a: &Problem, b| a.cause.cmp(&b.cause));
     found.sort_by_key(|(wanted, _): &(PackageRequest, _)| (wanted.name.clone(), wanted.arch));
     if problems.is_empty() {
@@ -114,9 +123,8 @@ pub async fn fetch_packages(
     }
 }
 
-/// Opens the bundle or folder that `--packages` names, if any, and emits the progress; fails if it is damaged.
-///
-/// So a damaged bundle is reported only once.
+/// Opens the bundle or folder that `--packages` names, if any. This comes before the search, so
+/// that a damaged bundle is reported once and not for each package.
 pub(super) async fn open_user_packages(
     package_cache: &PackageCache,
     events: &EventSink,
@@ -128,12 +136,10 @@ pub(super) async fn open_user_packages(
         .map_err(|error| package_problem(&error))
 }
 
-/// Converts a package's error into a problem for the user.
 fn package_problem(error: &PackageError) -> Problem {
     Problem::new(error.code(), error.to_string()).with_optional_help(error.help())
 }
 
-/// Finds a package on this machine, or downloads or builds it, and sends events with the progress.
 async fn fetch_package(
     package_cache: &PackageCache,
     request: &PackageRequest,
@@ -153,7 +159,6 @@ async fn fetch_package(
     Ok(artifact)
 }
 
-/// Converts the progress of a package into an event.
 fn progress_event(package: &str, progress: PackageProgress) -> EventKind {
     let (doing, done, total) = progress.describe();
     EventKind::Package {
@@ -164,7 +169,6 @@ fn progress_event(package: &str, progress: PackageProgress) -> EventKind {
     }
 }
 
-/// Converts a package archive into the form that the planner takes.
 fn to_package_file(archive: &PackageArchive) -> PackageFile {
     PackageFile {
         sha256: archive.sha256.clone(),
@@ -174,7 +178,8 @@ fn to_package_file(archive: &PackageArchive) -> PackageFile {
     }
 }
 
-/// Finds these packages at once; missing ones are downloaded or built, or left out under `PackagePolicy::OnlyName`.
+/// Finds these packages, all at once. Those that this machine lacks are fetched, or left out under
+/// [`PackagePolicy::OnlyName`].
 pub(super) async fn find_packages(
     session: &Session,
     observed: &Observed,
@@ -183,32 +188,24 @@ pub(super) async fn find_packages(
 ) -> Result<Vec<(PackageKey, FoundPackage)>, CommandFailure> {
     let opened = open_user_packages(&session.config.package_cache, &session.events).await;
     opened.map_err(|problem| CommandFailure::new(FailureKind::Failed, problem))?;
+
     let mut tasks = JoinSet::new();
     for key in keys {
         let mut request = package_request(session.plan_input(observed), &key)?;
         let service = &observed.cluster.services[&key.0];
         request.in_use = hashes_in_use(session.plan_input(observed), service, &request);
         remove_incomplete_sources(&mut request, &observed.cluster);
-        let apt_packages = packages::apt_packages(
-            &session.config.catalog,
-            &observed.cluster.services[&key.0],
-            key.1.arch,
-        );
-        let (package_cache, events) = (
-            Arc::clone(&session.config.package_cache),
-            session.events.clone(),
-        );
+        let apt_packages = packages::apt_packages(&session.config.catalog, service, key.1.arch);
+
+        let package_cache = Arc::clone(&session.config.package_cache);
+        let events = session.events.clone();
         tasks.spawn(async move {
-            let found = find_package(
-                &package_cache,
-                &request,
-                apt_packages,
-                (package_policy == PackagePolicy::Fetch).then_some(&events),
-            )
-            .await?;
+            let fetch = (package_policy == PackagePolicy::Fetch).then_some(&events);
+            let found = find_package(&package_cache, &request, apt_packages, fetch).await?;
             Ok(found.map(|found| (key, found)))
         });
     }
+
     let mut found = Vec::new();
     let mut problems = Vec::new();
     for result in tasks.join_all().await {
@@ -232,7 +229,8 @@ pub(super) fn package_request(
         .map_err(|e| CommandFailure::from_error(FailureKind::Usage, ErrorCode::CatalogInvalid, e))
 }
 
-/// Packs the inventory's extra binary files that hosts lack, and adds the archives to `packages` and `files`.
+/// Packs the inventory's extra binary files that hosts lack, and adds the archives to `packages`
+/// and `files`.
 pub(super) async fn pack_extra_files(
     session: &Session,
     observed: &Observed,
@@ -240,14 +238,11 @@ pub(super) async fn pack_extra_files(
     packages: &mut PackageOffers,
     files: &mut BTreeMap<String, PathBuf>,
 ) -> Result<(), CommandFailure> {
+    let package_cache = &session.config.package_cache;
     for (key, request) in
         extra_files::opaque_files_requests(&observed.cluster, placement, &observed.facts)
     {
-        let packed = session
-            .config
-            .package_cache
-            .resolve(&request, &|_| {})
-            .await;
+        let packed = package_cache.resolve(&request, &|_| {}).await;
         let artifact = packed
             .map_err(|error| CommandFailure::new(FailureKind::Failed, package_problem(&error)))?;
         packages.insert(key, PackageOffer::File(to_package_file(&artifact)));

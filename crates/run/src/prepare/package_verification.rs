@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use sdtd_host::HostError;
+use sdtd_host::RemoteHost;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::format::shell::quote;
-use sdtd_packages as artifact;
-use sdtd_packages::PackageArchive;
+use sdtd_packages::{PackageArchive, file_checksums};
 use sdtd_plan::hosts::platform::host_platform;
 use sdtd_plan::packages;
 use sdtd_plan::packages::PackageKey;
@@ -28,9 +27,8 @@ const WITHIN: Duration = Duration::from_secs(300);
 /// The exit code of a shell for a program that is not installed.
 const COMMAND_NOT_FOUND: i32 = 127;
 
-/// Has hosts check their package files against the archives (fetched if allowed); adds damaged files to `facts`.
-///
-/// It warns of packages that can't be compared.
+/// Has the hosts compare their packages with the archives, and adds the damaged files to their
+/// facts. Warns of packages that can't be compared.
 ///
 /// # Errors
 /// When an archive can't be fetched or read.
@@ -39,74 +37,65 @@ pub(super) async fn verify_packages(
     observed: &mut Observed,
     package_policy: PackagePolicy,
 ) -> Result<(), CommandFailure> {
+    let catalog = &session.config.catalog;
     let placement = session.planned_placement(observed);
-    let there = packages::packages_on_hosts(
-        &observed.cluster,
-        &session.config.catalog,
-        &placement,
-        &observed.facts,
-    );
-    let keys = there.iter().map(|(_, key, _)| key.clone()).collect();
+    let installed =
+        packages::packages_on_hosts(&observed.cluster, catalog, &placement, &observed.facts);
+    let keys = installed.iter().map(|(_, key, _)| key.clone()).collect();
     let archives = local_archives(session, keys, observed, package_policy).await?;
+
     let mut tasks = JoinSet::new();
-    for (host, key, home) in there {
+    for (host, key, home) in installed {
         let service = &observed.cluster.services[&key.0];
-        let wheels = packages::wheels_hash_of_service(
-            &session.config.catalog,
-            service,
-            &host_platform(&observed.facts[&host]),
-        );
+        let platform = host_platform(&observed.facts[&host]);
+        let wheels = packages::wheels_hash_of_service(catalog, service, &platform);
         let has_same_wheels = wheels.is_some_and(|hash| home.contains(&hash));
-        let sums = archives
+        let archive = archives
             .get(&key)
             .filter(|archive| has_same_wheels || archive.is_source_of(&home));
-        let Some(sums) = sums.map(|archive| Arc::clone(&archive.sums)) else {
-            let text = format!(
+        let Some(archive) = archive else {
+            let cause = format!(
                 "{} on {host} was not checked: its original package is not on this machine",
                 key.0
             );
             let help = "run the command on the machine that deployed it, or name the package with `--packages`";
-            let problem = Problem::new(ErrorCode::PackageNotVerified, text);
-            session.events.emit_warning(problem.with_help(help));
+            warn_of_unchecked_package(session, cause, help);
             continue;
         };
-        let connected_hosts = session.fleet.hosts();
+
+        let sums = Arc::clone(&archive.sums);
+        let hosts = session.fleet.hosts();
         tasks.spawn(async move {
-            let mut wrong = BTreeSet::new();
-            let mut line = |path: &str| _ = wrong.insert(path.to_owned());
-            let script = verify_script(&home, &sums);
-            let ran = connected_hosts
-                .get(&host)?
-                .run_script(&script, WITHIN, &mut line)
-                .await;
-            Some((
-                host,
-                key.0,
-                home,
-                interruption_reason(ran).map_or(Ok(wrong), Err),
-            ))
+            let answer = find_damaged_files(hosts.get(&host)?, &home, &sums).await;
+            Some((host, key.0, home, answer))
         });
     }
-    for (host, service, home, looked) in tasks.join_all().await.into_iter().flatten() {
-        let wrong = match looked {
-            Ok(wrong) => wrong,
-            Err(why) => {
-                let text = format!("{service} on {host} was not checked: {why}");
-                let help = "run the same command again to check these files";
-                let problem = Problem::new(ErrorCode::PackageNotVerified, text);
-                session.events.emit_warning(problem.with_help(help));
-                continue;
+
+    for (host, service, home, answer) in tasks.join_all().await.into_iter().flatten() {
+        match answer {
+            Ok(damaged) if damaged.is_empty() => {}
+            Ok(damaged) => {
+                let tree = home.rsplit('/').next().unwrap_or_default().to_owned();
+                if let Some(facts) = observed.facts.get_mut(&host) {
+                    facts.damaged.insert(tree, damaged);
+                }
             }
-        };
-        let tree = home.rsplit('/').next().unwrap_or_default().to_owned();
-        if let (Some(facts), false) = (observed.facts.get_mut(&host), wrong.is_empty()) {
-            facts.damaged.insert(tree, wrong);
+            Err(reason) => {
+                let cause = format!("{service} on {host} was not checked: {reason}");
+                let help = "run the same command again to check these files";
+                warn_of_unchecked_package(session, cause, help);
+            }
         }
     }
     Ok(())
 }
 
-/// Returns the checksums of these packages' archives and files; may download them, and omits those without archive.
+fn warn_of_unchecked_package(session: &Session, cause: String, help: &'static str) {
+    let problem = Problem::new(ErrorCode::PackageNotVerified, cause);
+    session.events.emit_warning(problem.with_help(help));
+}
+
+/// Reads the archives of these packages, and leaves out the packages that have none.
 async fn local_archives(
     session: &Session,
     keys: BTreeSet<PackageKey>,
@@ -127,16 +116,25 @@ async fn local_archives(
     Ok(archives)
 }
 
-/// Converts the exit of a host's checksum script into why the check did not finish; `None` for exit code 0.
-fn interruption_reason(ran: Result<Option<i32>, HostError>) -> Option<String> {
-    match ran {
-        Ok(Some(0)) => None,
+/// Returns the damaged or missing files below `home`, or the reason why the check did not finish.
+async fn find_damaged_files(
+    remote: &RemoteHost,
+    home: &str,
+    sums: &str,
+) -> Result<BTreeSet<String>, String> {
+    let script = verify_script(home, sums);
+    let mut damaged = BTreeSet::new();
+    let mut add_path = |path: &str| _ = damaged.insert(path.to_owned());
+    let ended = remote.run_script(&script, WITHIN, &mut add_path).await;
+
+    match ended {
+        Ok(Some(0)) => Ok(damaged),
         Ok(Some(COMMAND_NOT_FOUND)) => {
-            Some("the host lacks `sha256sum` or `sed`; install it".to_owned())
+            Err("the host lacks `sha256sum` or `sed`; install it".to_owned())
         }
-        Ok(Some(code)) => Some(format!("the check ended with exit code {code}")),
-        Ok(None) => Some("the check was killed".to_owned()),
-        Err(error) => Some(error.to_string()),
+        Ok(Some(code)) => Err(format!("the check ended with exit code {code}")),
+        Ok(None) => Err("the check was killed".to_owned()),
+        Err(error) => Err(error.to_string()),
     }
 }
 
@@ -148,23 +146,23 @@ struct LocalArchive {
 }
 
 impl LocalArchive {
-    /// Reads an archive and computes the checksums of its files.
     fn open(archive: &PackageArchive) -> Result<Self, CommandFailure> {
-        let content = artifact::file_checksums(archive);
+        let content = file_checksums(archive);
         let content = content.map_err(|e| {
             CommandFailure::from_cause(FailureKind::Failed, e.code(), e.to_string())
         })?;
-        let sums = content.iter().fold(String::new(), |mut sums, (path, sum)| {
+
+        let mut sums = String::new();
+        for (path, sum) in content.iter() {
             let _ = writeln!(sums, "{sum}  {path}");
-            sums
-        });
+        }
         Ok(Self {
             sha256: archive.sha256.clone(),
             sums: sums.into(),
         })
     }
 
-    /// Whether the package in a host's folder was unpacked from this archive, by the hash in the folder's name.
+    /// The name of a package's folder has the beginning of its archive's hash.
     fn is_source_of(&self, home: &str) -> bool {
         self.sha256
             .get(..12)
@@ -172,7 +170,7 @@ impl LocalArchive {
     }
 }
 
-/// Returns the script that prints the name of each damaged or missing file of a package; it fails without `sha256sum`.
+/// Returns a script that prints the name of each damaged or missing file of a package.
 fn verify_script(home: &str, sums: &str) -> String {
     // BusyBox has no `--quiet`.
     format!(

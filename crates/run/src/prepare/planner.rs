@@ -1,10 +1,12 @@
 //! What all questions to running services share while one plan is prepared.
 
+use sdtd_catalog::{Catalog, RoleSpec};
+use sdtd_driver::DriverRegistry;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_plan::view::cluster_view::cluster_view;
 use sdtd_plan::{PlanError, PlanInput, PlanOptions};
-use sdtd_plan_model::{ClusterView, InstanceView};
+use sdtd_plan_model::{ClusterView, InstanceView, RoleRef};
 
 use crate::observed::Observed;
 use crate::session::Session;
@@ -37,6 +39,18 @@ impl<'s> RequestPlanner<'s> {
             options: &self.options,
             ..self.session.plan_input(self.observed)
         }
+    }
+
+    pub(super) fn catalog(&self) -> &Catalog {
+        &self.session.config.catalog
+    }
+
+    pub(super) fn drivers(&self) -> &DriverRegistry {
+        &self.session.config.drivers
+    }
+
+    pub(super) fn role_spec(&self, role: &RoleRef) -> Option<&RoleSpec> {
+        self.catalog().role_spec(&role.service, &role.role)
     }
 
     pub(super) fn cluster_view(&self) -> ClusterView {

@@ -58,12 +58,10 @@ pub(super) async fn require_fallback_packages(
     Err(plan_failure(PlanError::Blocked(missing)))
 }
 
-/// Fails if a host does not pass the preflight checks; for a deployed cluster, only those of memory and jobs count.
+/// Fails if a host does not pass the preflight checks.
 ///
-/// Whatever else is in the way there may belong to the cluster, and be removed by the plan.
-///
-/// # Errors
-/// When a check fails.
+/// For a deployed cluster only those of memory and jobs count. Whatever else is in the way there
+/// may belong to the cluster, and be removed by the plan.
 pub(super) fn check_hosts_before_downloads(input: PlanInput<'_>) -> Result<(), CommandFailure> {
     // The plan reports what can't be rendered.
     let Ok(mut checks) = planner::host_checks(input) else {
@@ -72,6 +70,7 @@ pub(super) fn check_hosts_before_downloads(input: PlanInput<'_>) -> Result<(), C
     if input.facts.values().any(|facts| facts.record.is_some()) {
         checks.retain(|check| check.what == "memory" || check.what == JOBS);
     }
+
     let blocked = problems_with_verdict(&checks, CheckVerdict::Fail);
     if blocked.is_empty() {
         return Ok(());

@@ -1,4 +1,5 @@
-//! Finds instances that must start empty although they had data, and checks that nothing is lost by it.
+//! Finds instances that must start empty although they had data, and checks that nothing is lost by
+//! it.
 
 use sdtd_driver::ProbeAnswer;
 use sdtd_model::error::{CommandFailure, FailureKind};
@@ -13,14 +14,12 @@ use sdtd_plan::transitions::host_replacement;
 
 use crate::observed::Observed;
 
-use super::planner::RequestPlanner;
-use super::planner::plan_failure;
+use super::planner::{RequestPlanner, plan_failure};
 use super::request::RequestedAction;
 
-/// Adds the instances that must start empty to the planner's options; fails if a host to restore is unreachable.
-///
-/// These are the ones that an interrupted run had begun, those that take over from a dead host, and those that lost
-/// their data on the restored host.
+/// Adds the instances that must start empty to the planner's options: those that an interrupted run
+/// had begun, those that take over from a dead host, and those that lost their data on the restored
+/// host.
 ///
 /// # Errors
 /// When the restored host is unreachable, or a template can't be rendered.
@@ -34,10 +33,12 @@ pub(super) fn mark_instances_to_reinitialize(
         .options
         .instances_to_reinitialize
         .extend(interrupted);
+
     let taken_over = host_replacement::replacements_to_start(cluster, facts);
     if !taken_over.is_empty() {
         mark_lost_instances(planner, packages, |id| taken_over.contains(id))?;
     }
+
     let RequestedAction::RestoreHost { host, .. } = &planner.request.action else {
         return Ok(());
     };
@@ -52,7 +53,6 @@ pub(super) fn mark_instances_to_reinitialize(
     mark_lost_instances(planner, packages, |id| &id.host == host)
 }
 
-/// Finds in the facts the instances that lost their data, and adds the selected ones to those that start empty.
 fn mark_lost_instances(
     planner: &mut RequestPlanner<'_>,
     packages: &PackageOffers,
@@ -68,9 +68,10 @@ fn mark_lost_instances(
     Ok(())
 }
 
-/// Checks that other members have the data of the instances that start empty; fails if some would be lost.
+/// Checks that other members have the data of the instances that start empty.
 ///
-/// Problems that end by waiting are no reason to fail: each instance waits for them when it is its turn.
+/// Problems that end by waiting are no reason to fail: each instance waits for them when it is its
+/// turn.
 ///
 /// # Errors
 /// When something would be lost: all of it is named.
@@ -80,25 +81,20 @@ pub(super) async fn check_may_reinitialize(
     if planner.options.instances_to_reinitialize.is_empty() {
         return Ok(());
     }
+
     let prober = planner.create_prober();
     let mut problems = Vec::new();
     for id in &planner.options.instances_to_reinitialize {
-        let role = planner
-            .session
-            .config
-            .catalog
-            .role_spec(&id.service, &id.role);
+        let role = planner.catalog().role_spec(&id.service, &id.role);
         let data = role.and_then(|role| role.data.as_ref());
         let Some(member) = prober.view.find_instance(id) else {
             continue;
         };
         for probe in data.into_iter().flat_map(|data| &data.may_reinitialize) {
             if let ProbeAnswer::Broken(why) = prober.probe_instance(probe, member).await {
-                problems.push(
-                    Problem::new(ErrorCode::DataNotRecoverable, format!("{id}: {why}")).with_help(
-                        "bring back a host that has the data, or its disk; nothing was changed",
-                    ),
-                );
+                let problem = Problem::new(ErrorCode::DataNotRecoverable, format!("{id}: {why}"));
+                let help = "bring back a host that has the data, or its disk; nothing was changed";
+                problems.push(problem.with_help(help));
             }
         }
     }

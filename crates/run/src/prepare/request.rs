@@ -1,4 +1,5 @@
-//! The request of a command. Each plan is made for one request; what follows it is planned for a new request.
+//! The request of a command. Each plan is made for one request; what follows it is planned for a
+//! new request.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use sdtd_plan_model::job_model::JobAction;
 
 pub use sdtd_plan::operations::destroy::DataRemoval;
 
-/// A command's action on a cluster, its options for rolling restarts, and whether the user accepts an outage.
+/// What a command asks for, and how members may be restarted for it.
 #[derive(Debug, Clone, Default)]
 pub struct Request {
     /// What to do.
@@ -23,12 +24,13 @@ pub struct Request {
     pub accepts_outage: bool,
 }
 
-/// What a command does: deploy, scale, move data, repair, finalize, secure, roll back, start, stop, destroy, or a job.
+/// What a command does to a cluster.
 #[derive(Debug, Clone)]
 pub enum RequestedAction {
     /// Change the cluster to what the inventory says.
     Deploy(DeployOptions),
-    /// The same after the inventory's member counts were changed: data move to new members and away from leaving ones.
+    /// The same after the inventory's member counts were changed: data move to new members and away
+    /// from leaving ones.
     Scale(DataMoveOptions),
     /// Distribute the data evenly among the members.
     Rebalance(DataMoveOptions),
@@ -81,7 +83,7 @@ pub enum RequestedAction {
     },
 }
 
-/// Options of [`RequestedAction::Deploy`]: instances that start empty, data to delete, and whether packages are verified.
+/// The options of [`RequestedAction::Deploy`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeployOptions {
     /// Instances that lost their data and must start empty.
@@ -97,19 +99,18 @@ pub struct DeployOptions {
 pub struct DataMoveOptions {
     /// The limit in bytes per second and member; `None` without a limit.
     pub throttle: Option<u64>,
-    /// The minimum number of replicas of topics that the inventory does not name; `None` leaves them as they are.
+    /// The minimum number of replicas of topics that the inventory does not name; `None` leaves
+    /// them as they are.
     pub min_replication: Option<u16>,
 }
 
 impl Default for RequestedAction {
-    /// Returns a deployment without options.
     fn default() -> Self {
         Self::Deploy(DeployOptions::default())
     }
 }
 
 impl From<RequestedAction> for Request {
-    /// Creates a request for this action, with the default options for restarts.
     fn from(action: RequestedAction) -> Self {
         Self {
             action,
@@ -133,14 +134,12 @@ impl RequestedAction {
         }
     }
 
-    /// Whether the action is `Rebalance`, which distributes data evenly although no member joins or leaves.
     pub(super) fn is_rebalance(&self) -> bool {
         matches!(self, Self::Rebalance(_))
     }
 }
 
 impl Request {
-    /// Returns the planner's options for this request: restarts, rollback, reinitialization, finalization and security.
     pub(super) fn plan_options(&self) -> PlanOptions {
         let mut options = PlanOptions {
             roll_options: self.roll_options.clone(),

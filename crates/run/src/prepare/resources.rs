@@ -1,4 +1,5 @@
-//! Compares what a running cluster stores itself with the inventory: topics, settings and feature levels.
+//! Compares what a running cluster stores itself with the inventory: topics, settings and feature
+//! levels.
 
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_plan::records::unlisted_topics::recorded_topic_keys;
@@ -7,30 +8,30 @@ use sdtd_plan_model::ResourceChange;
 use super::feature_raise::find_feature_raises;
 use super::planner::RequestPlanner;
 
-/// Asks drivers for the changes that make topics, cluster-wide settings and feature levels match the inventory.
-///
-/// It asks the running services. For services that do not run, only new topics are planned.
+/// Returns the changes that make these match the inventory. For a service that does not run, only
+/// new topics are planned.
 pub(super) async fn compare_resources(
     planner: &RequestPlanner<'_>,
 ) -> Result<Vec<ResourceChange>, CommandFailure> {
     let mut changes = Vec::new();
     let prober = planner.create_prober();
     for (service, wanted) in &planner.observed.cluster.services {
-        let folder = planner.session.config.catalog.service_folder(service);
+        let folder = planner.catalog().service_folder(service);
         let Some(action) = folder.and_then(|f| f.descriptor.topics.clone()) else {
             continue;
         };
-        let Some(driver) = planner.session.config.drivers.get(&action.driver) else {
+        let Some(driver) = planner.drivers().get(&action.driver) else {
             continue;
         };
         let driver_request = prober.driver_request(&action.action, service, None);
-        let live = prober
+        let is_running = prober
             .view
             .instances_of_service(service)
             .any(|m| planner.is_running(m));
         let to_refusal = |problem| CommandFailure::new(FailureKind::Refused, problem);
+
         let settings = async {
-            if !live {
+            if !is_running {
                 return Ok(Vec::new());
             }
             let settings = async {
@@ -46,13 +47,14 @@ pub(super) async fn compare_resources(
             let (settings, raised) = tokio::try_join!(settings, raised)?;
             Ok([settings, raised].concat())
         };
+
         let topics = async {
             let wanted = &planner.observed.cluster.topics;
             if wanted.is_empty() {
                 return Ok(Vec::new());
             }
             let topics = driver.require_topics().map_err(to_refusal)?;
-            if !live {
+            if !is_running {
                 return Ok(topics.plan_new_topics(driver_request, wanted));
             }
             let managed = recorded_topic_keys(planner.input());
@@ -61,8 +63,9 @@ pub(super) async fn compare_resources(
                 .await;
             found.map_err(to_refusal)
         };
-        let (kept, topics) = tokio::try_join!(settings, topics)?;
-        changes.extend(kept);
+
+        let (settings, topics) = tokio::try_join!(settings, topics)?;
+        changes.extend(settings);
         changes.extend(topics);
     }
     Ok(changes)

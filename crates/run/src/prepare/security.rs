@@ -47,9 +47,8 @@ pub(crate) fn prepare_security(
     Err(CommandFailure::of_problems(FailureKind::Refused, refusals))
 }
 
-/// Returns the action if records and keys allow it; a new CA for a stopped cluster with a lost key becomes a reset.
-///
-/// That happens if the cluster is stopped and the key of its authority is lost.
+/// Returns the action if the records and keys allow it. A new authority becomes a reset if the
+/// cluster is stopped and the key of its authority is lost.
 fn choose_security_action(
     session: &Session,
     action: SecurityAction,
@@ -65,11 +64,12 @@ fn choose_security_action(
     if action == SecurityAction::FinalizePhase {
         check_programs_could_move(recorded, observed.cluster.security.switch)?;
     }
+
     let mut authorities = recorded.state.authorities.iter();
-    match (
-        action,
-        authorities.try_for_each(|authority| session.secrets.require_authority(&authority.id)),
-    ) {
+    let keys = authorities.try_for_each(|one| session.secrets.require_authority(&one.id));
+    let mut units = observed.facts.values().flat_map(|host| host.units.values());
+    let is_stopped = units.all(|unit| !unit.active);
+    match (action, keys) {
         (SecurityAction::TrustNewAuthority | SecurityAction::FinalizeAuthority, _)
             if recorded.state.is_plain() =>
         {
@@ -78,29 +78,26 @@ fn choose_security_action(
                 "`sdtd security on` creates one",
             ))
         }
-        (SecurityAction::TrustNewAuthority, Err(_))
-            if observed
-                .facts
-                .values()
-                .all(|host| host.units.values().all(|unit| !unit.active)) =>
-        {
+        (SecurityAction::TrustNewAuthority, Err(_)) if is_stopped => {
             Ok(SecurityAction::ResetAuthority)
         }
         (_, keys) => keys.map(|()| action),
     }
 }
 
-/// Generates in memory the passwords and the authority that a plan needs, and masks them; nothing without security.
+/// Generates the passwords and the authority that a plan needs, in memory only, and masks them.
 fn generate_secrets(
     session: &mut Session,
     observed: &mut Observed,
     action: SecurityAction,
     recorded: &SecurityRecord,
 ) -> Result<(), Problem> {
-    let (security, secrets) = (&mut observed.cluster.security, &mut session.secrets);
+    let security = &mut observed.cluster.security;
+    let secrets = &mut session.secrets;
     if security.switch != SecuritySwitch::On && recorded.is_plain() {
         return Ok(());
     }
+
     // Both stay the same for all plans of a run.
     if security.now == 0 {
         security.now = unix_time_seconds();
@@ -132,15 +129,16 @@ fn generate_secrets(
             .authorities
             .extend(security.new_authority.clone());
     }
-    security
-        .logins
-        .keys()
-        .for_each(|login| secrets.ensure_password(login));
+
+    for login in security.logins.keys() {
+        secrets.ensure_password(login);
+    }
     (session.config.hide_secrets)(secrets.values_to_mask());
     Ok(())
 }
 
-/// Asks the service, and returns the changes that logins and monitors need, and a note on unlisted logins.
+/// Returns the changes that logins and monitors need, and a note on unlisted logins.
+///
 /// If the service can't be asked yet, each login is compared when its change is applied.
 pub(super) async fn plan_logins(
     planner: &RequestPlanner<'_>,
@@ -152,6 +150,7 @@ pub(super) async fn plan_logins(
     if final_security_state(planner.input()).is_plain() {
         return (Vec::new(), None);
     }
+
     let prober = planner.create_prober();
     let found = compare_logins(session, &prober).await;
     let mut changes = Vec::new();
@@ -167,6 +166,7 @@ pub(super) async fn plan_logins(
             change: ServiceChange::Login(login.clone(), permissions.clone()),
         }));
     }
+
     for (monitor, access) in prober.view.list_monitors() {
         let visible = match access {
             MonitorAccess::Metadata => "topics and groups, but no messages",
@@ -187,7 +187,8 @@ pub(super) async fn plan_logins(
     (changes, found.as_ref().and_then(unlisted_login_note))
 }
 
-/// Refuses to finalize turning TLS on or off until all instances are in the phase in which clients can switch over.
+/// Refuses to finalize turning TLS on or off until all instances are in the phase in which clients
+/// can switch over.
 fn check_programs_could_move(
     recorded: &SecurityRecord,
     switch: SecuritySwitch,

@@ -17,14 +17,16 @@ use super::probe::Prober;
 
 /// How long a check is retried before it fails: a leader may just be moving.
 const RETRY_TIME: Duration = Duration::from_secs(30);
-/// How long a check is retried if a host is unreachable, since some checks are then certain to fail.
+/// The same if a host is unreachable, since some checks are then certain to fail.
 const RETRY_TIME_WITH_ABSENT_HOST: Duration = Duration::from_secs(3);
 /// How many checks are under way at the same time.
 const AT_ONCE: usize = 64;
 /// The pause between two attempts of a check.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Checks all instances, quorums and services at once, reports each result, and returns whether all passed.
+/// Checks all instances, quorums and services at once, reports each result, and returns whether all
+/// passed.
+///
 /// Checks that do not pass yet are repeated for up to 30 seconds, multiplied by `--patience`.
 pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> bool {
     let within = if prober.view.absent.is_empty() {
@@ -32,6 +34,7 @@ pub async fn verify_cluster(prober: &Prober, events: &EventSink) -> bool {
     } else {
         RETRY_TIME_WITH_ABSENT_HOST
     };
+
     let asked = cluster_checks(&prober.view)
         .into_iter()
         .map(|check| async move {
@@ -62,28 +65,41 @@ enum CheckSubject {
     Service(ServiceName),
 }
 
-/// Lists the checks of each instance on a reachable host, of each quorum, and of each service that has instances.
-fn cluster_checks(view: &ClusterView) -> Vec<VerifyCheck> {
-    let mut checks = Vec::new();
-    for role in &view.roles {
-        let of_instance = |who: String, probe: &Probe, member: &InstanceView| VerifyCheck {
+impl VerifyCheck {
+    fn of_instance(who: String, probe: &Probe, member: &InstanceView) -> Self {
+        Self {
             who,
             probe: probe.clone(),
             about: CheckSubject::Instance(member.id.clone()),
-        };
-        for member in view
-            .members_of_role(&role.role)
-            .filter(|m| view.is_host_reachable(m))
-        {
-            let from_outside = role.verify_outside.iter();
-            let from_outside = from_outside.filter(|_| member.outside.is_some());
-            let each = role.verify.iter().chain(from_outside);
-            checks.extend(each.map(|probe| of_instance(member.id.to_string(), probe, member)));
-        }
-        if let (Some(_), Some(first)) = (&role.quorum, view.members_of_role(&role.role).next()) {
-            checks.push(of_instance(role.role.to_string(), &Probe::Quorum, first));
         }
     }
+}
+
+/// Lists the checks of each instance on a reachable host, of each quorum, and of each service that
+/// has instances.
+fn cluster_checks(view: &ClusterView) -> Vec<VerifyCheck> {
+    let mut checks = Vec::new();
+    for role in &view.roles {
+        for member in view.members_of_role(&role.role) {
+            if !view.is_host_reachable(member) {
+                continue;
+            }
+            let from_outside = role.verify_outside.iter();
+            let from_outside = from_outside.filter(|_| member.outside.is_some());
+            for probe in role.verify.iter().chain(from_outside) {
+                let who = member.id.to_string();
+                checks.push(VerifyCheck::of_instance(who, probe, member));
+            }
+        }
+
+        if role.quorum.is_some()
+            && let Some(first) = view.members_of_role(&role.role).next()
+        {
+            let who = role.role.to_string();
+            checks.push(VerifyCheck::of_instance(who, &Probe::Quorum, first));
+        }
+    }
+
     for (service, probes) in &view.verify {
         if view.instances_of_service(service).next().is_some() {
             checks.extend(probes.iter().map(|probe| VerifyCheck {
@@ -96,7 +112,6 @@ fn cluster_checks(view: &ClusterView) -> Vec<VerifyCheck> {
     checks
 }
 
-/// Runs the probe of a check once, and returns its answer.
 async fn run_check(prober: &Prober, check: &VerifyCheck) -> ProbeAnswer {
     match &check.about {
         CheckSubject::Service(service) => prober.probe_service(&check.probe, service).await,
@@ -107,7 +122,6 @@ async fn run_check(prober: &Prober, check: &VerifyCheck) -> ProbeAnswer {
     }
 }
 
-/// Repeats a probe until its answer is not "not yet", or until the time is over. Returns the last answer.
 async fn retry_while_not_yet<F, T>(within: Duration, ask: F) -> ProbeAnswer
 where
     F: Fn() -> T,
@@ -123,7 +137,7 @@ where
     }
 }
 
-/// Emits the result of a check as an event, and returns whether it passed; "not yet" counts as failed.
+/// Returns whether the check passed; "not yet" counts as failed.
 fn report_check(events: &EventSink, check: &VerifyCheck, answer: ProbeAnswer) -> bool {
     let has_passed = answer.is_yes();
     let outcome = match answer {

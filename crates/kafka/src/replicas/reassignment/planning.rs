@@ -9,8 +9,8 @@ use tracing::debug;
 use sdtd_driver::{DriverRequest, ProbeAnswer, ReplicaPlacementGoal};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_plan_model::service_change::{MovedPartition, ReplicaChange};
 use sdtd_plan_model::ResourceChange;
+use sdtd_plan_model::service_change::{MovedPartition, ReplicaChange};
 
 use super::batches::{partitions_by_topic, split_into_batches};
 use super::foreign_moves::{foreign_reassignments_problem, planned_replicas};

@@ -1,17 +1,17 @@
-//! Tests the connections between hosts before anything is installed: each host listens on its planned ports for a
-//! moment, and the others connect to them.
+//! Tests the connections between hosts before anything is installed: each host listens on its
+//! planned ports for a moment, and the others connect to them.
 //!
-//! Both ends are small Perl programs, since Debian and its relatives always have `perl-base`. Hosts without it are
-//! reported.
+//! Both ends are small Perl programs, since Debian and its relatives always have `perl-base`. Hosts
+//! without it are reported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_facts::Facts;
-use sdtd_host::ConnectedHosts;
-use sdtd_host::{InteractiveScript, RemoteHost};
+use sdtd_host::{ConnectedHosts, InteractiveScript, RemoteHost};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::format::shell::quote;
 use sdtd_model::id::HostName;
@@ -35,7 +35,7 @@ const DIALS_WITHIN: Duration = Duration::from_secs(15);
 /// The answer of a host without Perl.
 const NO_PERL: &str = "no-perl";
 
-/// The results of connection tests between hosts, and the hosts that ran none because they lack Perl.
+/// The results of connection tests between hosts.
 #[derive(Debug, Default)]
 pub struct ConnectionTestResults {
     /// The connections that were tested, each with what blocked it, if anything.
@@ -50,9 +50,8 @@ struct ListeningHost {
     ports: BTreeSet<u16>,
 }
 
-/// Tests the connections between hosts from or to the instances that `concerns` selects; returns them as checks.
-///
-/// A host listens on the planned ports during the test.
+/// Tests the connections from or to the instances that `concerns` selects, and returns the results
+/// as checks.
 ///
 /// # Errors
 /// When a template can't be rendered.
@@ -73,16 +72,15 @@ pub async fn check_connections(
         concerns,
     );
     connections.retain(|connection| !has_other_listener(connection, &view, facts));
+
     let tried = test_connections(&session.fleet.hosts(), connections).await;
     let mut checks = check::connection_checks(input.cluster, &tried.results);
     checks.extend(tried.without_perl.iter().map(check::missing_perl_check));
     Ok(checks)
 }
 
-/// Fails if a connection of an instance that does not run yet is blocked; tests only with two or more SSH hosts.
-///
-/// # Errors
-/// When a firewall is in the way of one.
+/// Fails if a firewall blocks a connection of an instance that does not run yet. Nothing is tested
+/// with fewer than two hosts over SSH.
 pub(super) async fn require_connections(
     session: &Session,
     input: PlanInput<'_>,
@@ -96,6 +94,7 @@ pub(super) async fn require_connections(
     if facts.keys().filter(|host| over_ssh(host)).count() < 2 {
         return Ok(());
     }
+
     let is_new = |member: &InstanceView| {
         let host = facts.get(&member.id.host);
         host.is_some_and(|host| !host.is_unit_running(&member.unit))
@@ -103,12 +102,13 @@ pub(super) async fn require_connections(
     if !cluster_view(input).members.iter().any(is_new) {
         return Ok(());
     }
+
     let checks = check_connections(session, input, is_new).await?;
     let problems = check::problems_with_verdict(&checks, CheckVerdict::Fail);
     CommandFailure::if_any(FailureKind::Failed, problems)
 }
 
-/// Whether the facts show a program that is not the cluster's listening on a connection's target port.
+/// Whether a program that is not the cluster's listens on a connection's target port.
 fn has_other_listener(connection: &RequiredConnection, view: &ClusterView, facts: &Facts) -> bool {
     let Some(host) = facts.get(&connection.to) else {
         return false;
@@ -124,30 +124,18 @@ fn has_other_listener(connection: &RequiredConnection, view: &ClusterView, facts
     is_taken && !view.members.iter().any(is_own)
 }
 
-/// Tests connections at once: targets listen on their ports, sources connect; inconclusive results are left out.
+/// Tests all connections at once. Those with an inconclusive result are left out.
 pub async fn test_connections(
     connected_hosts: &ConnectedHosts,
     connections: Vec<RequiredConnection>,
 ) -> ConnectionTestResults {
-    let mut tried = ConnectionTestResults::default();
-    let mut ports: BTreeMap<(HostName, String), BTreeSet<u16>> = BTreeMap::new();
+    let listeners = start_listeners(connected_hosts, &connections).await;
+
     let mut by_source: BTreeMap<HostName, Vec<RequiredConnection>> = BTreeMap::new();
     for connection in connections {
-        let server = (connection.to.clone(), connection.address.clone());
-        ports.entry(server).or_default().insert(connection.port);
         let source = by_source.entry(connection.from.clone()).or_default();
         source.push(connection);
     }
-    let mut listening = JoinSet::new();
-    for ((host, address), ports) in ports {
-        let connected_hosts = connected_hosts.clone();
-        listening.spawn(async move {
-            let listener = listen_on_free_ports(connected_hosts.get(&host), &address, &ports).await;
-            (host, listener)
-        });
-    }
-    let listeners: BTreeMap<HostName, Option<ListeningHost>> =
-        listening.join_all().await.into_iter().collect();
     let mut dialling = JoinSet::new();
     for (host, connections) in by_source {
         let connected_hosts = connected_hosts.clone();
@@ -156,6 +144,8 @@ pub async fn test_connections(
             (host, connections, results)
         });
     }
+
+    let mut tried = ConnectionTestResults::default();
     for (host, connections, results) in dialling.join_all().await {
         let Some(results) = results else {
             tried.without_perl.insert(host);
@@ -176,12 +166,34 @@ pub async fn test_connections(
             tried.results.insert(connection, blocked);
         }
     }
+
     let mut closing = JoinSet::new();
     for listener in listeners.into_values().flatten() {
         closing.spawn(listener.script.close());
     }
     closing.join_all().await;
     tried
+}
+
+async fn start_listeners(
+    connected_hosts: &ConnectedHosts,
+    connections: &[RequiredConnection],
+) -> BTreeMap<HostName, Option<ListeningHost>> {
+    let mut ports: BTreeMap<(HostName, String), BTreeSet<u16>> = BTreeMap::new();
+    for connection in connections {
+        let server = (connection.to.clone(), connection.address.clone());
+        ports.entry(server).or_default().insert(connection.port);
+    }
+
+    let mut listening = JoinSet::new();
+    for ((host, address), ports) in ports {
+        let connected_hosts = connected_hosts.clone();
+        listening.spawn(async move {
+            let listener = listen_on_free_ports(connected_hosts.get(&host), &address, &ports).await;
+            (host, listener)
+        });
+    }
+    listening.join_all().await.into_iter().collect()
 }
 
 /// Returns the command that runs a Perl program, and prints `no-perl` on a host without Perl.
@@ -205,7 +217,9 @@ async fn listen_on_free_ports(
     let mut script = remote?
         .start_interactive_script(&script, LISTENS_FOR)
         .await
+        .inspect_err(|error| debug!(%address, %error, "could not start a test listener"))
         .ok()??;
+
     let answer = async {
         let mut free = BTreeSet::new();
         while let Some(line) = script.read_line().await.ok()? {
@@ -217,11 +231,15 @@ async fn listen_on_free_ports(
         }
         None
     };
-    let ports = tokio::time::timeout(LISTENS_WITHIN, answer).await.ok()??;
+    let Ok(Some(ports)) = tokio::time::timeout(LISTENS_WITHIN, answer).await else {
+        debug!(%address, "a test listener ended, or did not get ready in time");
+        return None;
+    };
     Some(ListeningHost { script, ports })
 }
 
-/// Lets a host connect to others. Returns `open`, `refused` or `dropped` by `ADDRESS:PORT`; `None` if it has no Perl.
+/// Lets a host connect to others. Returns `open`, `refused` or `dropped` by `ADDRESS:PORT`, or
+/// `None` if the host has no Perl.
 async fn connect_to_targets(
     remote: Option<&RemoteHost>,
     connections: &[RequiredConnection],
@@ -230,15 +248,21 @@ async fn connect_to_targets(
         .iter()
         .map(|connection| format!("{}:{}", connection.address, connection.port))
         .collect();
-    let (mut results, mut has_perl) = (BTreeMap::new(), true);
+
+    let mut results = BTreeMap::new();
+    let mut has_perl = true;
     let mut parse_result_line = |line: &str| match line.split_once(' ') {
         Some((result, target)) => _ = results.insert(target.to_owned(), result.to_owned()),
         None => has_perl &= line != NO_PERL,
     };
     let script = format!("(\n{}\n)", perl_command(DIAL, targets.into_iter()));
-    // If the host is lost meanwhile, the next request to it reports that.
-    let _ = remote?
+    let ended = remote?
         .run_script(&script, DIALS_WITHIN, &mut parse_result_line)
         .await;
+
+    // If the host is lost meanwhile, the next request to it reports that.
+    if let Err(error) = ended {
+        debug!(%error, "could not test a host's connections");
+    }
     has_perl.then_some(results)
 }
