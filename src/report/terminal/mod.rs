@@ -12,7 +12,7 @@ pub use rows::TerminalScreen;
 use rows::{ProgressRows, RowKey, RowStyle};
 
 use sdtd_model::event::{Event, EventKind};
-use sdtd_model::id::HostName;
+use sdtd_model::id::{HostName, InstanceId};
 
 use super::event_formatter::{EventFormatter, OutputLayout};
 use super::{Output, Reporter, Verbosity, style};
@@ -79,7 +79,12 @@ impl TerminalReporter {
             EventKind::Phase { .. } => self.begin_phase(),
             EventKind::HostFacts { .. } => self.count_up("host", "answered"),
             EventKind::Checked { who, .. } => {
-                self.rows.remove_row(&RowKey::Package(who.clone()));
+                // A backup's progress names the service, even if the store is one of its instances.
+                let name = match who.parse::<InstanceId>() {
+                    Ok(instance) => instance.service.to_string(),
+                    Err(_) => who.clone(),
+                };
+                self.rows.remove_row(&RowKey::Package(name));
                 self.count_up("check", "done");
             }
             EventKind::BackupProgress { service, done } => {

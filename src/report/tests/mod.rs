@@ -194,6 +194,33 @@ fn the_screen_shows_what_goes_on_below_what_is_over() {
     insta::assert_snapshot!("terminal", screens.join("\n"));
 }
 
+#[test]
+fn the_progress_row_of_a_backup_ends_with_the_step_of_its_service_or_instance() {
+    use sdtd_model::event::{EventKind, Outcome};
+
+    for store in ["shop", "shop.app@pi1"] {
+        let term = indicatif::InMemoryTerm::new(60, 100);
+        let out = Output::to_writer(Typing(term.clone()), anstream::ColorChoice::Never);
+        let mut terminal = TerminalReporter::in_memory(term.clone(), out, Verbosity::Normal);
+        let mut event = recorded().remove(0);
+
+        event.kind = EventKind::BackupProgress {
+            service: "shop".to_owned(),
+            done: 1 << 20,
+        };
+        terminal.on_event(&event).expect("memory takes all");
+        assert!(term.contents().contains("copying"), "{store}");
+
+        event.kind = EventKind::Checked {
+            who: store.to_owned(),
+            what: "saved".to_owned(),
+            outcome: Outcome::Changed,
+        };
+        terminal.on_event(&event).expect("memory takes all");
+        assert!(!term.contents().contains("copying"), "{store}");
+    }
+}
+
 /// The screen with what depends on this machine's speed taken out: rates, clocks, spinners.
 fn steady(screen: &str) -> String {
     let fixes = [
