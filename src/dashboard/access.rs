@@ -245,8 +245,7 @@ impl AccessGuard {
         is_same_secret(header.unwrap_or_default(), &format!("Bearer {peer_token}"))
     }
 
-    /// Returns the name of the session cookie. It has the port, since all ports of a host share
-    /// their cookies.
+    /// The name has the port, since all ports of a host share their cookies.
     fn cookie_name(&self) -> String {
         format!("sdtd-session-{}", self.options.address.port())
     }
@@ -269,13 +268,12 @@ fn find_basic_password(headers: &HeaderMap) -> Option<String> {
     Some(credentials.split_once(':')?.1.to_owned())
 }
 
-/// Generates a secret of 32 hexadecimal digits from a random UUID, which has 122 random bits.
+/// A random UUID has 122 random bits.
 fn generate_secret() -> String {
     uuid::Uuid::new_v4().simple().to_string()
 }
 
-/// Whether two secrets are equal. It compares their hashes, so its duration tells nothing about
-/// them.
+/// Compares hashes, so that its duration tells nothing about the secrets.
 fn is_same_secret(given: &str, expected: &str) -> bool {
     Sha256::digest(given) == Sha256::digest(expected)
 }

@@ -1,7 +1,9 @@
-//! Runs one action at a time as a child process, shows its output, and passes the user's answers to it.
+//! Runs one action at a time as a child process, shows its output, and passes the user's answers to
+//! it.
 //!
-//! The child plans, asks, locks and applies as on a terminal, so the plan that was confirmed is the one that runs.
-//! If the dashboard ends, an open question is answered with no, and a confirmed run goes on to its end.
+//! The child plans, asks, locks and applies as on a terminal, so the plan that was confirmed is the
+//! one that runs. If the dashboard ends, an open question is answered with no, and a confirmed run
+//! goes on to its end.
 
 use std::io::{self, Read, Write};
 use std::os::unix::process::CommandExt;
@@ -19,7 +21,7 @@ use crate::report::{ANSWERS_VARIABLE, Question};
 /// The most bytes of output that are kept; the run's log has all of it.
 const OUTPUT_LIMIT: usize = 1 << 20;
 
-/// What the page shows of an action: its command, process ID, output, open question, stop request and exit code.
+/// What the page shows of an action.
 #[derive(Debug, Serialize)]
 pub(super) struct ActionProgress {
     /// The equivalent command line.
@@ -36,7 +38,7 @@ pub(super) struct ActionProgress {
     pub exit: Option<i32>,
 }
 
-/// A question of an action that waits for the user: its ID, its text, and whether yes or no answers it.
+/// A question that waits for the user.
 #[derive(Debug, Serialize)]
 pub(super) struct OpenQuestion {
     /// What an answer must name, so that an old page can't confirm a plan that it has not shown.
@@ -46,7 +48,6 @@ pub(super) struct OpenQuestion {
     pub is_yes_no: bool,
 }
 
-/// The child process of an action, with its command line, input, output so far, and the number of answers given.
 struct ActionProcess {
     command: String,
     child: Child,
@@ -101,21 +102,21 @@ fn split_off_question(output: &str) -> (String, Option<Question>) {
     (text, last)
 }
 
-/// Runs one sdtd command at a time as a child process for the dashboard, and keeps the last one with its output.
+/// Runs one action at a time, and keeps the last one with its output.
 #[derive(Default)]
 pub(super) struct ActionRunner {
     current: Mutex<Option<Arc<Mutex<ActionProcess>>>>,
 }
 
 impl ActionRunner {
-    /// Returns the output, open question and exit code of the running or last action; `None` if there was none.
+    /// Returns the progress of the running or last action; `None` if there was none.
     pub fn current_progress(&self) -> Option<ActionProgress> {
         lock_mutex(&self.current)
             .as_ref()
             .map(|process| lock_mutex(process).read_progress())
     }
 
-    /// Starts sdtd with these arguments as a child, and a thread that keeps its output; fails if an action still runs.
+    /// Starts sdtd with these arguments. Fails if another action still runs.
     pub fn start_action(
         &self,
         invocation: &SelfInvocation,
@@ -128,6 +129,7 @@ impl ActionRunner {
         {
             return Err(io::Error::other("another action has not ended yet"));
         }
+
         let (mut reader, writer) = io::pipe()?;
         let mut command = Command::new(&invocation.program);
         command
@@ -147,6 +149,7 @@ impl ActionRunner {
             .stdin(Stdio::piped())
             .stdout(writer.try_clone()?)
             .stderr(writer);
+
         let mut child = command.spawn()?;
         let process = Arc::new(Mutex::new(ActionProcess {
             command: format!("sdtd {}", words.join(" ")),
@@ -156,6 +159,7 @@ impl ActionRunner {
             answer_count: 0,
         }));
         *current = Some(Arc::clone(&process));
+
         std::thread::spawn(move || {
             let mut buffer = [0; 8192];
             while let Ok(length @ 1..) = reader.read(&mut buffer) {
@@ -167,7 +171,7 @@ impl ActionRunner {
         Ok(())
     }
 
-    /// Sends the first line of `answer` to the action; fails unless the question with this ID is open.
+    /// Sends the first line of `answer` to the action. Fails unless the question `id` is open.
     pub fn answer_question(&self, id: &str, answer: &str) -> io::Result<()> {
         let current = lock_mutex(&self.current);
         let mut process = current
@@ -181,6 +185,7 @@ impl ActionRunner {
         {
             return Err(io::Error::other("this question is no longer open"));
         }
+
         let line = format!("{:.200}\n", answer.lines().next().unwrap_or_default());
         process
             .input
@@ -192,9 +197,9 @@ impl ActionRunner {
         Ok(())
     }
 
-    /// Closes the action's input and sends SIGINT once, if it has this process ID; fails if there is no action.
-    /// The action then ends after the steps under way.
-    /// A second Ctrl-C would end the action in the middle of a step.
+    /// Asks the action with this process ID to end after the steps under way.
+    ///
+    /// SIGINT is sent only once: a second one would end the action in the middle of a step.
     pub fn interrupt_action(&self, pid: u32) -> io::Result<()> {
         let current = lock_mutex(&self.current);
         let mut process = current
@@ -211,7 +216,6 @@ impl ActionRunner {
     }
 }
 
-/// Locks a mutex, also after a panic in another thread.
 fn lock_mutex<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,9 +1,13 @@
 //! Lets the dashboards on the hosts take turns with the [`AlertSender`] that `sdtd watch` has too.
 //!
-//! 1. Every dashboard tracks all alerts. The first one that answers and is willing sends them, one each second.
-//! 2. Each saves and reports what was sent, so one that takes over neither repeats an alert nor forgets its end.
-//! 3. A dashboard is not willing while it starts, nor for a while after a failure, so the next one tries.
-//! 4. One that reaches neither a peer nor the webhook is cut off itself, and is not willing until a peer answers.
+//! 1. Every dashboard tracks all alerts. The first one that answers and is willing sends them, one
+//!    each second.
+//! 2. Each saves and reports what was sent, so one that takes over neither repeats an alert nor
+//!    forgets its end.
+//! 3. A dashboard is not willing while it starts, nor for a while after a failure, so the next one
+//!    tries.
+//! 4. One that reaches neither a peer nor the webhook is cut off itself, and is not willing until a
+//!    peer answers.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,11 +25,14 @@ use super::peers::PeerDashboards;
 use super::sender_state::SenderState;
 use super::shared_state::Dashboard;
 
-/// How long a dashboard is not willing after its start or a failure. Before, its samples may be missing or stale.
+/// How long a dashboard is not willing after its start or a failure. Until then, its samples may be
+/// missing or stale.
 const PAUSE: Duration = Duration::from_secs(10);
-/// How long it must have been its turn before it sends, so that the previous sender has noticed and reported.
+/// How long it must have been its turn before it sends, so that the previous sender has noticed and
+/// reported.
 const HANDOVER: Duration = Duration::from_secs(3);
-/// The seconds that a dashboard must have watched before it can tell that a disk or a group has stopped its trend.
+/// The seconds that a dashboard must have watched before it can tell that a disk or a group has
+/// stopped its trend.
 const TREND_WINDOW_S: u64 = 1800;
 
 /// Where a dashboard sends alerts, when, and where it remembers them.
@@ -36,7 +43,8 @@ pub struct AlertSettings {
     pub messages_file: PathBuf,
 }
 
-/// Each second for ever, sends one alert's begin or end if it is this dashboard's turn, and saves what all have sent.
+/// Sends one alert's begin or end each second while it is this dashboard's turn, and saves what all
+/// dashboards have sent.
 pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: AlertSettings) {
     let AlertSettings {
         sender,
@@ -53,6 +61,7 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
         paused_until: Instant::now() + PAUSE,
         turn_began: Instant::now(),
     };
+
     loop {
         let state = dashboard.current_state();
         if let Some(connection) = &state.connection {
@@ -66,6 +75,7 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
                 Some(_) => {}
             }
         }
+
         let sender_state = dashboard.sender_state.borrow().clone();
         if sender_state.count_messages() != saved_count {
             saved_count = sender_state.count_messages();
@@ -77,7 +87,7 @@ pub(crate) async fn send_alerts_forever(dashboard: Arc<Dashboard>, settings: Ale
     }
 }
 
-/// The alerts that a dashboard tracks, and when it started, may send again, and got its turn to send.
+/// One dashboard's part in sending alerts.
 struct AlertDuty {
     tracker: AlertTracker,
     sender: AlertSender,
@@ -88,27 +98,29 @@ struct AlertDuty {
 }
 
 impl AlertDuty {
-    /// Merges the peers' sent alerts, publishes whether this dashboard is ready, and returns whether it may send now.
+    /// Exchanges state with the peers, and returns whether this dashboard may send now.
     fn update_turn(&mut self, dashboard: &Dashboard, peers: &PeerDashboards) -> bool {
         let now = Instant::now();
         if peers.are_all_hosts_silent() && dashboard.sender_state.borrow().failure.is_some() {
             self.paused_until = now + PAUSE;
         }
+
         let is_willing = now >= self.paused_until;
         dashboard.sender_state.send_modify(|state| {
             state.is_willing = is_willing;
-            peers
-                .current_reports()
-                .for_each(|report| state.merge_messages(report.sender_state));
+            for report in peers.current_reports() {
+                state.merge_messages(report.sender_state);
+            }
         });
+
         if !is_willing || peers.has_earlier_sender() {
             self.turn_began = now;
         }
         now >= self.turn_began + HANDOVER
     }
 
-    /// Tracks a snapshot's alerts, returns the next begin or end to send; during a run, skips those that runs cause.
-    /// The end of a trend is held back too, until this dashboard has watched long enough to tell.
+    /// Returns the next begin or end to send. Alerts that runs cause are skipped during a run, and
+    /// the end of a trend is held back until this dashboard has watched long enough to tell.
     fn find_next_alert_change(
         &mut self,
         snapshot: &ClusterSnapshot,
@@ -120,6 +132,7 @@ impl AlertDuty {
         if has_active_run {
             self.tracker.forget_alerts_caused_by_runs();
         }
+
         let current = self.tracker.current_alerts();
         let changes = self
             .sender
@@ -137,12 +150,12 @@ impl AlertDuty {
         })
     }
 
-    /// Sends an alert's begin or end, prints a note and records it; a failure is recorded, and pauses sending for 10 s.
     async fn send_alert_change(&mut self, dashboard: &Dashboard, change: AlertChange) {
         let notification = AlertNotification::new(&dashboard.cluster, &change);
         let delivery = self.sender.send(notification).await;
         let text = delivery.notification.text;
         let failure = delivery.result.err().map(|problem| problem.cause);
+
         match &failure {
             None => {
                 print_note(&format!("sent: {text}"));

@@ -3,7 +3,8 @@
 //! 1. Pages are rendered from the last snapshot, and wait for no host: they answer whatever is
 //!    dead.
 //! 2. Every request passes one check, in `access.rs`. A GET changes nothing.
-//! 3. An action is this program started again, so it has the command line's plan, questions, lock and history.
+//! 3. An action is this program started again, so it has the command line's plan, questions, lock
+//!    and history.
 //! 4. All links are relative, and nothing is loaded from other sites.
 //!
 //! See `docs/design/dashboard.md`.

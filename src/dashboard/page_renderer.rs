@@ -75,7 +75,6 @@ fn translate_in_template(state: &State, english: &str, values: Kwargs) -> Value 
     Value::from_safe_string(html)
 }
 
-/// Returns the language in which a template is being rendered.
 fn language_of(state: &State) -> PageLanguage {
     let code = state.lookup("language").unwrap_or_default();
     PageLanguage::from_code(code.as_str().unwrap_or_default())

@@ -135,7 +135,6 @@ pub(super) fn host_values(state: &ClusterState, language: PageLanguage) -> Value
     Value::from_iter(hosts)
 }
 
-/// Whether an alert says that a host does not answer.
 fn is_host_down(state: &ClusterState, host: &HostSnapshot) -> bool {
     let mut alerts = state.alerts.iter();
     alerts.any(|alert| alert.kind == AlertKind::HostDown && alert.subject == host.name.as_str())
@@ -162,8 +161,6 @@ pub(super) fn instance_values(
     }
 }
 
-/// Returns an instance's label: an outage such as `down`, else `?` if unsampled, else its role or
-/// `running`.
 fn instance_badge(
     state: &ClusterState,
     instance: &InstanceSnapshot,

@@ -87,8 +87,6 @@ impl PageRequest {
             .into_response()
     }
 
-    /// Renders the page's template inside `layout`, with the current state, in the request's
-    /// language.
     fn render_in_layout(&self, layout: &'static str) -> String {
         let state = self.dashboard.current_state();
         let language = PageLanguage::of_request(&self.headers);

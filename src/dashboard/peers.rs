@@ -180,7 +180,6 @@ impl PeerDashboard {
     }
 }
 
-/// Sends an HTTP request, and parses the body of the response; fails with its status line unless that is 200.
 async fn request_report(stream: BoxedStream, request: HttpRequest<'_>) -> io::Result<PeerReport> {
     let response = request.send(stream).await?;
     if response.status != 200 {

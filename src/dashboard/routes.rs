@@ -53,8 +53,6 @@ type RouteEntry = (String, Permission, MethodRouter<Arc<Dashboard>>);
 /// The permission that a request needs for each path.
 type RoutePermissions = Arc<BTreeMap<String, Permission>>;
 
-/// Returns the path, permission and handler of each route: the fixed ones, and each page with its
-/// stream of updates.
 fn build_route_table() -> Vec<RouteEntry> {
     let fixed = [
         (
@@ -277,8 +275,6 @@ struct ReportQuery {
     exported: bool,
 }
 
-/// Answers a peer with this host's samples, diagnoses, planned memory and sent alerts as JSON; 503
-/// while it starts.
 async fn send_peer_report(
     State(dashboard): State<Arc<Dashboard>>,
     Query(query): Query<ReportQuery>,
@@ -333,8 +329,9 @@ async fn log_in(State(dashboard): State<Arc<Dashboard>>, Form(form): Form<LoginF
         .into_response()
 }
 
-/// Starts the sdtd command that a form asks for; answers 403 on a host, 400 for an unknown name, 409 if another runs.
-/// The command changes nothing before its plan is confirmed.
+/// Starts the command that a form asks for, which changes nothing before its plan is confirmed.
+///
+/// Answers 403 on a host, 400 for an unknown name, and 409 if another action runs.
 async fn start_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<ActionForm>,
@@ -365,7 +362,7 @@ struct AnswerForm {
     answer: String,
 }
 
-/// Passes the user's answer to the running action; answers 204, or 409 if that question is no longer open.
+/// Answers 409 if the question is no longer open.
 async fn answer_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<AnswerForm>,
@@ -383,7 +380,7 @@ struct InterruptForm {
     pid: u32,
 }
 
-/// Sends SIGINT to the action with the form's process ID, so that it stops after its current steps; answers 204 or 409.
+/// Lets the action with the form's process ID stop after its current steps; answers 204 or 409.
 async fn interrupt_action(
     State(dashboard): State<Arc<Dashboard>>,
     Form(form): Form<InterruptForm>,
@@ -391,7 +388,6 @@ async fn interrupt_action(
     action_response(dashboard.actions.interrupt_action(form.pid))
 }
 
-/// Answers a request about an action: with 204 if it succeeded, else with 409 and the error's text.
 fn action_response(result: io::Result<()>) -> Response {
     match result {
         Ok(()) => StatusCode::NO_CONTENT.into_response(),

@@ -9,7 +9,7 @@ use sdtd_monitor::alerts::{Alert, AlertChange, OpenAlerts};
 
 use crate::report::notification::{load_alert_memory, save_alert_memory};
 
-/// A dashboard's state as a sender of alerts, shared with peers: whether it is ready, its failure, and all sent alerts.
+/// What a dashboard tells its peers about the sending of alerts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct SenderState {
     /// Whether it sends if no earlier dashboard does.
@@ -20,7 +20,8 @@ pub(super) struct SenderState {
     messages: BTreeMap<String, LastMessage>,
 }
 
-/// The number of messages that all dashboards have sent about an alert, and the alert unless the last one ended it.
+/// How many messages all dashboards have sent about an alert, and the alert unless the last one
+/// ended it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct LastMessage {
     /// How many messages about it were sent. The dashboard that knows of the most is right.
@@ -30,7 +31,7 @@ struct LastMessage {
 }
 
 impl SenderState {
-    /// Creates a state with the record of sent alerts from a JSON file; an empty one if the file is missing or damaged.
+    /// Loads the record of sent alerts. It is empty if the file is missing or damaged.
     pub fn load_from(path: &Path) -> Self {
         Self {
             messages: load_alert_memory(path),
@@ -65,7 +66,8 @@ impl SenderState {
         message.open = (!change.is_over).then_some(change.alert);
     }
 
-    /// Takes over a peer's last message about each alert for which the peer has counted more messages.
+    /// Takes over a peer's last message about each alert for which the peer has counted more
+    /// messages.
     pub fn merge_messages(&mut self, peer: Self) {
         for (key, theirs) in peer.messages {
             let ours = self.messages.entry(key).or_default();

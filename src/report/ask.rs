@@ -14,7 +14,8 @@ use super::error_text::failure_text;
 use super::secret_mask::SecretMask;
 use super::wrap::{terminal_width, wrap_text};
 
-/// The environment variable by which a program, such as the dashboard, says that it answers on standard input.
+/// The environment variable by which a program, such as the dashboard, says that it answers on
+/// standard input.
 pub const ANSWERS_VARIABLE: &str = "SDTD_ANSWERS_ON_STDIN";
 /// The character that begins a JSON record among other output (RFC 7464).
 const RECORD_SEPARATOR: char = '\x1e';
@@ -67,13 +68,13 @@ impl Question {
     }
 }
 
-/// Whether `SDTD_ANSWERS_ON_STDIN` is set: a program shows the output, and passes the user's answers to standard input.
+/// Whether a program shows the output, and passes the user's answers to standard input.
 #[must_use]
 pub fn is_answered_by_program() -> bool {
     std::env::var_os(ANSWERS_VARIABLE).is_some()
 }
 
-/// Whether the user can confirm a plan: at a terminal, or through a program that passes answers to standard input.
+/// Whether the user can confirm a plan, at a terminal or through such a program.
 #[must_use]
 pub fn can_confirm() -> bool {
     can_ask() || is_answered_by_program()
@@ -85,7 +86,7 @@ pub fn can_ask() -> bool {
     io::stdin().is_terminal() && io::stderr().is_terminal()
 }
 
-/// Prints a question to standard error, and returns the next line of input, trimmed; fails at the end of the input.
+/// Prints a question to standard error, and returns the next line of input, trimmed.
 ///
 /// # Errors
 /// When nobody is there to answer, or the answer is the end of the input (Ctrl-D).
@@ -97,7 +98,8 @@ pub fn ask_line(question: &str) -> io::Result<String> {
     question.ask()
 }
 
-/// Asks the user until `read` accepts the answer, and shows each error; an empty answer chooses the default.
+/// Asks the user until `read` accepts the answer, and shows each error. An empty answer chooses the
+/// default.
 ///
 /// # Errors
 /// As [`ask_line`].
@@ -125,7 +127,8 @@ pub fn ask_until_valid<T>(
     }
 }
 
-/// Asks a yes-or-no question; only `y`, `yes`, `o` and `oui` in any case mean yes, and the end of the input means no.
+/// Asks a yes-or-no question. Only `y`, `yes`, `o` and `oui` in any case mean yes, and the end of
+/// the input means no.
 ///
 /// # Errors
 /// When nobody is there to answer.

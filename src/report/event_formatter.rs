@@ -170,7 +170,6 @@ impl EventFormatter {
         lines
     }
 
-    /// Returns the line if the verbosity is at least `level`.
     fn line_at(&self, level: Verbosity, line: String) -> Option<String> {
         (self.level >= level).then_some(line)
     }
@@ -203,8 +202,6 @@ impl EventFormatter {
         }
     }
 
-    /// Returns the line for a failed step, or any finished one with `--verbose`. Widens the host
-    /// column as needed.
     fn format_step(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::BatchStarted { host, .. } => {
@@ -261,8 +258,6 @@ impl EventFormatter {
         }
     }
 
-    /// Returns the line, if any, for a package's new activity such as a download, a ready package,
-    /// or an upload.
     fn format_transfer(&mut self, event: &Event) -> Option<String> {
         match &event.kind {
             EventKind::Package { package, doing, .. } => {

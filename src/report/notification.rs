@@ -27,7 +27,7 @@ use super::style::remove_control_characters;
 /// How long a webhook or a command may take.
 const DEADLINE: Duration = Duration::from_secs(30);
 
-/// The message that an alert has begun or is over, or a test: cluster, kind, subject, host, cause, help and text.
+/// The message that an alert has begun or is over, or a test message.
 #[derive(Debug, Default, Serialize)]
 pub struct AlertNotification {
     v: u32,
@@ -179,8 +179,8 @@ pub(crate) fn save_alert_memory(path: &Path, memory: &impl Serialize) -> io::Res
     Ok(())
 }
 
-/// Posts an alert as JSON to a webhook, without following redirects; fails unless it gets a 2xx within 30 seconds.
-/// Errors do not show the address, which is a secret.
+/// Posts an alert as JSON, and follows no redirects. Errors do not show the address, which is a
+/// secret.
 async fn post_to_webhook(
     url: &reqwest::Url,
     notification: &AlertNotification,
@@ -212,7 +212,7 @@ async fn post_to_webhook(
     Ok(())
 }
 
-/// Runs a shell command with an alert on its input and in `SDTD_ALERT_*`; fails unless it succeeds within 30 seconds.
+/// The command gets the alert on its input, and in the variables `SDTD_ALERT_*`.
 async fn run_alert_command(command: &str, notification: &AlertNotification) -> anyhow::Result<()> {
     let AlertNotification {
         cluster,

@@ -59,7 +59,8 @@ impl std::fmt::Debug for Reporters {
 }
 
 impl Reporters {
-    /// Creates the reporter for standard output and, if there is a state folder, the one for the run's log.
+    /// Creates the reporter for standard output and, if there is a state folder, the one for the
+    /// run's log.
     #[must_use]
     pub fn new(options: &OutputOptions) -> Self {
         let out = Output::stdout(options.secrets.clone());

@@ -1,4 +1,5 @@
-//! A run's log: its events as JSON lines, on disk while it runs, so that `kill -9` loses at most one line.
+//! A run's log: its events as JSON lines, on disk while it runs, so that `kill -9` loses at most
+//! one line.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -44,25 +45,27 @@ pub struct RunLog {
     state: PathBuf,
     secrets: SecretMask,
     file: Option<(PathBuf, File)>,
+    /// The events before the start of the run, which names the file.
     early: Vec<Event>,
+    /// When the progress of each transfer was last logged, in milliseconds of the run.
     kept: BTreeMap<String, u64>,
 }
 
 impl RunLog {
-    /// Creates the reporter for a log below the folder `state`. The file is only created when the run starts.
+    /// Creates the reporter for a log below the folder `state`. The file is only created when the
+    /// run starts.
     #[must_use]
     pub fn new(state: impl Into<PathBuf>, secrets: SecretMask) -> Self {
-        let (file, early, kept) = (None, Vec::new(), BTreeMap::new());
         Self {
             state: state.into(),
             secrets,
-            file,
-            early,
-            kept,
+            file: None,
+            early: Vec::new(),
+            kept: BTreeMap::new(),
         }
     }
 
-    /// Returns `<state>/runs/<run>.jsonl`, the path of a run's log, with unsafe characters of the ID replaced by `_`.
+    /// Returns `<state>/runs/<run>.jsonl`, with unsafe characters of the ID replaced by `_`.
     #[must_use]
     pub fn path_of_run(state: &Path, run: &str) -> PathBuf {
         let is_safe_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
@@ -73,12 +76,12 @@ impl RunLog {
         state.join("runs").join(name + ".jsonl")
     }
 
-    /// Creates the log file of a run and its folder, and keeps it open for appending; only its owner can read it.
     fn open_file(&mut self, run: &str) -> io::Result<()> {
         let path = Self::path_of_run(&self.state, run);
         if let Some(dir) = path.parent() {
             fs::create_dir_all(dir).map_err(|error| error_with_path(dir, &error))?;
         }
+
         // Plans and service logs are nobody else's business on a shared machine.
         let mut options = OpenOptions::new();
         let opened = options.create(true).append(true).mode(0o600).open(&path);
@@ -87,7 +90,6 @@ impl RunLog {
         Ok(())
     }
 
-    /// Appends an event to the log file, with secrets masked. Does nothing if the file is not open yet.
     fn write_event(&mut self, event: &Event) -> io::Result<()> {
         let line = self.secrets.event_to_json(event)? + "\n";
         // One write a line, straight to the kernel: it outlives this process.
@@ -99,7 +101,7 @@ impl RunLog {
         }
     }
 
-    /// Whether to skip an event of an unfinished transfer that was logged within a second; if not, records its time.
+    /// Whether an unfinished transfer's progress was logged a moment ago. If not, notes the time.
     fn is_too_frequent(&mut self, event: &Event) -> bool {
         let (key, ended) = match &event.kind {
             EventKind::Transfer {
@@ -116,6 +118,7 @@ impl RunLog {
             ),
             _ => return false,
         };
+
         let logged = self.kept.get(&key);
         if !ended && logged.is_some_and(|at| event.at_ms.saturating_sub(*at) < PROGRESS_MS) {
             return true;
@@ -125,13 +128,11 @@ impl RunLog {
     }
 }
 
-/// Adds the path to an I/O error.
 fn error_with_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 impl Reporter for RunLog {
-    /// Logs an event, but transfer progress only once a second; buffers events until the run's start opens the file.
     fn on_event(&mut self, event: &Event) -> io::Result<()> {
         if self.is_too_frequent(event) {
             return Ok(());

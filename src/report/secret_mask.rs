@@ -1,7 +1,7 @@
 //! The last barrier before a screen or a file: known secrets become dots.
 //!
-//! Nothing secret should reach an event at all. This is for the day that a service prints its own password
-//! into a log line.
+//! Nothing secret should reach an event at all. This is for the day that a service prints its own
+//! password into a log line.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,22 +18,24 @@ const SHORTEST: usize = 4;
 /// The JSON fields that are not masked: names and format tags, without which a log can't be parsed.
 const KEPT: [&str; 5] = ["event", "outcome", "host", "instance", "v"];
 
-/// The texts that every mask replaces. Global, since secrets are read from hosts after outputs were opened.
+/// The texts that every mask replaces. Global, since secrets are read from hosts after outputs were
+/// opened.
 static HIDDEN_EVERYWHERE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// Masks these secrets in all output from now on, also in open outputs. Ignores those below 4 characters.
+/// Masks these secrets in all output from now on, also in open outputs. Ignores those below 4
+/// characters.
 pub fn hide_secrets(secrets: Vec<String>) {
     lock_hidden_secrets().extend(SecretMask::new(secrets).needles);
 }
 
-/// Locks and returns the process-wide set of secrets that all output masks, even if the lock is poisoned.
 fn lock_hidden_secrets() -> MutexGuard<'static, BTreeSet<String>> {
     HIDDEN_EVERYWHERE
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Secrets that are replaced by dots in output, besides those of [`hide_secrets`]. `Debug` does not show them.
+/// Secrets that are replaced by dots in output, besides those of [`hide_secrets`]. `Debug` does not
+/// show them.
 #[derive(Clone, Default)]
 pub struct SecretMask {
     needles: Vec<String>,
@@ -49,7 +51,8 @@ impl std::fmt::Debug for SecretMask {
 }
 
 impl SecretMask {
-    /// Creates a mask for secrets and for each of their lines, also in escaped forms. Ignores those below 4 characters.
+    /// Creates a mask for secrets and for each of their lines, also in escaped forms. Ignores those
+    /// below 4 characters.
     #[must_use]
     pub fn new(secrets: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let mut needles = Vec::new();
@@ -69,7 +72,7 @@ impl SecretMask {
         Self { needles }
     }
 
-    /// Replaces the secrets of this mask, and those registered with `hide_secrets`, with dots in a text.
+    /// Replaces the secrets of this mask, and those of [`hide_secrets`], with dots.
     #[must_use]
     pub fn mask_text(&self, text: &str) -> String {
         let mut masked = text.to_owned();
@@ -87,7 +90,8 @@ impl SecretMask {
         masked
     }
 
-    /// Converts an event to one line of JSON. Masks known secrets, except in names such as that of the host.
+    /// Converts an event to one line of JSON. Masks known secrets, except in names such as that of
+    /// the host.
     ///
     /// # Errors
     /// When the event cannot be written as JSON.
@@ -101,7 +105,8 @@ impl SecretMask {
         serde_json::to_string(&value)
     }
 
-    /// Masks known secrets in the strings of a JSON value, but not in its keys and in fields such as `host`.
+    /// Masks known secrets in the strings of a JSON value, but not in its keys and in fields such
+    /// as `host`.
     pub fn mask_value(&self, value: &mut Value) {
         match value {
             Value::String(text) => *text = self.mask_text(text),
@@ -117,13 +122,14 @@ impl SecretMask {
         }
     }
 
-    /// Masks known secrets and everything that looks like a secret, for texts that are given to others.
+    /// Masks known secrets and whatever looks like one, for texts that are given to others.
     #[must_use]
     pub fn mask_for_sharing(&self, text: &str) -> String {
         mask_all(&self.mask_text(text))
     }
 
-    /// Masks a JSON value for others: known secrets, what looks like one, and the values of keys such as `password`.
+    /// Masks a JSON value for others: known secrets, whatever looks like one, and the values of
+    /// keys such as `password`.
     pub fn mask_value_for_sharing(&self, value: &mut Value) {
         match value {
             Value::String(text) => *text = self.mask_for_sharing(text),

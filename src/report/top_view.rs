@@ -193,7 +193,6 @@ impl TopView {
         }
     }
 
-    /// Shows the list of the tab with this index, and forgets filters and earlier pages.
     fn open_tab(&mut self, index: usize) {
         *self = Self {
             tab: TopTab::ALL[index],
@@ -212,8 +211,6 @@ impl TopView {
         ));
     }
 
-    /// Returns the table of the present page, with only the rows that contain its filter, in any
-    /// case.
     fn build_filtered_table(&self, snapshot: &ClusterSnapshot) -> TextTable {
         let mut table = match &self.page.content {
             PageContent::List => self.tab.build_list_table(snapshot),
@@ -283,8 +280,6 @@ impl TopView {
         lines
     }
 
-    /// Returns the line with all tabs, the present one in brackets, and the opened row and the
-    /// filter if any.
     fn format_tab_line(&self) -> String {
         let mut line = String::new();
         for (number, tab) in (1..).zip(TopTab::ALL) {

@@ -132,7 +132,6 @@ async fn find_unfinished_jobs(
     Ok(names)
 }
 
-/// Returns the request for an action on a job of the inventory.
 fn job_request(session: &Session, job: &JobName, action: JobAction) -> RequestedAction {
     RequestedAction::ChangeJob {
         engine: session.inventory.jobs[job].engine.clone(),

@@ -143,7 +143,8 @@ impl<'a> TopicStore<'a> {
         Ok(samples)
     }
 
-    /// Repeats a request every second until it succeeds; returns its last error after 60 s times the patience factor.
+    /// Repeats a request every second until it succeeds. After the time limit, it returns the last
+    /// error.
     pub async fn retry_until_time_limit<T>(
         &self,
         request: impl AsyncFn() -> Result<T, Problem>,
@@ -158,7 +159,7 @@ impl<'a> TopicStore<'a> {
         }
     }
 
-    /// Returns the time limit for requests to the service: 60 seconds, multiplied by the `--patience` factor.
+    /// Returns the time limit for requests to the service, which `--patience` multiplies.
     pub fn time_limit(&self) -> Duration {
         SERVICE_WITHIN * self.session.config.patience
     }

@@ -161,8 +161,11 @@ struct DrillRun<'a> {
 }
 
 impl DrillRun<'_> {
-    /// Prepares the drill, causes its fault and judges it; holds the cluster's lock except while another sdtd runs.
-    /// That other run, which the drill kills, needs the lock itself. A bad verdict is no error: it is in the report.
+    /// Prepares the drill, causes its fault and judges it. A bad verdict is no error: it is in the
+    /// report.
+    ///
+    /// The cluster's lock is held throughout, except while another sdtd runs for the drill to kill:
+    /// that one needs the lock itself.
     async fn run_phases(&mut self) -> Result<(), Problem> {
         let context = self.context;
         if !self.drill.fault.kills_sdtd() {

@@ -46,8 +46,7 @@ pub async fn wait_until_healthy(context: &DrillContext, within: Duration) -> Res
     }
 }
 
-/// Probes instances and quorums and, if they are all healthy, services; describes each failure.
-/// Empty if healthy.
+/// Describes each failure. Services are only probed once all instances and quorums are healthy.
 async fn find_unhealthy(prober: &Prober) -> Vec<String> {
     // Probes of whole services are expensive, so they run only once all instances are healthy.
     let wrong = unhealthy_instances(prober).await;
@@ -58,8 +57,6 @@ async fn find_unhealthy(prober: &Prober) -> Vec<String> {
     }
 }
 
-/// Runs the `ready` probes of all instances and checks each quorum; describes each that fails or
-/// takes over 30 seconds.
 async fn unhealthy_instances(prober: &Prober) -> Vec<String> {
     let prober = prober.with_shared_answers();
     let mut asks = Vec::new();
@@ -85,8 +82,6 @@ async fn unhealthy_instances(prober: &Prober) -> Vec<String> {
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-/// Runs the `verify` probes of each service that has instances, and describes each that fails or
-/// takes over 30 seconds.
 async fn unhealthy_services(prober: &Prober) -> Vec<String> {
     let mut wrong = Vec::new();
     for (service, probes) in &prober.view.verify {

@@ -72,11 +72,12 @@ pub struct LockWait<'a> {
 
 /// Runs `work` while this run holds the cluster's lock, and releases it afterwards.
 ///
-/// If the lock is lost meanwhile, `wait.stop` is requested, and [`ClusterLock::loss_reason`] says why.
+/// If the lock is lost meanwhile, `wait.stop` is requested, and [`ClusterLock::loss_reason`] says
+/// why.
 ///
 /// # Errors
-/// When somebody else holds it for longer than `wait.timeout`, most hosts can't be asked, or the run
-/// is interrupted while it waits. `work` has not begun then.
+/// When somebody else holds it for longer than `wait.timeout`, most hosts can't be asked, or the
+/// run is interrupted while it waits. `work` has not begun then.
 pub async fn with_lock<T>(
     connected_hosts: &ConnectedHosts,
     state_paths: &BTreeMap<HostName, HostStatePaths>,

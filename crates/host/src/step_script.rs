@@ -174,8 +174,7 @@ fn write_step_call(
     let _ = writeln!(calls, "step {n} {call}");
 }
 
-/// Returns the call for a [`Step::File`]. With the checksums, the host recognizes a file that has
-/// changed since the plan was made.
+/// With the checksums, the host recognizes a file that has changed since the plan was made.
 fn write_file_call(n: usize, step: &Step, functions: &mut String) -> String {
     let Step::File {
         path,
@@ -202,7 +201,6 @@ fn write_file_call(n: usize, step: &Step, functions: &mut String) -> String {
     )
 }
 
-/// Returns the call for a [`Step::Package`].
 fn write_package_call(
     state_paths: &HostStatePaths,
     n: usize,

@@ -1,7 +1,8 @@
 //! The events of a run: everything that the executor and the reporters share.
 //!
-//! Events are data: the same stream feeds the terminal, plain lines, JSON lines and the run's log on disk,
-//! and an old run's screen is made again from its log. Nothing secret is ever put into an event.
+//! Events are data: the same stream feeds the terminal, plain lines, JSON lines and the run's log
+//! on disk, and an old run's screen is made again from its log. Nothing secret is ever put into an
+//! event.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,7 +24,7 @@ pub struct Event {
     pub kind: EventKind,
 }
 
-/// The type and data of a run's event: start, end, phase, host, package, plan, wave, step, wait, check or message.
+/// What has happened in a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 pub enum EventKind {
@@ -285,7 +286,7 @@ impl Problem {
         self
     }
 
-    /// Sets the lines that are shown with the problem: the end of a log, or the output of a command.
+    /// Sets the lines that are shown with the problem: the end of a log, or a command's output.
     #[must_use]
     pub fn with_log(mut self, log: Vec<String>) -> Self {
         self.log = log;
@@ -293,7 +294,7 @@ impl Problem {
     }
 }
 
-/// The result of a run: exit code, headline, problems, the state of hosts and instances, next steps and duration.
+/// How a run has ended, and the state in which it leaves the hosts and instances.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct RunSummary {
     /// The exit code that follows.
@@ -341,7 +342,7 @@ pub struct HostSummary {
     pub failed: Vec<Problem>,
 }
 
-/// An instance at the end of a run: its role in the service or its health, its address and its version.
+/// The state of an instance at the end of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct InstanceSummary {
     /// Which instance.

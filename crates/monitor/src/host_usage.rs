@@ -174,7 +174,8 @@ fn sum_processes(pids: &[String], before: &HostCounters, after: &HostCounters) -
 mod tests {
     use super::*;
 
-    /// Returns the counters of a Raspberry Pi after `n` times two seconds of steady load, with more lines.
+    /// Returns the counters of a Raspberry Pi after `n` times two seconds of steady load, with more
+    /// lines.
     fn counters(n: u32, more: &str) -> HostCounters {
         let text = format!(
             "page:16384\ndevice:45826\nfree:100 4096\n/sys/class/net/eth0/speed:1000\nunit:db 7 8\nunit:web 9\n\

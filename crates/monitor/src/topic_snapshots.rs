@@ -376,7 +376,8 @@ mod tests {
         }
     }
 
-    /// Returns the group after 5 seconds in which its offset went from 100 to `committed`, and the end from 1000 on.
+    /// Returns the group after 5 seconds in which its offset went from 100 to `committed`, and the
+    /// end from 1000 on.
     fn group_after(committed: i64, stored: Option<Range<i64>>) -> GroupSnapshot {
         let id = TopicPartition::new("clicks", 0);
         group_of_samples(

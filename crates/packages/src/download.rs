@@ -97,7 +97,8 @@ impl NetworkAccess {
         Ok(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// Downloads a file to `part`, with retries. Returns whether it continued the partial download of an earlier call.
+    /// Downloads a file to `part`, with retries. Returns whether it continued the partial download
+    /// of an earlier call.
     pub(crate) async fn fetch_file(
         &self,
         url: &str,

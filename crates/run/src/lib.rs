@@ -5,8 +5,9 @@
 //! connect   Observed    PreparedPlan       └─▶ verify
 //! ```
 //!
-//! A run begins with a [`Session`]: its connections ([`fleet::Fleet`]), its options ([`RunConfig`]),
-//! and what the operator wants. Nothing changes a session. Each stage returns a value:
+//! A run begins with a [`Session`]: its connections ([`fleet::Fleet`]), its options
+//! ([`RunConfig`]), and what the operator wants. Nothing changes a session. Each stage returns a
+//! value:
 //!
 //! - [`observe`] reads the hosts, and returns an [`Observed`].
 //! - [`prepare`] makes the plan for a request. It finds packages and asks running services, so that

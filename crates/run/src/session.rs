@@ -53,7 +53,8 @@ pub struct RunConfig {
     pub hide_secrets: fn(Vec<String>),
 }
 
-/// One run against one cluster. It holds nothing that was read from a host: that is an [`Observed`].
+/// One run against one cluster. It holds nothing that was read from a host: that is an
+/// [`Observed`].
 #[derive(Clone)]
 pub struct Session {
     /// The options and tools.
@@ -117,7 +118,8 @@ impl Session {
     /// Runs `work` while this run holds the lock on the hosts of `cluster`.
     ///
     /// # Errors
-    /// When another run holds the lock for longer than this one waits, or most hosts can't be asked.
+    /// When another run holds the lock for longer than this one waits, or most hosts can't be
+    /// asked.
     pub async fn with_lock<T>(
         &self,
         cluster: &Cluster,

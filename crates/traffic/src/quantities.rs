@@ -1,4 +1,5 @@
-//! Positions, durations and sizes as users write and read them. Errors are sentences for the command line.
+//! Positions, durations and sizes as users write and read them. Errors are sentences for the
+//! command line.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use sdtd_model::units::{self, DAY, SizeBase};
 
 pub use sdtd_model::units::{format_size, format_throughput};
 
-/// Parses `start`, `end`, an offset, `-N` (before the end), `6 hours ago`, or a date with an optional local time.
+/// Parses `start`, `end`, an offset, `-N` (before the end), `6 hours ago`, or a date with an
+/// optional local time.
 ///
 /// # Errors
 /// When the text is none of these.
@@ -27,7 +29,7 @@ pub fn parse_position(text: &str) -> Result<LogPosition, String> {
     })
 }
 
-/// Parses a time in the past such as `6 hours ago`, or a date and time, local unless it has an offset; else `None`.
+/// Parses `6 hours ago`, or a date and time, which is local unless it has an offset.
 fn parse_time(text: &str) -> Option<Timestamp> {
     if text.ends_with(" ago") {
         return Some(
@@ -55,7 +57,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "write a duration of at least one second, such as 30s, 5m or 2h".to_owned())
 }
 
-/// Parses a positive number of bytes with an optional decimal unit, such as `500`, `1K`, `2.5MB` or `100MB/s`.
+/// Parses a positive number of bytes with an optional decimal unit, such as `500`, `1K`, `2.5MB` or
+/// `100MB/s`.
 ///
 /// # Errors
 /// When the text is none.

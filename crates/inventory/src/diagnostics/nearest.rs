@@ -24,7 +24,8 @@ pub(crate) fn suggest_key(word: &str, known: &[&str]) -> Option<String> {
     })
 }
 
-/// Returns `did you mean …?` if a known name is similar, else a list of the three nearest; `None` if none is known.
+/// Returns `did you mean …?` if a known name is similar, and else lists the three nearest. Returns
+/// `None` if no name is known.
 #[must_use]
 pub fn suggest_names(name: &str, mut known: Vec<&str>) -> Option<String> {
     let letters: String = name.chars().take(80).collect();

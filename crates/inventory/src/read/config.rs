@@ -63,7 +63,7 @@ impl UpstreamKeys<'_> {
         }
     }
 
-    /// Whether a key matches the list of known keys. Without a list, every key is known.
+    /// Without a list, every key is known.
     fn is_known(&self, key: &str) -> bool {
         self.patterns().next().is_none()
             || self
@@ -181,8 +181,6 @@ fn describe_unit(key: &str) -> &'static str {
     }
 }
 
-/// Returns a text or comma-joined list as written; `None` for a map, or if empty, multi-line or
-/// over 80 characters.
 fn short_plain_text(node: &YamlNode) -> Option<String> {
     const LONGEST: usize = 80;
     let text = match &node.value {

@@ -266,8 +266,6 @@ fn names_in_braces(text: &str) -> impl Iterator<Item = &str> {
         .filter(|name| is_file_name(name))
 }
 
-/// Whether a text is a valid extra file name: ASCII letters and digits, and after the first also
-/// `.`, `-` and `_`.
 fn is_file_name(name: &str) -> bool {
     let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(inner)
@@ -363,8 +361,7 @@ pub(super) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
     Err(std::io::Error::other(wrong))
 }
 
-/// Creates an extra file: as text if it is plain text of up to 64 KiB without secrets, else as its
-/// source and SHA-256.
+/// Only short plain text without secrets is kept as text; other files by their source and SHA-256.
 fn create_extra_file(name: &str, bytes: Vec<u8>, from: FileSource) -> ExtraFile {
     let sha256 = to_hex(&Sha256::digest(&bytes));
     let is_plain = |text: &String| {

@@ -240,7 +240,8 @@ impl<'a> InventoryReader<'a> {
         }
     }
 
-    /// Reads a size such as `256M`, and returns it in MiB. Reports one that is invalid, or not from 16 MiB to 1024 TiB.
+    /// Reads a size such as `256M`, and returns it in MiB. Reports one that is invalid, or not from
+    /// 16 MiB to 1024 TiB.
     pub(crate) fn read_size_mb(&mut self, node: &YamlNode, key: &str) -> Option<u64> {
         const LEAST: u64 = 16;
         let what = quote_for_message(key);
@@ -262,7 +263,8 @@ impl<'a> InventoryReader<'a> {
         None
     }
 
-    /// Reads a duration such as `10m`, and returns it in seconds. Reports one that is invalid or out of bounds.
+    /// Reads a duration such as `10m`, and returns it in seconds. Reports one that is invalid or
+    /// out of bounds.
     pub(crate) fn read_seconds(
         &mut self,
         node: &YamlNode,

@@ -272,7 +272,6 @@ fn report_short_form(
     reader.report_wrong_type(node, &format!("service `{}`", context.name), "a map", &help);
 }
 
-/// Reads the version, then the descriptor's settings.
 fn read_settings(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -535,8 +534,7 @@ fn read_version(
     reader.add_finding(Finding::error(ErrorCode::InvalidVersion, node.span, cause).with_help(help));
 }
 
-/// Reports a key that the service does not have. For an upstream key, suggests to write it under
-/// `config:`.
+/// For an upstream key, suggests to write it under `config:`.
 fn report_unknown_option(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,
@@ -589,7 +587,6 @@ fn read_ports(
     ports
 }
 
-/// Reads `hosts:` of a service.
 fn read_host_overrides(
     reader: &mut InventoryReader<'_>,
     context: &ServiceReadContext<'_>,

@@ -102,7 +102,6 @@ fn find_topic_service<'a>(
     })
 }
 
-/// Reports `topics:` in an inventory that does not name any service that stores topics.
 fn report_missing_topic_service(
     reader: &mut InventoryReader<'_>,
     catalog: &Catalog,
@@ -161,7 +160,7 @@ fn check_topic_name(reader: &mut InventoryReader<'_>, entry: &MapEntry) -> bool 
     false
 }
 
-/// Reads a topic. An invalid number is replaced by its default.
+/// An invalid number is replaced by its default.
 fn read_topic(
     reader: &mut InventoryReader<'_>,
     entry: &MapEntry,
@@ -224,8 +223,6 @@ fn read_topic(
     topic
 }
 
-/// Returns errors for more replicas than servers or fewer than `min.insync.replicas`; a warning if
-/// none is to spare.
 fn check_replication(
     entry: &MapEntry,
     topic: &DesiredTopic,

@@ -42,7 +42,6 @@ pub(crate) fn check_rules(cluster: &Cluster, root: &YamlNode, catalog: &Catalog)
     findings
 }
 
-/// Warns of the first host without a rack if another host has one.
 fn check_racks(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) {
     let has_rack = |host: &Host| {
         root.find_path(&["hosts", host.name.as_str(), "rack"])
@@ -70,8 +69,6 @@ fn check_racks(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) 
     findings.push(finding);
 }
 
-/// Reports a mix of local and SSH hosts as an error, and warns of a loopback address on one of
-/// several SSH hosts.
 fn check_loopback_addresses(cluster: &Cluster, root: &YamlNode, findings: &mut Vec<Finding>) {
     let is_local = |host: &&Host| matches!(host.connection, HostConnection::Local { .. });
     let local = cluster.hosts.values().find(is_local);

@@ -67,8 +67,6 @@ fn shared_endpoints(cluster: &Cluster, placed: &[PlacedRole<'_>], root: &YamlNod
     findings
 }
 
-/// Returns a warning at the first `outside:` address if no service of the cluster supports such
-/// addresses.
 fn unused_addresses(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],
@@ -83,8 +81,6 @@ fn unused_addresses(
     Some(Finding::warning(ErrorCode::KeyWithoutEffect, span, cause).with_help("remove `outside`"))
 }
 
-/// Returns a warning for each outside port that the inventory sets although no host has an
-/// `outside:` address.
 fn unused_outside_ports(
     cluster: &Cluster,
     placed: &[PlacedRole<'_>],

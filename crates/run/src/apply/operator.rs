@@ -17,7 +17,8 @@ pub trait Operator {
     /// Whether somebody will read a plan's warnings before agreeing to it.
     fn reads_warnings(&self) -> bool;
 
-    /// Whether [`commit`](Self::commit) changes the inventory. Then even an empty plan needs consent.
+    /// Whether [`commit`](Self::commit) changes the inventory. Then even an empty plan needs
+    /// consent.
     fn has_edit(&self) -> bool;
 
     /// Asks whether to go on with what was shown last.

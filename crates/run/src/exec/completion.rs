@@ -625,7 +625,8 @@ mod tests {
             roots: BTreeMap::new(),
             verify: Vec::new(),
         };
-        // The first wave panics, since it comes after one that does not exist. The second waits for it.
+        // The first wave panics, since it comes after one that does not exist. The second waits for
+        // it.
         let waves = [99, 0].map(|earlier| Wave {
             after: vec![earlier],
             ..Wave::default()

@@ -401,7 +401,7 @@ impl<A: JobAgent> JobRollout<'_, A> {
         }
     }
 
-    /// Fetches the status of a run, and repeats the request while the engine may be electing a leader.
+    /// Repeats the request while the engine may be electing a leader.
     async fn fetch_status(&mut self, run: &JobRun) -> Result<JobStatus, Problem> {
         let mut retry = Retry::new("ask for a job's status", POLL_INTERVAL)
             .within(ENGINE_WITHIN * self.patience);

@@ -89,8 +89,8 @@ async fn plaintext_clients_of(
     Some(clients)
 }
 
-/// Parses an address with its port as `/proc/net/tcp` and `tcp6` have them, such as `0100007F:2384`.
-/// An IPv4-mapped address becomes an IPv4 address.
+/// Parses an address with its port as `/proc/net/tcp` and `tcp6` have them, such as
+/// `0100007F:2384`. An IPv4-mapped address becomes an IPv4 address.
 fn parse_socket(field: &str) -> Option<(IpAddr, u16)> {
     let (digits, port) = field.split_once(':')?;
     let address = match digits.len() {

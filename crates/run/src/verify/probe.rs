@@ -341,7 +341,7 @@ impl Prober {
         }
     }
 
-    /// Sends bytes to an instance's port, and returns its answer as text, up to 1 MiB. An empty answer is an error.
+    /// Returns up to 1 MiB of the answer, as text. An empty answer is an error.
     async fn send_and_read(
         &self,
         member: &InstanceView,
