@@ -72,9 +72,12 @@ roles:
       always_restart: true
       # The first start compiles the libraries and creates the tables.
       ready_within: 900
-    ready: &api_ready
+    ready:
+      # At the first request of a task, the server builds the routes of that API and answers nobody
+      # meanwhile: for minutes on a busy board. So that request is ours.
+      - { http: { port: http, path: /execution/health, pattern: healthy } }
       - &answers { http: { port: http, path: /api/v2/monitor/health, pattern: '"metadatabase":\{"status":"healthy"' } }
-    restart: { before: [{ others: *answers }], unhealthy_first: { healthy: *api_ready } }
+    restart: { before: [{ others: *answers }], unhealthy_first: { healthy: &api_ready [*answers] } }
     hidden_log_lines: ['path=/api/v2/(monitor/health|version)']
     status:
       version: { http: { port: http, path: /api/v2/version, pattern: '"version":"([^"]+)"' } }
