@@ -143,7 +143,7 @@ pub(crate) async fn run_scale_command(global: &GlobalArgs, args: &ScaleArgs) -> 
     let counts = requested_counts(args)?;
     if !args.on.is_empty() {
         let [(what, n)] = &counts[..] else {
-            return Err(usage_error(
+            return Err(invalid_count_error(
                 "--on works with one role only: give the number for one role".to_owned(),
             )
             .into());
@@ -207,12 +207,14 @@ fn requested_counts(args: &ScaleArgs) -> Result<Vec<(String, u16)>, CommandFailu
             .split_once('=')
             .and_then(|(role, n)| Some((role, n.parse().ok()?)));
         let Some((role, n)) = parsed else {
-            return Err(usage_error(format!("--role {text}: write SERVICE.ROLE=N")));
+            return Err(invalid_count_error(format!(
+                "--role {text}: write SERVICE.ROLE=N"
+            )));
         };
         counts.push((role.to_owned(), n));
     }
     if counts.is_empty() {
-        return Err(usage_error(
+        return Err(invalid_count_error(
             "no role to scale was given: `sdtd scale --help` lists the options, and `--role SERVICE.ROLE=N` takes any role"
                 .to_owned(),
         ));
@@ -220,7 +222,7 @@ fn requested_counts(args: &ScaleArgs) -> Result<Vec<(String, u16)>, CommandFailu
     Ok(counts)
 }
 
-fn usage_error(cause: String) -> CommandFailure {
+fn invalid_count_error(cause: String) -> CommandFailure {
     CommandFailure::from_cause(FailureKind::Usage, ErrorCode::InvalidArgument, cause)
 }
 

@@ -129,12 +129,12 @@ pub(crate) async fn run_all(global: &GlobalArgs, args: &DrillAllArgs) -> Command
     run_drills(global, opened, found, args.slack.slack).await
 }
 
-fn usage_error(problem: Problem) -> CommandFailure {
+fn invalid_drill_error(problem: Problem) -> CommandFailure {
     CommandFailure::new(FailureKind::Usage, problem)
 }
 
 fn load_drills(catalog: &Catalog) -> Result<Vec<DrillSpec>, CommandFailure> {
-    DrillSpec::load_all(catalog).map_err(usage_error)
+    DrillSpec::load_all(catalog).map_err(invalid_drill_error)
 }
 
 fn without_data_loss(mut drills: Vec<DrillSpec>) -> Vec<DrillSpec> {
@@ -149,7 +149,7 @@ fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure
     let is_file = path.extension().is_some_and(|e| e == "yaml" || e == "yml");
     let read = if is_file {
         let text = std::fs::read_to_string(path).map_err(|e| {
-            usage_error(Problem::new(
+            invalid_drill_error(Problem::new(
                 ErrorCode::LocalFileFailed,
                 format!("{what}: {e}"),
             ))
@@ -163,7 +163,7 @@ fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure
                 "the drills are {}; or name a file that ends in .yaml",
                 names.join(", ")
             );
-            usage_error(
+            invalid_drill_error(
                 Problem::new(
                     ErrorCode::InvalidDrill,
                     format!("there is no drill `{what}`"),
@@ -174,11 +174,13 @@ fn find_drill(catalog: &Catalog, what: &str) -> Result<DrillSpec, CommandFailure
         DrillSpec::parse(what, &file.origin, &file.text)
     };
 
-    let drill = read.map_err(usage_error)?;
-    drill.check_against_catalog(catalog).map_err(usage_error)?;
+    let drill = read.map_err(invalid_drill_error)?;
+    drill
+        .check_against_catalog(catalog)
+        .map_err(invalid_drill_error)?;
     check_drill_name(&drill)
         .map(|()| drill)
-        .map_err(usage_error)
+        .map_err(invalid_drill_error)
 }
 
 /// A drill's name becomes part of a topic's name, and must fit there.
