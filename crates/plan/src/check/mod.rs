@@ -3,10 +3,14 @@
 //! All are made before anything changes. A failed check stops `deploy`; a warning is only shown.
 //! The checks judge the facts, and ask no host themselves.
 //!
-//! A new check is a function that returns a [`HostCheck`], in the file of its subject. Call it from
-//! `host_checks` if it needs the facts of one host, or from `all_checks` if it compares hosts. If
-//! it needs another fact, `operations/facts_requests.rs` asks for it. Its test goes into the same
-//! file, or into a scenario in `tests/scenarios/cases/` if it needs a whole cluster.
+//! To add a check:
+//!
+//! 1. Write a function that returns a [`HostCheck`] in the file of its subject, and call it where
+//!    its neighbours are called. A check that can warn or fail needs an error code.
+//! 2. If it needs another path or unit, `operations/facts_requests.rs` asks for it. For a new kind
+//!    of fact, see the price list in `ARCHITECTURE.md`.
+//! 3. Test it in a scenario, as `tests/scenarios/cases/check.txt` does. The scenarios that run
+//!    `check` count the checks that pass, so their numbers change too.
 
 pub mod certificate_validity;
 mod clocks_and_copies;

@@ -1,8 +1,9 @@
 //! The gates of restarts: what must hold before a member of a role goes down, and after it is back.
 //!
-//! Every wave that takes running members down gets its gates from [`RestartGates`]: in a deploy, in
-//! `sdtd restart` and in `sdtd maintain`. The executor only waits for the probes that the wave
-//! names.
+//! Every restart gets its gates from [`RestartGates`]: in a deploy, in `sdtd restart` and in
+//! `sdtd maintain`. The executor only waits for the probes that the wave names, in
+//! `crates/run/src/exec/readiness.rs`. Members that leave or start empty have other conditions
+//! (`member_removal.rs`, `instance_changes.rs`).
 //!
 //! 1. The probes come from the role's descriptor: `restart.before` and `ready`.
 //! 2. The user's options say how many members may be down at once, and may choose weaker probes.

@@ -3,8 +3,9 @@
 //! 1. Plan, and ask the running services what the plan would make unavailable.
 //! 2. Show the plan, and ask the [`Operator`]. We ask before we lock, so that an open question
 //!    blocks nobody.
-//! 3. Lock the cluster, and read the hosts again. If they need another plan by now, release the
-//!    lock and ask about that one (`recheck`).
+//! 3. Lock the cluster, and read the hosts again (`recheck`). If a deployment needs another plan by
+//!    now, release the lock and ask about that one. Any other plan, and a saved one, is refused if
+//!    its hosts have changed.
 //! 4. Let the operator save the inventory and the secrets, and execute the plan.
 //! 5. If it fails, roll back the services that ask for that (`failure_rollback`).
 //! 6. Otherwise verify the cluster and plan again, which must find nothing (`follow_up`). The lock
