@@ -16,7 +16,7 @@ use serde::Serialize;
 use sdtd_drill::drill_run::SelfInvocation;
 use sdtd_model::format::shell::quote_if_needed;
 
-use crate::report::{ANSWERS_VARIABLE, Question};
+use crate::report::{ANSWERS_VARIABLE, FILTER_VARIABLE, Question};
 
 /// The most bytes of output that are kept; the run's log has all of it.
 const OUTPUT_LIMIT: usize = 1 << 20;
@@ -142,6 +142,7 @@ impl ActionRunner {
             .map(|word| quote_if_needed(&word.to_string_lossy()))
             .collect();
         command.env(ANSWERS_VARIABLE, "1").env("NO_COLOR", "1");
+        command.env_remove(FILTER_VARIABLE);
         command.envs(invocation.sudo_keyring.child_environment());
         // Ctrl-C for the dashboard must not reach it.
         command

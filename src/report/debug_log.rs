@@ -4,8 +4,8 @@
 //!    can be explained without making it happen again.
 //! 2. `SDTD_LOG` shows it on standard error too, for every command.
 //! 3. Known secrets are masked, as in all output. That is only the last barrier: the secrets on the
-//!    hosts are unknown until the facts are read. So nobody logs payloads, and nobody shortens a
-//!    line before it comes here, since half a secret would not be recognized.
+//!    hosts are unknown until the facts are read. So nobody logs payloads. A line should not be
+//!    shortened before it comes here either, since half a secret would not be recognized.
 //! 4. Nothing grows without bound, and a debug log that can't be written never ends a run.
 
 use std::collections::VecDeque;
@@ -14,14 +14,16 @@ use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
+use regex_lite::{Captures, Regex};
 use tracing::debug;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::prelude::*;
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Event, EventKind, Problem};
+use sdtd_model::secret::DOTS;
 
 use super::Reporter;
 use super::debug_log_file::{DebugLogFile, debug_log_path, remove_old_debug_logs};
@@ -30,7 +32,7 @@ use super::secret_mask::SecretMask;
 use super::style::remove_control_characters;
 
 /// The environment variable that says what is shown on standard error.
-const FILTER_VARIABLE: &str = "SDTD_LOG";
+pub const FILTER_VARIABLE: &str = "SDTD_LOG";
 /// How the names of our crates begin. Libraries are left out: they don't know what is secret.
 const OUR_CRATES: &str = "sdtd";
 /// The most bytes of one entry.
@@ -106,13 +108,27 @@ fn invalid_filter(part: &str) -> Problem {
 /// looks like an entry.
 fn prepare_entry(raw: &str) -> String {
     let lines: Vec<String> = raw.lines().map(remove_control_characters).collect();
-    let mut entry = SecretMask::default().mask_text(&lines.join("\n    "));
+    let mut entry = mask_urls(&SecretMask::default().mask_text(&lines.join("\n    ")));
 
     if entry.len() > ENTRY_LIMIT {
         entry.truncate(entry.floor_char_boundary(ENTRY_LIMIT));
         entry.push('…');
     }
     entry + "\n"
+}
+
+/// Masks the login and the query of each URL. That of a package may have a token which the mask
+/// does not know.
+fn mask_urls(text: &str) -> String {
+    static URL: LazyLock<Regex> = LazyLock::new(|| {
+        Regex::new(r#"(https?://)([^\s/@]+@)?([^\s?"]*)(\?[^\s"]*)?"#).expect("a valid pattern")
+    });
+    let masked = URL.replace_all(text, |url: &Captures<'_>| {
+        let login = url.get(2).map_or(String::new(), |_| format!("{DOTS}@"));
+        let query = url.get(4).map_or(String::new(), |_| format!("?{DOTS}"));
+        format!("{}{login}{}{query}", &url[1], &url[3])
+    });
+    masked.into_owned()
 }
 
 /// Writes entries to standard error. The subscriber passes each entry in one call.
@@ -296,6 +312,15 @@ mod tests {
         assert!(filter.would_enable("sdtd_host::lock", &Level::TRACE));
         assert!(!filter.would_enable("sdtd_plan::planner", &Level::DEBUG));
         assert!(!filter.would_enable("hyper_util", &Level::DEBUG));
+    }
+
+    #[test]
+    fn the_login_and_the_query_of_a_url_are_masked() {
+        let entry = prepare_entry("archive https://me:t0ken@files.local/a.tgz?key=t0ken failed");
+        assert_eq!(
+            entry,
+            "archive https://••••@files.local/a.tgz?•••• failed\n"
+        );
     }
 
     #[test]

@@ -46,7 +46,7 @@ pub use ask::{
     ANSWERS_VARIABLE, Question, ask_line, ask_secret, ask_until_valid, ask_yes, can_ask,
     can_ask_secret, can_confirm, is_answered_by_program, print_failure, print_note,
 };
-pub use debug_log::start_debug_log;
+pub use debug_log::{FILTER_VARIABLE, start_debug_log};
 pub use debug_log_file::debug_log_path;
 pub use drive::report_events;
 pub use error_text::{error_explanation, error_reference};

@@ -59,11 +59,16 @@ impl SecretMask {
         for secret in secrets {
             let secret = secret.as_ref();
             for part in std::iter::once(secret).chain(secret.lines()).map(str::trim) {
-                needles.push(part.to_owned());
-                needles.push(escape_json(part));
-                needles.push(escape_as_debug(part));
-                needles.push(super::style::remove_control_characters(part));
-                needles.extend(list_written_forms(part));
+                let mut forms = vec![
+                    part.to_owned(),
+                    super::style::remove_control_characters(part),
+                ];
+                forms.extend(list_written_forms(part));
+
+                // A line of a file can be escaped once more, as part of an event or a log's field.
+                for form in forms {
+                    needles.extend([escape_json(&form), escape_as_debug(&form), form]);
+                }
             }
         }
         needles.retain(|needle| needle.chars().count() >= SHORTEST);
@@ -186,6 +191,13 @@ mod tests {
             "a=•••• b=•••• abc"
         );
         assert_eq!(format!("{secrets:?}"), "Secrets { count: 2 }");
+    }
+
+    #[test]
+    fn a_secret_that_a_file_escapes_is_hidden_when_it_is_escaped_again() {
+        let secrets = SecretMask::new(["it's-secret"]);
+        let field = format!("{:?}", r"password='it'\''s-secret'");
+        assert!(!secrets.mask_text(&field).contains("s-secret"), "{field}");
     }
 
     #[test]

@@ -56,7 +56,8 @@ pub(crate) async fn run_exec_command(global: &GlobalArgs, args: &ExecArgs) -> Co
     let job_for_host = |host: HostName| ScriptJob {
         who: host.to_string(),
         host,
-        script: format!("(\n{command}\n) </dev/null 2>&1"),
+        // The debug log quotes a script from its last assignment on, and the command may have a secret.
+        script: format!("(\n{command}\n) </dev/null 2>&1\ncode=$?\n(exit $code)"),
         within,
         shown: LineFilter::default(),
     };
