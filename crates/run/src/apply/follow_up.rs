@@ -104,7 +104,10 @@ async fn plan_remaining_changes(
     if follow_up != FollowUp::VerifyAndPlan {
         return Ok(None);
     }
-    let quiet = session.without_events();
+
+    // A requested replacement is done by now. The records have those that still matter.
+    let mut quiet = session.without_events();
+    quiet.inventory.replaced.clear();
     let again = prepare_plan(&quiet, &Request::default(), PackagePolicy::OnlyName).await?;
 
     for warning in missing_marker_warnings(session.plan_input(&again.observed)) {
