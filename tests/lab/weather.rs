@@ -86,7 +86,7 @@ fn kill_under_load(lab: &mut Lab, cli: &Cli, host: &str) {
     let deadline = Instant::now() + Duration::from_secs(900);
     loop {
         std::thread::sleep(Duration::from_secs(30));
-        let status = cli.run(&["status"]);
+        let status = cli.run(&["status", "--patience", "4"]);
         if status.code == Some(0) {
             break;
         }
