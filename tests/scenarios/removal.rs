@@ -319,6 +319,33 @@ fn every_service_is_added_and_removed_although_runs_are_killed() {
     assert!(failed.is_empty(), "{failed:?}");
 }
 
+/// Zeppelin keeps what people set on its page in a file that sdtd writes for the first start.
+#[test]
+fn a_resumed_deploy_keeps_what_a_service_wrote_to_its_first_start_file() {
+    let service = "zeppelin".parse().unwrap();
+    let without = inventory_without(&service, &plans::catalog());
+    let with = without.clone() + &entry_of("zeppelin");
+    let mut simulator = Simulator::new();
+    simulator.inventory.clone_from(&with);
+    prepare_hosts(&simulator);
+
+    with_paused_time(async {
+        simulator.inventory = without;
+        deploy(&mut simulator).await;
+        simulator.inventory = with;
+        let before = Checkpoint::of(&simulator);
+        let steps = deploy(&mut simulator).await.done;
+        let start = steps
+            .iter()
+            .position(|step| step.ends_with("start zeppelin-server"));
+
+        before.restore(&simulator);
+        let after_start = Sample(steps.len(), start.unwrap() + 1);
+        let cuts = (Interruption::Killed, after_start);
+        run_with_interruptions(&mut simulator, &Request::default(), cuts).await;
+    });
+}
+
 #[test]
 fn a_removal_converges_after_a_fault_in_any_step() {
     let service = "postgresql".parse().unwrap();

@@ -163,10 +163,7 @@ pub(super) fn plan_stage(
     ));
 
     for one in &mut desired {
-        // A reinitialized instance gets no first-start files: it must get the state from its peers.
-        let begun = initialized_data.has_role(&one.member.id)
-            && !joins_single_member(context, one, &initialized_data);
-        one.files.retain(|file| !(begun && file.first_start_only));
+        drop_used_first_start_files(context, one, &initialized_data);
         repeat_init_for_new_folders(one, &initialized_data, input.facts);
     }
     refuse_if_any(refused)?;
@@ -454,6 +451,27 @@ fn leaving_host_cleanup(input: PlanInput<'_>) -> Vec<Batch> {
         batches.push(batch);
     }
     batches
+}
+
+fn drop_used_first_start_files(
+    context: &RenderContext<'_>,
+    desired: &mut DesiredInstance,
+    initialized_data: &InitializedData,
+) {
+    // A reinitialized instance gets none: it must get the state from its peers.
+    let role_has_data = initialized_data.has_role(&desired.member.id)
+        && !joins_single_member(context, desired, initialized_data);
+
+    // After an interrupted first deploy an instance can run although no list has its data yet. It
+    // may have changed these files since.
+    let facts = context.facts.get(&desired.member.id.host);
+    let unit = facts.and_then(|facts| facts.units.get(&desired.member.unit));
+    let runs = unit.is_some_and(|unit| unit.active && !unit.is_crash_looping());
+
+    desired.files.retain(|file| {
+        let exists = facts.is_some_and(|facts| facts.files.contains_key(&file.path));
+        !(file.first_start_only && (role_has_data || runs && exists))
+    });
 }
 
 /// Whether an instance never had data, and its role has exactly one other member.
