@@ -38,7 +38,7 @@ impl UpstreamKeys<'_> {
         let value = &value.trim().replace(", ", ",");
         match value_type {
             "" => None,
-            // Kafka and Hadoop replace such a reference themselves.
+            // Some services replace such a reference themselves.
             _ if value.contains("${") => None,
             lists if lists.contains(',') && value.is_empty() => None,
             "integer" => value
