@@ -120,7 +120,9 @@ async fn run_request(simulator: &mut Simulator, request: &Request) -> RunResult 
     planned.plan.view.verify.clear();
     for role in &mut planned.plan.view.roles {
         role.verify.clear();
-        role.quorum = None;
+        if role.role.service.as_str() != "zookeeper" {
+            role.quorum = None;
+        }
     }
 
     simulator.observer.lock().unwrap().allows_shutdown = true;

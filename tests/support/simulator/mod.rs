@@ -527,7 +527,9 @@ impl Simulator {
     /// Asserts that a new run has an empty plan, and that verification passes.
     pub async fn assert_converged(&mut self) {
         self.reinitialize.clear();
-        let (session, mut collected) = self.create_session();
+        let (mut session, mut collected) = self.create_session();
+        // The next run is a plain deploy, which knows of replaced hosts from the records alone.
+        session.inventory.replaced.clear();
         let next = prepare_plan(&session, &Request::default(), PackagePolicy::OnlyName)
             .await
             .unwrap_or_else(|e| panic!("planning fails after the run: {e}"));
