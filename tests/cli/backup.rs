@@ -349,11 +349,15 @@ fn watch_backs_up_when_it_is_due_and_alerts_until_a_backup_succeeds() {
 
     // After a failure, `watch` backs off, unless the backup interval is shorter.
     fs::remove_file(cluster.data_file("a", "broken")).unwrap();
-    cluster.run(watch).assert_code(4);
+    let waiting = cluster.run(watch).assert_code(4);
+    waiting.assert_contains(&["The last backup has failed"]);
     assert!(cluster.list_saved().is_empty());
+
+    // The exit code says nothing from here on: the disk of this machine may raise an alert too.
     let soon = cluster.run(&format!("{watch} --backup-every 1s"));
-    soon.assert_success()
-        .assert_contains(&["backed up", "no alerts"]);
-    cluster.run(watch).assert_success();
+    soon.assert_contains(&["backed up", "over: The last backup has failed"]);
+    let later = cluster.run(watch).stdout;
+    assert!(later.contains("no alerts") || later.contains("open: "));
+    assert!(!later.contains("backup"), "{later}");
     assert_eq!(cluster.list_saved().len(), 1);
 }
