@@ -20,7 +20,8 @@ One YAML file lists the hosts and the services to run on them. `sdtd plan --offl
 once, without contacting a host.
 
 - A value may contain `${NAME}` or `${NAME:-default}`, taken from the secrets or the environment; `$$` is a dollar sign. Within
-  `{ … }` and `[ … ]`, quote it: `\"${NAME}\"`. Messages show the name, never the value.
+  `{ … }` and `[ … ]`, quote it: `\"${NAME}\"`. Values from the secrets are hidden in messages and logs. Values from the
+  environment are not, so put passwords into the secrets.
 - [Sizes and times](reference/units.md) need a unit: `256M`, `1.5G` (M is 1024 × 1024 bytes), `90s`, `1d`.
 - Paths on your machine (`key`, `config` under `ssh`, `package`, `root`, `files`) may begin with `~`; relative paths begin at
   the inventory's folder. Paths on the hosts (`data`) must be full paths.
