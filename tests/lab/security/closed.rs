@@ -7,7 +7,9 @@ use crate::support::load::slack;
 
 use super::cluster::{SECRETS, SecuredCluster, USERS};
 use super::leaks::{ProcessWatch, assert_no_leaks};
-use super::programs::{ShopProgram, assert_printed_settings_work, run_kcat};
+use super::programs::{
+    ShopProgram, assert_kcat_is_refused, assert_printed_settings_work, run_kcat,
+};
 
 /// The password that the operator chooses. It has characters that each kind of client needs escaped.
 const GIVEN_PASSWORD: &str = r#"planted"=;$pass#word"#;
@@ -79,7 +81,7 @@ fn assert_refusals_are_explained(cluster: &SecuredCluster) {
     let wrong = cluster
         .client_settings("shop", "kcat")
         .replace("planted", "guessed");
-    run_kcat(cluster, &wrong, "kcat -L -m 3").assert_code(1);
+    assert_kcat_is_refused(cluster, &wrong, "invalid credentials");
     cluster.run("status").assert_contains(&[
         REFUSED,
         "10.77.0.254 has a wrong name or password",

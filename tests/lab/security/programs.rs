@@ -138,6 +138,16 @@ pub fn run_kcat(cluster: &SecuredCluster, settings: &str, script: &str) -> Comma
     run_with_timeout(shell.env("LD_LIBRARY_PATH", install_python_client()), 60)
 }
 
+/// Checks that `kcat` gets no metadata with these settings, and that it names `reason`.
+///
+/// Its exit code varies: `kcat` exits while librdkafka's threads still connect, and now and then one
+/// of them crashes in OpenSSL, which is being unloaded.
+pub fn assert_kcat_is_refused(cluster: &SecuredCluster, settings: &str, reason: &str) {
+    let output = run_kcat(cluster, settings, "kcat -L -m 3")
+        .assert_contains(&[reason, "Failed to acquire metadata"]);
+    assert_ne!(output.code, Some(0), "{}", output.combined());
+}
+
 /// Checks that `kcat` and Kafka's console tools exchange messages with the settings that `sdtd
 /// users show` prints.
 pub fn assert_printed_settings_work(cluster: &SecuredCluster, lab: &Lab) {

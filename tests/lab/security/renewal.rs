@@ -8,7 +8,7 @@ use crate::support::lab::Lab;
 
 use super::cluster::{SECRETS, SecuredCluster, USERS, forge_certificate};
 use super::leaks::{ProcessWatch, assert_no_leaks};
-use super::programs::{ShopProgram, run_kcat};
+use super::programs::{ShopProgram, assert_kcat_is_refused};
 
 /// The lifetime of the first certificates. It must outlast two deploys on a busy machine.
 const LIFE: Duration = Duration::from_secs(240);
@@ -92,12 +92,8 @@ fn renew_and_replace(lab: &mut Lab, services: &str) {
     program.finish();
 
     let kcat = cluster.client_settings("shop", "kcat");
-    run_kcat(
-        &cluster,
-        &kcat.replace("lab.ca.pem", "old.ca.pem"),
-        "kcat -L -m 3",
-    )
-    .assert_code(1);
+    let with_old_authority = kcat.replace("lab.ca.pem", "old.ca.pem");
+    assert_kcat_is_refused(&cluster, &with_old_authority, "certificate verify failed");
     assert!(
         !cluster
             .read("lab.ca.pem")
