@@ -17,6 +17,7 @@ pub mod authoring;
 pub mod cli;
 pub mod dashboard;
 pub mod diagram;
+pub mod document;
 pub mod exit_code;
 pub mod report;
 pub mod support;

@@ -113,6 +113,7 @@ fn allowed_names<'a>(
         | "JobEngineSpec.agent"
         | "BackupSpec.hook"
         | "ServiceDescriptor.delete_hook"
+        | "RoleSpec.readdress_hook"
         | "MigrationUndoHook.hook"
         | "ServiceSecuritySpec.after_phase"
         | "DrainHooks.before_stop"

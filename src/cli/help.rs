@@ -18,7 +18,15 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ),
     (
         "Look at it",
-        &["status", "top", "dashboard", "watch", "logs", "diagram"],
+        &[
+            "status",
+            "top",
+            "dashboard",
+            "watch",
+            "logs",
+            "diagram",
+            "report",
+        ],
     ),
     (
         "Use it",

@@ -61,6 +61,10 @@ enum Command {
     ///
     /// It contacts no host.
     Diagram(diagram::DiagramArgs),
+    /// Write a report with the diagram, benchmarks and drills.
+    ///
+    /// It is one HTML or Markdown file, in English or French, without secrets.
+    Report(commands::look::report::ReportArgs),
     /// Show the state, version and health of each instance.
     Status(status::StatusArgs),
     /// Test whether the cluster works.
@@ -100,7 +104,7 @@ enum Command {
     /// Start stopped instances, in the right order.
     Start(start_stop::StartStopArgs),
     /// Stop running instances, in reverse order.
-    Stop(start_stop::StartStopArgs),
+    Stop(start_stop::StopArgs),
     /// Restart instances one at a time.
     ///
     /// Each restarts only while the others are healthy.
@@ -256,6 +260,7 @@ async fn run_command(cli: &Cli) -> CommandResult {
         Command::Check(args) => check::run_check_command(global, args).await?,
         Command::Plan(args) => plan::run_plan_command(global, args).await?,
         Command::Diagram(args) => diagram::run_diagram_command(global, args)?,
+        Command::Report(args) => commands::look::report::run_report_command(global, args).await?,
         Command::Deploy(args) => deploy::run_deploy_command(global, args).await?,
         Command::Status(args) => status::run_status_command(global, args).await?,
         Command::Verify(args) => verify::run_verify_command(global, args).await?,

@@ -1,5 +1,6 @@
 # Only where the data have a disk of their own: elsewhere it is passed over.
 title: The disk of a partition leader is full for 60 s
+french-title: Le disque d'un leader de partition est plein pendant 60 s
 target: { roles: [kafka.broker, kafka.node], which: leads }
 do: disk-full
 seconds: 60

@@ -1,5 +1,6 @@
 # About as long as a session: leaders may move, but the cluster is whole again by itself.
 title: A partition leader is paused for 10 s
+french-title: Un leader de partition est suspendu pendant 10 s
 target: { roles: [kafka.broker, kafka.node], which: leads }
 do: pause
 seconds: 10

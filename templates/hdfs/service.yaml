@@ -183,6 +183,7 @@ roles:
       file system: { port: names, scheme: hdfs, when: { pair: false } }
       names-ui: { port: names-http, page: true }
     stored_addresses: [names]
+    readdress_hook: hooks/readdress.sh
     # The one at work: the other one shows what it does not lead.
     endpoints: { names-ui: { port: names-http, balancer_port: 19870, check: { http: { port: names-http, path: /isActive } } } }
     memory: { heap: { percent: 12, min: 128, max: 2048 }, overhead: 120 }

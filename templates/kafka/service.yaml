@@ -316,6 +316,7 @@ roles:
     # No reload: the client that follows the metadata keeps the certificate of its start (KAFKA-20025).
     tls: { ports: [controller-peers], replaced_ports: { controller: controller-peers } }
     stored_addresses: [controller, controller-peers]
+    readdress_hook: hooks/readdress.sh
     memory: { heap: { percent: 10, min: 128, max: 1024, fixed_rule: true }, overhead: 100 }
     data: { suffix: -controller, marker: meta.properties, may_reinitialize: [{ driver: kafka/replaceable }] }
     files:
@@ -411,6 +412,8 @@ roles:
       - *tools-log2
       - *format-file
       - *move-file
+    # Brokers have a copy of the controllers' log, and find them by it.
+    readdress_hook: hooks/readdress.sh
     # Folders of brokers that were there before their controllers are left alone.
     init: [{ name: format, hook: hooks/format.sh, when: { mode: kraft }, each_folder: true }]
     run: *run

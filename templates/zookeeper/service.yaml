@@ -135,12 +135,12 @@ roles:
     ready:
       - { tcp: client }
       - { send: { port: client, text: srvr, pattern: '(?m)^Mode: (leader|follower|standalone)' } }
-      - { send: { port: client, text: isro, pattern: '^(rw)' } }
+      - { send: { port: client, text: isro, pattern: '^(rw)', otherwise: &alone it waits for a majority of the servers } }
       - quorum
     restart:
       before: [quorum]
       unhealthy_first:
-        healthy: [{ send: { port: client, text: isro, pattern: '^(rw)' } }]
+        healthy: [{ send: { port: client, text: isro, pattern: '^(rw)', otherwise: *alone } }]
         before: [quorum_of_others]
       within: 300
     lifecycle:
@@ -153,7 +153,7 @@ roles:
           synced: { send: { port: client, text: mntr, pattern: '(?m)^zk_synced_followers\s+(\d+)' } }
         joined:
           - { send: { port: client, text: srvr, pattern: '(?m)^Mode: (follower|leader)' } }
-          - { send: { port: client, text: isro, pattern: '^(rw)' } }
+          - { send: { port: client, text: isro, pattern: '^(rw)', otherwise: *alone } }
         # Not its port alone: a JVM that is being started takes connections seconds before it answers any.
         second_joined: [{ send: { port: client, text: ruok, pattern: '^(imok)' } }]
         # It refuses clients that have seen a later change than its own last one, and the epoch of an election counts
@@ -175,7 +175,7 @@ roles:
       version: { send: { port: client, text: srvr, pattern: 'Zookeeper version: (\d+\.\d+\.\d+)' } }
       health:
         - { send: { port: client, text: ruok, pattern: '^(imok)' } }
-        - { send: { port: client, text: isro, pattern: '^(rw)' } }
+        - { send: { port: client, text: isro, pattern: '^(rw)', otherwise: *alone } }
     verify:
       - { tcp: client }
-      - { send: { port: client, text: isro, pattern: '^(rw)' } }
+      - { send: { port: client, text: isro, pattern: '^(rw)', otherwise: *alone } }

@@ -1,6 +1,7 @@
 //! The program as a user runs it: a file for each command or feature. No real service is started.
 
 mod backup;
+mod boards;
 pub mod bundle;
 mod check;
 mod confirmation;
@@ -11,6 +12,7 @@ mod docs;
 mod inherited_files;
 mod init;
 mod package_sources;
+mod report;
 mod scale;
 mod secrets;
 mod service;

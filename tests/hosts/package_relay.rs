@@ -150,6 +150,7 @@ impl RelayFixture {
                 leaving: Vec::new(),
                 roles: Vec::new(),
                 absent: BTreeSet::new(),
+                accepted_losses: Default::default(),
                 roots: BTreeMap::new(),
                 verify: Vec::new(),
             },

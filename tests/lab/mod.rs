@@ -2,6 +2,7 @@
 
 mod address_change;
 mod alerts;
+mod another_network;
 mod architectures;
 mod bench;
 mod cassandra;
@@ -21,6 +22,7 @@ mod foreign_files;
 mod full_disk;
 mod hadoop;
 mod host_faults;
+mod host_off;
 mod interruptions;
 mod jobs;
 mod killed_runs;
@@ -82,6 +84,13 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     address_change::kraft_3_follows_a_new_address,
     address_change::kraft_4_follows_a_new_address,
     address_change::zookeeper_follows_a_new_address,
+    another_network::kraft_3_keeps_its_messages,
+    another_network::kraft_4_keeps_its_messages,
+    another_network::zookeeper_keeps_its_messages,
+    another_network::hdfs_and_postgresql_keep_their_data,
+    another_network::a_cluster_that_was_powered_off_returns_by_itself,
+    host_off::commands_answer_and_a_dead_card_is_replaced_with_zookeeper,
+    host_off::commands_answer_and_a_dead_card_is_replaced_with_kraft,
     kraft_changes::kraft_is_upgraded_from_3_to_4_under_load,
     replace_with::another_host_replaces_a_dead_kraft_controller,
     replace_with::another_host_replaces_a_dead_zookeeper_server,

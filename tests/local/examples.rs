@@ -15,10 +15,14 @@ pub fn the_tp3_example_prints_what_its_page_shows() {
             .replace("localhost", &address(9, 0))
     };
     let inventory = cli.write_inventory(&read_example("inventory.yaml"));
-    let page =
-        read_example("README.md").replace("examples/tp3/inventory.yaml", path_str(&inventory));
+    let page = read_example("README.md")
+        .replace("examples/tp3/inventory.yaml", path_str(&inventory))
+        .replace(
+            "examples/tp3/velib",
+            path_str(&project_path("examples/tp3/velib")),
+        );
     let _cleanup = DestroyOnDrop(&cli, inventory);
-    walk_through(&cli, &page, 400);
+    walk_through(&cli, &page, 500);
 }
 
 pub fn the_jobs_of_the_streams_example_produce_their_results() {

@@ -68,6 +68,7 @@ impl Brokers {
             members: brokers.iter().map(member).collect(),
             roles: Vec::new(),
             absent: BTreeSet::new(),
+            accepted_losses: Default::default(),
             roots: BTreeMap::new(),
             verify: Vec::new(),
         };

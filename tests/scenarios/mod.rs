@@ -13,3 +13,4 @@ mod outdated_plans;
 mod removal;
 mod replace_with;
 mod security;
+mod ways_on;

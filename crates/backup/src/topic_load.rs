@@ -139,6 +139,7 @@ impl TopicStore<'_> {
             topic: name.to_owned(),
             compression: BatchCompression::Lz4,
             timeout: self.time_limit(),
+            max_batch_bytes: None,
         };
         let (sender, batches) = mpsc::channel(2);
         let mut ignore_acknowledged = |_: &[QueuedMessage]| {};

@@ -330,7 +330,7 @@ impl ServiceDescriptor {
     }
 
     /// Returns the hooks that hosts do not need with these settings: those of init steps that don't
-    /// run, those of migrations that are not in progress, and `delete_hook`.
+    /// run, those of migrations that are not in progress, `delete_hook` and `readdress_hook`.
     #[must_use]
     pub fn unused_hooks(&self, settings: &BTreeMap<String, serde_json::Value>) -> BTreeSet<&str> {
         let mut used = BTreeSet::new();
@@ -354,8 +354,13 @@ impl ServiceDescriptor {
             }
         }
 
-        // The removal of another service writes this hook when it needs it.
+        // Plans write these hooks when they need them.
         unused.extend(self.delete_hook.as_deref());
+        unused.extend(
+            self.roles
+                .values()
+                .flat_map(|role| role.readdress_hook.as_deref()),
+        );
 
         // Several steps may share a hook: one that runs is enough to keep it.
         &unused - &used

@@ -69,6 +69,9 @@ hook_variables! {
     PATHS = "SDTD_PATHS", set: "only for `delete_hook`";
     /// A file with a key and a certificate in the name of the service whose paths are deleted.
     OWNER_KEY = "SDTD_OWNER_KEY", set: "only for `delete_hook`, if the instance has a certificate";
+    /// The new address of each numbered instance of the service, as `NUMBER=ADDRESS`, separated by
+    /// blanks.
+    ADDRESSES = "SDTD_ADDRESSES", set: "only for `readdress_hook`";
     /// `1` if other members have data already.
     JOINS = "SDTD_JOINS", set: "only then, and only for `init` steps before the first start";
     /// `1` if an earlier run of the same hook was interrupted.

@@ -40,6 +40,10 @@ pub enum Probe {
         text: String,
         /// A regular expression that the answer must match; its first group is the captured value.
         pattern: String,
+        /// What any other answer means, for people. Without it, the answer is shown as it is.
+        /// For services that answer in codes.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        otherwise: Option<String>,
     },
     /// A hook that runs on the host as the service's user: exit code 0 is yes, 1 not yet,
     /// 2 broken; the last line of its standard output is the captured value.

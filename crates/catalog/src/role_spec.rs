@@ -66,11 +66,15 @@ pub struct RoleSpec {
     /// certificate may look at topics and groups. For services that watch the others.
     #[serde(default)]
     pub monitor: Option<MonitorSpec>,
-    /// The names of ports whose addresses other members store in their data. These ports and
-    /// the hosts' addresses can't change after the first deployment, unless the role has a
-    /// `dynamic_quorum`, whose driver updates them.
+    /// The names of ports whose addresses other members store in their data. These ports can't
+    /// change after the first deployment. If a member's host gets a new address, the cluster is
+    /// stopped and started again, unless the driver of a `dynamic_quorum` can update it.
     #[serde(default)]
     pub stored_addresses: Vec<String>,
+    /// A hook that corrects the addresses in an instance's data after the cluster was stopped for
+    /// new addresses. It runs before the instance starts, and may run again.
+    #[serde(default)]
+    pub readdress_hook: Option<String>,
     /// The memory that an instance needs.
     #[serde(default)]
     pub memory: Option<MemorySpec>,

@@ -17,6 +17,7 @@ use sdtd_plan_model::InstanceView;
 
 use super::drill_context::{DrillContext, LEAST, elapsed_ms};
 use super::drill_spec::{DrillSpec, FaultSpec};
+use super::history::{Milestone, PastDrill, Timeline, count_lost_messages};
 use super::observer::{self, TargetObserver};
 use super::proof::{FaultObservations, prove_fault};
 use super::target::{self, candidate_targets};
@@ -69,6 +70,35 @@ pub struct DrillReport {
     pub record: PathBuf,
     /// The verdict on the load: which messages were lost, if any.
     pub verdict: Option<LoadVerdict>,
+    /// What happened when.
+    pub timeline: Timeline,
+}
+
+impl DrillReport {
+    /// Returns what is kept of this run of `drill`, which has just ended.
+    #[must_use]
+    pub fn to_past_drill(&self, drill: &DrillSpec) -> PastDrill {
+        PastDrill {
+            time_ms: unix_time_ms(),
+            title: self.title.clone(),
+            french_title: drill.french_title.clone(),
+            target: self.target.clone(),
+            wrong: self.wrong.clone(),
+            acknowledged: self.verdict.as_ref().map(|verdict| verdict.acked),
+            lost: self.verdict.as_ref().and_then(count_lost_messages),
+            pause_ms: self.pause_ms,
+            timeline: self.timeline.clone(),
+        }
+    }
+
+    /// Adds a milestone that has just been reached, if there was a fault.
+    fn note_milestone(&mut self, milestone: Milestone) {
+        if let Some(window) = self.window {
+            self.timeline.note(Milestone::Fault, 0);
+            self.timeline
+                .note(milestone, unix_time_ms().saturating_sub(window.from));
+        }
+    }
 }
 
 /// Runs a drill, and cleans up after it. It never fails: whatever goes wrong is in the report. A
@@ -101,6 +131,7 @@ pub async fn run_drill(context: &DrillContext, drill: &DrillSpec) -> DrillReport
             topic,
             record,
             verdict: None,
+            timeline: Timeline::default(),
         },
     };
 
@@ -278,7 +309,7 @@ impl DrillRun<'_> {
         let lasted = watch.observe_during_fault(&host, load, from).await;
         let lifted = host.end_fault().await;
         let back = match (&lasted, &lifted) {
-            (Ok(()), Ok(_)) => watch.observe_recovery(&host).await,
+            (Ok(()), Ok(_)) => watch.observe_recovery(&host, from).await,
             _ => Ok(()),
         };
 
@@ -286,7 +317,11 @@ impl DrillRun<'_> {
             from,
             to: unix_time_ms(),
         });
+        self.report.timeline = watch.timeline;
         self.observations = watch.observations;
+        if self.observations.is_recovered(self.drill.fault) {
+            self.report.note_milestone(Milestone::Back);
+        }
         lasted.and(lifted.map(|_| ())).and(back)
     }
 
@@ -345,6 +380,7 @@ impl DrillRun<'_> {
         let within = match recovery {
             Ok(()) => {
                 self.report.recovery_ms = Some(elapsed_ms(began));
+                self.report.note_milestone(Milestone::InSync);
                 WHOLE
             }
             Err(problem) => {

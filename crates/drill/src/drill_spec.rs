@@ -52,6 +52,9 @@ pub struct DrillSpec {
     pub name: String,
     /// What happens, in a few words.
     pub title: String,
+    /// The same in French, for `sdtd report`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub french_title: Option<String>,
     /// The instance to which it happens.
     pub target: FaultTarget,
     /// The fault.

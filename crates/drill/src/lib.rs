@@ -21,6 +21,7 @@ mod drill_host;
 pub mod drill_run;
 pub mod drill_spec;
 mod health;
+pub mod history;
 #[cfg(test)]
 mod host_script_tests;
 mod killed_move;

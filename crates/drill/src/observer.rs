@@ -8,12 +8,14 @@ use tokio::time::{Instant, sleep, timeout};
 use sdtd_driver::PartitionInfo;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
+use sdtd_model::unix_time_ms;
 use sdtd_plan_model::InstanceView;
 use sdtd_run::verify::Prober;
 
 use super::drill_context::{DrillContext, LEAST};
 use super::drill_host::{DrillHost, HostFault};
 use super::drill_spec::{DrillSpec, FaultSpec, InSyncExpectation, MemberSelector};
+use super::history::{Milestone, Timeline};
 use super::load_process::LoadProcess;
 use super::proof::FaultObservations;
 use super::target::{broker_id, find_by_probe, prober_without};
@@ -117,6 +119,8 @@ pub struct TargetObserver<'a> {
     units: Vec<String>,
     /// Everything observed so far.
     pub observations: FaultObservations,
+    /// When the other members reacted.
+    pub timeline: Timeline,
 }
 
 impl<'a> TargetObserver<'a> {
@@ -134,6 +138,7 @@ impl<'a> TargetObserver<'a> {
             peer_prober: prober_without(context, target),
             units: Vec::new(),
             observations: FaultObservations::default(),
+            timeline: Timeline(vec![(Milestone::Fault, 0)]),
         }
     }
 
@@ -167,7 +172,7 @@ impl<'a> TargetObserver<'a> {
         let began = Instant::now();
         let lasts = Duration::from_secs(self.drill.seconds);
         loop {
-            self.observe_once(drill_host).await?;
+            self.observe_once(drill_host, fault_start_ms).await?;
             let goes_on = load.acknowledged_since(fault_start_ms)? >= LEAST || self.drill.stalls;
             let over = began.elapsed() >= lasts;
             if over
@@ -184,11 +189,20 @@ impl<'a> TargetObserver<'a> {
     }
 
     /// Observes the target until it has recovered. After [`BACK`] it gives up without an error.
-    pub async fn observe_recovery(&mut self, drill_host: &DrillHost<'_>) -> Result<(), Problem> {
+    pub async fn observe_recovery(
+        &mut self,
+        drill_host: &DrillHost<'_>,
+        fault_start_ms: u64,
+    ) -> Result<(), Problem> {
         let began = Instant::now();
         loop {
             self.observations
                 .note_processes(drill_host.find_processes(&self.units).await?);
+            // A killed broker may run again before its session has ended and the others react.
+            if let Some(partitions) = self.look_at_partitions().await {
+                self.note_milestones(&partitions, unix_time_ms().saturating_sub(fault_start_ms));
+            }
+
             let open = self.is_target_port_open().await || !self.observations.was_open;
             let back = self.observations.is_recovered(self.drill.fault) && open;
             if back || began.elapsed() > BACK {
@@ -207,21 +221,21 @@ impl<'a> TargetObserver<'a> {
         copies && (!self.drill.expect.moves || self.observations.moved_to.is_some())
     }
 
-    async fn observe_once(&mut self, drill_host: &DrillHost<'_>) -> Result<(), Problem> {
-        let lagging = async {
-            self.drill.expect.in_sync?;
-            self.count_lagging_replicas().await
-        };
+    async fn observe_once(
+        &mut self,
+        drill_host: &DrillHost<'_>,
+        fault_start_ms: u64,
+    ) -> Result<(), Problem> {
         let moved = async {
             if !self.drill.expect.moves || self.observations.moved_to.is_some() {
                 return None;
             }
             self.find_successor().await
         };
-        let (now, open, behind, moved) = tokio::join!(
+        let (now, open, partitions, moved) = tokio::join!(
             drill_host.find_processes(&self.units),
             self.is_target_port_open(),
-            lagging,
+            self.look_at_partitions(),
             moved
         );
 
@@ -231,11 +245,18 @@ impl<'a> TargetObserver<'a> {
             let room = drill_host.free_kib_on_filled_disk().await?;
             self.observations.room = [self.observations.room, room].into_iter().flatten().min();
         }
-        if let Some(behind) = behind {
-            self.observations.looks += 1;
-            self.observations.behind = self.observations.behind.max(behind);
+
+        let after_ms = unix_time_ms().saturating_sub(fault_start_ms);
+        if let Some(partitions) = partitions {
+            let behind = self.note_milestones(&partitions, after_ms);
+            if self.drill.expect.in_sync.is_some() {
+                self.observations.looks += 1;
+                self.observations.behind = self.observations.behind.max(behind);
+            }
         }
         if moved.is_some() {
+            self.timeline.note(Milestone::Noticed, after_ms);
+            self.timeline.note(Milestone::NewLeader, after_ms);
             self.observations.moved_to = moved;
         }
         Ok(())
@@ -251,14 +272,35 @@ impl<'a> TargetObserver<'a> {
         matches!(connected, Ok(Ok(_)))
     }
 
-    /// Asks the peers how many of the target's replicas are out of sync; `None` if nobody answers.
-    async fn count_lagging_replicas(&self) -> Option<usize> {
-        let target_id = broker_id(self.target)?;
-        let all = fetch_partitions(self.context, &self.peer_prober, self.topic).await?;
-        let is_target_out_of_sync = |partition: &&PartitionInfo| {
-            partition.replicas.contains(&target_id) && !partition.in_sync.contains(&target_id)
-        };
-        Some(all.iter().filter(is_target_out_of_sync).count())
+    /// Asks the peers for the partitions of the load's topic; `None` if the target has none, or
+    /// nobody answers.
+    async fn look_at_partitions(&self) -> Option<Vec<PartitionInfo>> {
+        broker_id(self.target).filter(|_| self.target.id.service == self.context.service)?;
+        let partitions = fetch_partitions(self.context, &self.peer_prober, self.topic);
+        match self.drill.expect.in_sync {
+            Some(_) => partitions.await,
+            // Only the timeline needs them, so the other observations must not wait.
+            None => timeout(PORT, partitions).await.ok()?,
+        }
+    }
+
+    /// Notes the milestones that these partitions show, and returns how many of the target's
+    /// replicas are out of sync.
+    fn note_milestones(&mut self, partitions: &[PartitionInfo], after_ms: u64) -> usize {
+        let target_id = broker_id(self.target).unwrap_or(-1);
+        let behind = partitions
+            .iter()
+            .filter(|one| one.replicas.contains(&target_id) && !one.in_sync.contains(&target_id))
+            .count();
+        if behind > 0 {
+            self.timeline.note(Milestone::Noticed, after_ms);
+        }
+
+        let mut leaders = partitions.iter().map(|one| one.leader);
+        if self.observations.led > 0 && leaders.all(|one| one.is_some_and(|id| id != target_id)) {
+            self.timeline.note(Milestone::NewLeader, after_ms);
+        }
+        behind
     }
 
     /// Returns the ID of the peer that has taken over the target's role, such as quorum leader.

@@ -301,6 +301,9 @@ pub struct ProducerOptions {
     pub compression: BatchCompression,
     /// How long a partition may accept nothing before the producer fails.
     pub timeout: Duration,
+    /// The bytes of the largest batch that the topic takes; `None` leaves the check to the brokers,
+    /// which just close the connection if a request is far too large.
+    pub max_batch_bytes: Option<usize>,
 }
 
 /// The partitions that a consumer reads.

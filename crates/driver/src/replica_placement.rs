@@ -52,6 +52,12 @@ pub trait ReplicaPlacement: Send + Sync {
         interrupted: &[ResourceChange],
     ) -> Option<ResourceChange>;
 
+    /// Lists the partitions whose only replica is on the request's member, by topic.
+    async fn find_sole_replicas(
+        &self,
+        request: DriverRequest<'_>,
+    ) -> Result<BTreeMap<String, Vec<i32>>, Problem>;
+
     /// Returns the change that removes a stopped member from the service's registry; `None` if it
     /// has no entry.
     fn plan_unregistration(

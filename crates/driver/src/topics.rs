@@ -71,8 +71,44 @@ pub struct TopicInfo {
     pub replication: usize,
     /// The settings of the topic itself, without inherited ones.
     pub config: BTreeMap<String, String>,
+    /// The replicas that must be in sync for a write, inherited or not; `None` if it is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_in_sync: Option<usize>,
+    /// The size of the largest batch of messages that it takes, in bytes; `None` if it is unknown.
+    #[serde(skip)]
+    pub max_batch_bytes: Option<usize>,
     /// Its partitions.
     pub partitions: Vec<PartitionInfo>,
+}
+
+impl TopicInfo {
+    /// Returns why one of its partitions refuses writes that wait for all replicas, as those of
+    /// current clients do; `None` if it takes them.
+    #[must_use]
+    pub fn write_obstacle(&self, partition: &PartitionInfo) -> Option<WriteObstacle> {
+        if partition.leader.is_none() {
+            return Some(WriteObstacle::NoLeader);
+        }
+
+        // A partition never needs more replicas than it has (KIP-966).
+        let needed = self.min_in_sync?.min(partition.replicas.len());
+        let in_sync = partition.in_sync.len();
+        (in_sync < needed).then_some(WriteObstacle::TooFewInSync { in_sync, needed })
+    }
+}
+
+/// Why a partition takes no writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WriteObstacle {
+    /// No replica with all its messages is alive, so it can't be read either.
+    NoLeader,
+    /// Fewer replicas are in sync than the topic demands.
+    TooFewInSync {
+        /// The replicas that are in sync.
+        in_sync: usize,
+        /// Those that a write needs.
+        needed: usize,
+    },
 }
 
 /// A partition with its leader and replicas, as shown to users.

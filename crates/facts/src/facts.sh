@@ -108,6 +108,7 @@ done
 set -f
 # The kernel gives a number in one go only, and a shell would read it byte by byte.
 [ ! -r /proc/sys/vm/swappiness ] || texts=/proc/sys/vm/swappiness$nl/proc/swaps$nl$texts
+[ ! -r /proc/net/fib_trie ] || texts=/proc/net/fib_trie$nl$texts
 # shellcheck disable=SC2086
 QUOTING_STYLE=literal stat --printf 'path\t%n\t%f\t%U\t%s\t%Y\t%N\n' $there 2>/dev/null
 # shellcheck disable=SC2086
@@ -142,6 +143,11 @@ set -f
       for (n = 0; (getline line <file) > 0; n++) {
         if (others) print_trees(line)
         else if (file == "/proc/sys/vm/swappiness") print "swappiness\t" line
+        else if (file == "/proc/net/fib_trie") {
+          # The line before this one has the address.
+          if (line ~ /32 host LOCAL/) print "address\t" word[2]
+          split(line, word, " ")
+        }
         else if (file == "/proc/swaps") { if (n == 1) print "swap\tyes" }
         else { if (n == 0) print "text\t" file; print "|" line }
       }

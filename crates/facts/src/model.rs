@@ -1,6 +1,7 @@
 //! The data model of a host's facts and of the record that it keeps.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -70,6 +71,9 @@ pub struct HostFacts {
     pub units: BTreeMap<String, UnitFact>,
     /// The TCP ports on which programs listen.
     pub listening: Vec<ListeningPort>,
+    /// Its own IPv4 addresses; empty if they are unknown.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub addresses: BTreeSet<Ipv4Addr>,
     /// The IPv4 addresses that the host finds for requested host names, and for its own.
     pub resolves: BTreeMap<String, String>,
     /// Whether the host could look up names. If so, it does not know one that is missing in
@@ -118,6 +122,7 @@ impl HostFacts {
             links: BTreeMap::new(),
             store: BTreeSet::new(),
             used: BTreeSet::new(),
+            addresses: BTreeSet::new(),
             damaged: BTreeMap::new(),
             markers: BTreeSet::new(),
             units: BTreeMap::new(),

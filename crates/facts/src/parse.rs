@@ -8,6 +8,7 @@
 //! 4. The output of a tool lies unchanged between `raw` and `end-raw`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 
 use tracing::debug;
 
@@ -134,6 +135,7 @@ struct FactsReader {
     links: BTreeMap<String, String>,
     store: BTreeSet<String>,
     used: BTreeSet<String>,
+    addresses: BTreeSet<Ipv4Addr>,
     markers: BTreeSet<String>,
     units: BTreeMap<String, UnitFact>,
     processes: BTreeMap<u32, ProcessUsage>,
@@ -178,6 +180,7 @@ impl FactsReader {
                 }
             }
             ["store", name] => _ = self.store.insert(name.to_owned()),
+            ["address", address] => self.addresses.extend(address.parse::<Ipv4Addr>()),
             ["used", name] => _ = self.used.insert(name.to_owned()),
             ["marker", path] => _ = self.markers.insert(path.to_owned()),
             ["unit", name, state, pid, restarts, enabled, running] => {
@@ -343,6 +346,7 @@ impl FactsReader {
             links: self.links,
             store: self.store,
             used: self.used,
+            addresses: self.addresses,
             damaged: BTreeMap::new(),
             markers: self.markers,
             units: self.units,

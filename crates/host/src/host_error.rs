@@ -13,6 +13,9 @@ pub enum HostError {
     /// No connection could be made.
     #[error("unreachable: {0}")]
     Unreachable(String),
+    /// It had not answered after this time, although other hosts had.
+    #[error("it does not answer within {} s", .0.as_secs())]
+    Silent(Duration),
     /// Its key is not known.
     #[error("the SSH key of {destination} is unknown")]
     HostKeyUnknown {
@@ -73,7 +76,7 @@ impl HostError {
     pub fn is_out_of_reach(&self) -> bool {
         matches!(
             self,
-            Self::Unreachable(_) | Self::Lost(_) | Self::TimedOut(_)
+            Self::Unreachable(_) | Self::Silent(_) | Self::Lost(_) | Self::TimedOut(_)
         )
     }
 
@@ -82,7 +85,9 @@ impl HostError {
     #[must_use]
     pub fn state_name(&self) -> &'static str {
         match self {
-            Self::Unreachable(_) | Self::Lost(_) | Self::TimedOut(_) => "unreachable",
+            Self::Unreachable(_) | Self::Silent(_) | Self::Lost(_) | Self::TimedOut(_) => {
+                "unreachable"
+            }
             Self::HostKeyUnknown { .. } | Self::HostKeyChanged { .. } | Self::Login { .. } => {
                 "no login"
             }
@@ -97,7 +102,7 @@ impl HostError {
     #[must_use]
     pub fn code(&self) -> ErrorCode {
         match self {
-            Self::Unreachable(_) => ErrorCode::HostUnreachable,
+            Self::Unreachable(_) | Self::Silent(_) => ErrorCode::HostUnreachable,
             Self::HostKeyUnknown { .. } => ErrorCode::HostKeyUnknown,
             Self::HostKeyChanged { .. } => ErrorCode::HostKeyChanged,
             Self::Login { .. } => ErrorCode::LoginRefused,
@@ -117,6 +122,9 @@ impl HostError {
         let help = match self {
             Self::Unreachable(_) => {
                 "check that the host is on and that `ssh` reaches it by this name"
+            }
+            Self::Silent(_) => {
+                "check its power and network; if it is just slow, add `--patience 5`"
             }
             Self::HostKeyUnknown { destination } => &format!(
                 "check its fingerprint and log in once with `ssh {destination}`, or accept the key \

@@ -24,6 +24,11 @@ pub trait Dialer: Send + Sync {
     /// When the host is unknown or unreachable, or nothing listens on the port.
     async fn dial(&self, host: &str, port: u16) -> io::Result<BoxedStream>;
 
+    /// Whether `host` is probably off, so that a client should try other addresses first.
+    fn is_probably_off(&self, _host: &str) -> bool {
+        false
+    }
+
     /// Returns the factor by which clients multiply their usual time limits on these streams.
     fn patience(&self) -> u32 {
         1

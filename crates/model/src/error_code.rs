@@ -340,6 +340,11 @@ error_codes! {
         cause: "The password is wrong for this host, or the account is locked after failed attempts. sdtd tries a password only once on a host, and on no other host until one has accepted it.",
         remedy: "Store the right one with `sdtd secret --store-sudo-password`, or correct `SDTD_SUDO_PASSWORD`. As root, `faillock --user NAME --reset` unlocks an account.",
     }
+    BoardUnhealthy "SDTD-HOST-09" {
+        title: "a board shows signs of trouble",
+        cause: "Its kernel reports too little power, heat, throttling, errors of the disk, a root file system that is read-only, or a clock that is not synchronized.",
+        remedy: "Do what the message says. A card with errors will get worse: make a backup, put in a new one, and run `sdtd replace HOST`.",
+    }
 
     MemoryTooSmall "SDTD-CHECK-01" {
         title: "A host has too little memory",
@@ -461,8 +466,8 @@ error_codes! {
     }
     MemberAddressChanged "SDTD-PLAN-07" {
         title: "The address of a member can't change now",
-        cause: "The members of this role store each other's addresses, and too few of them run to agree on a new one.",
-        remedy: "Give the host its old address back, or start the other members first.",
+        cause: "The members of this role store each other's addresses and ports. sdtd follows a new address only once the host no longer has its old one.",
+        remedy: "Write the old address and port into the inventory again.",
     }
     MembersNotChangeable "SDTD-PLAN-08" {
         title: "The members of a role can't change like this",
@@ -492,7 +497,7 @@ error_codes! {
     HostRemoved "SDTD-PLAN-13" {
         title: "A host is no longer in the inventory",
         cause: "The cluster still has something on a host that was removed from the inventory, or the host can't be reached to find out.",
-        remedy: "`sdtd deploy` cleans the host once it can be reached.",
+        remedy: "`sdtd deploy` cleans the host once it can be reached. `sdtd deploy --forget HOST` gives up a replaced host that is gone for good.",
     }
     RolesShareHost "SDTD-PLAN-14" {
         title: "Two roles must not share a host",
@@ -523,7 +528,7 @@ error_codes! {
     DataNotRecoverable "SDTD-DATA-02" {
         title: "The other instances do not have all the data",
         cause: "An instance would start empty, and the others could not give it everything that it had.",
-        remedy: "Bring back a host or a disk that has the data.",
+        remedy: "Bring back a host or a disk that has the data. If they are lost for good, `--accept-loss TOPIC` starts partitions empty that had no other replica, and `sdtd topics elect TOPIC --unclean` continues from a replica that is behind.",
     }
 
     ReplacedHostAlive "SDTD-REPLACE-01" {
@@ -769,7 +774,7 @@ error_codes! {
     NoReplicaAlive "SDTD-TOPIC-06" {
         title: "No replica of a partition is alive",
         cause: "All brokers that have the partition are down, so there is nothing to continue from.",
-        remedy: "Bring one of these brokers back, with its disk.",
+        remedy: "Bring one of these brokers back, with its disk. If that is lost, `sdtd replace HOST --accept-loss TOPIC` starts the partition empty.",
     }
     FewReplicas "SDTD-TOPIC-07" {
         title: "Topics have few replicas",

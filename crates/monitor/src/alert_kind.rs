@@ -31,6 +31,18 @@ pub enum AlertKind {
     PartitionsOffline,
     /// Partitions have replicas that are not in sync.
     ReplicasMissing,
+    /// A host's root file system can't be written to.
+    RootReadOnly,
+    /// The kernel has counted errors of a disk or of its file system.
+    DiskErrors,
+    /// A board has had too low a voltage since its boot.
+    UnderVoltage,
+    /// A host is so hot that it slows down, or soon will.
+    HostHot,
+    /// A board's firmware slows its processor down.
+    HostThrottled,
+    /// Nothing has set a host's clock since its boot.
+    ClockNotSynchronized,
     /// A gauge of an instance is above the limit in its descriptor.
     MetricAboveLimit,
     /// A data disk is nearly full, or will be full within a day.
@@ -61,7 +73,7 @@ pub struct AlertDefinition {
 
 impl AlertKind {
     /// All kinds, causes first.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 20] = [
         Self::HostDown,
         Self::HostRefuses,
         Self::InstanceDown,
@@ -69,6 +81,12 @@ impl AlertKind {
         Self::InstanceUnhealthy,
         Self::PartitionsOffline,
         Self::ReplicasMissing,
+        Self::RootReadOnly,
+        Self::DiskErrors,
+        Self::UnderVoltage,
+        Self::HostHot,
+        Self::HostThrottled,
+        Self::ClockNotSynchronized,
         Self::MetricAboveLimit,
         Self::DiskFilling,
         Self::GroupFallsBehind,
@@ -117,6 +135,36 @@ impl AlertKind {
                 "Partitions with a replica out of sync: {value}",
                 "`sdtd status` shows which broker is behind.",
             ),
+            Self::RootReadOnly => (
+                0,
+                "The root file system of {subject} is read-only",
+                "Its card may be failing. Make a backup, and read `dmesg` there. With a new card, run `sdtd replace {subject}`.",
+            ),
+            Self::DiskErrors => (
+                0,
+                "The disk of {subject} has errors: {value}",
+                "Make a backup, and read `dmesg` there. With a new card, run `sdtd replace {subject}`.",
+            ),
+            Self::UnderVoltage => (
+                0,
+                "{subject} has had too little power",
+                "Under-voltage damages cards. Use a stronger power supply or a shorter cable, and reboot.",
+            ),
+            Self::HostHot => (
+                60,
+                "{subject} is too hot: {value} °C",
+                "Give it a heat sink, a fan or more air.",
+            ),
+            Self::HostThrottled => (
+                60,
+                "The processor of {subject} is throttled",
+                "Check its power supply and its cooling.",
+            ),
+            Self::ClockNotSynchronized => (
+                900,
+                "The clock of {subject} is not synchronized",
+                "A board without a battery has the wrong time after each boot. Run `timedatectl set-ntp true` there, and let it reach a time server.",
+            ),
             Self::MetricAboveLimit => (
                 60,
                 "A metric of {subject} is above its limit",
@@ -163,7 +211,13 @@ impl AlertKind {
     /// Whether a run of sdtd can cause it, so that nobody is notified meanwhile.
     #[must_use]
     pub fn is_expected_during_runs(self) -> bool {
-        self != Self::DiskFilling
+        self != Self::DiskFilling && !self.is_about_board()
+    }
+
+    /// Whether it is one of the signs of a sick board.
+    #[must_use]
+    pub fn is_about_board(self) -> bool {
+        (Self::RootReadOnly..=Self::ClockNotSynchronized).contains(&self)
     }
 
     /// Whether a host or an instance does not work; the other kinds are consequences or trends.

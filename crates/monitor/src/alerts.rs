@@ -19,6 +19,7 @@ use sdtd_model::text_for_people::{group_digits, join_first};
 use sdtd_model::units::DAY;
 
 use crate::alert_kind::{AlertKind, BUSY_CPU_FRACTION, FORECAST_DISK_FRACTION, LOW_DISK_FRACTION};
+use crate::board::BoardSigns;
 use crate::collector::{ClusterSnapshot, HostSnapshot, InstanceSnapshot};
 use crate::host_usage::ProcessState;
 use crate::topic_snapshots::{GroupSnapshot, PartitionSnapshot};
@@ -228,6 +229,9 @@ impl AlertTracker {
         alerts.extend(snapshot.instances.iter().filter_map(find_metric_alert));
         for host in &snapshot.hosts {
             alerts.extend(self.track_free_space(host, now));
+            if let Some(usage) = &host.usage {
+                alerts.extend(list_board_alerts(&host.name, &usage.board));
+            }
             let cpu = host
                 .mean_cpu_fraction()
                 .filter(|cpu| *cpu >= BUSY_CPU_FRACTION);
@@ -365,6 +369,18 @@ fn host_alert(kind: AlertKind, host: &HostSnapshot, fraction: f64) -> Alert {
         value: (fraction * 100.0) as u64,
         ..Alert::new(kind, host.name.as_str())
     }
+}
+
+pub(crate) fn list_board_alerts(host: &HostName, signs: &BoardSigns) -> Vec<Alert> {
+    let mut alerts = Vec::new();
+    for (kind, value) in signs.by_kind() {
+        alerts.extend(value.map(|value| Alert {
+            host: Some(host.clone()),
+            value,
+            ..Alert::new(kind, host.as_str())
+        }));
+    }
+    alerts
 }
 
 fn instance_alert(kind: AlertKind, instance: &InstanceSnapshot, cause: &str) -> Alert {

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::board::BoardSigns;
+
 /// The clock ticks per second in `/proc` (`USER_HZ`), on all architectures that sdtd supports.
 const TICKS_PER_SECOND: f64 = 100.0;
 /// The bytes of a sector in `/proc/diskstats`, whatever the disk's own size is.
@@ -25,6 +27,7 @@ pub(crate) struct HostCounters {
     pub memory_available: f64,
     pub page_size: f64,
     pub temperature_c: Option<f64>,
+    pub board: BoardSigns,
     /// The free space of the data folder that has the least.
     pub disk_free: Option<f64>,
     /// The size of that folder's file system.
@@ -110,6 +113,7 @@ impl HostCounters {
                     self.disk_size = fields.number_at(2) * fields.number_at(1);
                 }
             }
+            (["board"], _) => self.board.add_line(text),
             (["lock"], _) => self.lock_age = Some(fields.number_at(0)),
             (["unit"], unit) => {
                 let pids = fields.0.iter().skip(1).map(ToString::to_string);

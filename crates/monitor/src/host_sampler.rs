@@ -19,6 +19,7 @@ use sdtd_plan_model::{ClusterView, InstanceView};
 use sdtd_run::fleet::HostConnector;
 use sdtd_run::verify::Prober;
 
+use crate::board::board_function;
 use crate::host_counters::HostCounters;
 use crate::host_usage::HostUsage;
 use crate::sample_history::{FAST_INTERVAL, SLOW_INTERVAL, SampleHistory, sampling_timer};
@@ -76,7 +77,8 @@ impl HostSampler {
             false => ProcessTracking::Systemd,
         };
         Self {
-            script: build_sampling_script(&instances, state_folder, tracking),
+            script: board_function(view, host)
+                + &build_sampling_script(&instances, state_folder, tracking),
             host: host.clone(),
             instances,
             history: SampleHistory::new(HISTORY_LENGTH),

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use sdtd_host::LEASE;
 
+use crate::board::BoardSigns;
 use crate::host_counters::{DiskCounters, HostCounters};
 
 /// How busy a host was between two samples. Fractions go from 0 to 1.
@@ -37,6 +38,9 @@ pub struct HostUsage {
     pub link_bytes_per_s: Option<f64>,
     /// The temperature in degrees Celsius, if the host has a sensor.
     pub temperature_c: Option<f64>,
+    /// What its kernel says about the machine's health; at most 30 seconds old.
+    #[serde(default)]
+    pub board: BoardSigns,
     /// Whether a run of sdtd holds the cluster's lock on this host.
     #[serde(default)]
     pub is_locked: bool,
@@ -83,6 +87,7 @@ impl HostUsage {
             disk_size_bytes: after.disk_size as u64,
             is_locked: after.lock_age.is_some_and(|age| age <= LEASE as f64),
             temperature_c: after.temperature_c,
+            board: after.board,
             ..Self::default()
         };
 

@@ -9,7 +9,7 @@
 //!
 //! | step | modules |
 //! |---|---|
-//! | sample a host | `host_sampler` runs `sample.sh`; `host_counters` and `host_usage` read it |
+//! | sample a host | `host_sampler` runs `sample.sh`; `host_counters`, `host_usage` and [`board`] read it |
 //! | sample a service | `service_metrics`, `status_sampler`, `broker_sampler` |
 //! | keep samples | `sample_history` |
 //! | make a [`ClusterSnapshot`] | `collector`, `topic_snapshots` |
@@ -20,6 +20,8 @@
 
 pub mod alert_kind;
 pub mod alerts;
+pub mod board;
+mod board_examination;
 mod broker_sampler;
 mod collector;
 mod host_counters;
@@ -35,6 +37,7 @@ mod tests;
 pub mod timeline;
 mod topic_snapshots;
 
+pub use board_examination::examine_boards;
 pub use collector::{ClusterSnapshot, Collector, HostReport, HostSnapshot, InstanceSnapshot};
 pub use host_usage::{HostUsage, ProcessState, ProcessUsage};
 pub use sample_history::MissingSource;

@@ -1,5 +1,5 @@
 # Prints the host's counters for each line of its input; host_counters.rs reads them. A sample starts one process.
-# The caller sets `units`, `state`, `has_pid_files`, and the absolute paths of the data folders as arguments.
+# The caller defines `print_board`, and sets `units`, `state`, `has_pid_files`, and the absolute paths of the data folders as arguments.
 # shellcheck shell=sh disable=SC2154,SC2086 # see above; lists of names are split on purpose
 exec 2>/dev/null
 export LC_ALL=C PATH="$PATH:/usr/sbin:/sbin"
@@ -36,6 +36,7 @@ done
 count=0
 while read -r _; do
   [ $((count % 10)) != 0 ] || devices=$(describe_devices "$@")
+  [ $((count % 30)) != 0 ] || board=$(print_board)
   count=$((count + 1))
   files='' lines=''
   # Only while a run of sdtd has the cluster's lock: the seconds since it was renewed.
@@ -49,5 +50,5 @@ unit:$unit $pids"
   counters=$(grep -Hv '^intr' /proc/uptime /proc/stat /proc/meminfo /proc/diskstats \
     /proc/net/dev /sys/class/thermal/thermal_zone0/temp $cgroups/cpu.max $cgroups/cpu.stat \
     $cgroups/cpu/cpu.cfs_quota_us $cgroups/cpu/cpu.cfs_period_us $cgroups/cpuacct/cpuacct.usage $files)
-  printf '%s\n' "page:$page_size" "$devices" "$lines" "$counters" end
+  printf '%s\n' "page:$page_size" "$devices" "$board" "$lines" "$counters" end
 done

@@ -574,6 +574,9 @@ pub struct ClusterView {
     /// Unreachable hosts: what is on them is neither changed nor waited for.
     #[serde(default)]
     pub absent: BTreeSet<HostName>,
+    /// Topics whose partitions may start empty where their only replica is lost.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub accepted_losses: BTreeSet<String>,
     /// The security phase, and the authorities that sdtd trusts.
     #[serde(default, skip_serializing_if = "SecurityState::is_plain")]
     pub security: SecurityState,

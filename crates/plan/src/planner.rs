@@ -3,7 +3,8 @@
 //! A plan has these parts, each of which waits for all before it:
 //!
 //! 1. Jobs stop that must not run during the change.
-//! 2. Services that have left the inventory stop, and lose their units and files.
+//! 2. Services that have left the inventory stop, and lose their units and files. If the cluster
+//!    was carried to another network, all others stop too.
 //! 3. The phases: one for each value of a migration or each security step, and usually a single
 //!    one. A phase consists of stages, which `stage_planner.rs` plans.
 //! 4. What is left of removed services is deleted.
@@ -39,6 +40,7 @@ use crate::input::plan_basis::plan_basis;
 use crate::input::roll_options;
 use crate::input::{NO_DRIFT, NO_MOVES, PackageTrees, PlanError, PlanInput, refuse_if_any};
 use crate::operations::jobs::{job_start_waves, job_stop_waves};
+use crate::operations::relocation;
 use crate::operations::schedule::append_waves;
 use crate::operations::service_removal;
 use crate::placement::Placement;
@@ -59,6 +61,7 @@ use crate::transitions::finalization::{finalization_spec, versions_not_finalized
 use crate::transitions::host_replacement;
 use crate::transitions::migrations;
 use crate::transitions::migrations::MigrationPhase;
+use crate::transitions::relocation::{is_relocated, relocation_warning};
 use crate::transitions::secret_settings::fixed_secret_refusals;
 use crate::transitions::security_steps::{security_change_refusal, with_security_steps};
 use crate::transitions::version_advice::support_warnings;
@@ -107,6 +110,16 @@ fn plan_changes(input: PlanInput<'_>) -> Result<Plan, PlanError> {
     if !removed.is_empty() {
         let (waves, facts_after) = service_removal::first_waves(input, &removed);
         append_in_sequence(&mut plan, waves);
+        facts = Cow::Owned(facts_after);
+    }
+    if is_relocated(input) {
+        let so_far = PlanInput {
+            facts: &facts,
+            ..input
+        };
+        let (waves, facts_after) = relocation::stop_waves(so_far, &plan.view);
+        append_waves(&mut plan.waves, waves);
+        plan.warnings.push(relocation_warning(input));
         facts = Cow::Owned(facts_after);
     }
 

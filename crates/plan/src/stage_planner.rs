@@ -49,6 +49,7 @@ use crate::records::unlisted_topics::topic_keys_to_record;
 use crate::render::cache::RenderCache;
 use crate::render::context::RenderContext;
 use crate::transitions::host_replacement;
+use crate::transitions::relocation::is_relocated;
 
 /// Warns of an outage if a stage restarts members to scale a role from or to at most two members.
 ///
@@ -179,6 +180,7 @@ pub(super) fn plan_stage(
         desired: &desired,
         leaving: &leaving,
         trees,
+        is_relocated: is_relocated(input),
     };
     let (waves, unchanged) = stage_waves(&stage, initialized_data)?;
     Ok(PlannedStage {
@@ -374,6 +376,9 @@ fn obstacle_to_rollback(stage: &StageContext<'_>) -> Option<&'static str> {
     {
         return Some("members join or leave");
     }
+    if stage.is_relocated {
+        return Some("the hosts no longer have their old addresses");
+    }
     if input.transition.is_some() {
         return Some("a setting is migrated");
     }
@@ -396,6 +401,9 @@ fn final_records_title(stage: &StageContext<'_>) -> Option<&'static str> {
     if !stage.leaving.is_empty() || is_final && are_hosts_dropped_from_records(stage.input.cluster)
     {
         return Some("remove old members from the records");
+    }
+    if is_final && stage.is_relocated {
+        return Some("record the new addresses");
     }
     if is_final && stage.input.cluster.security.previous.is_some() {
         return Some("record the new state");

@@ -31,6 +31,18 @@ impl Observed {
         self.lost.iter().any(|(lost, _)| lost == host)
     }
 
+    /// Returns what would be observed if no unit ran.
+    pub(crate) fn with_stopped_instances(&self) -> Self {
+        let mut stopped = self.clone();
+        for facts in stopped.facts.values_mut() {
+            facts
+                .units
+                .values_mut()
+                .for_each(|unit| unit.active = false);
+        }
+        stopped
+    }
+
     /// Returns a note for each host that the inventory no longer lists: what is left there, and
     /// what to do.
     #[must_use]
@@ -67,10 +79,11 @@ impl Observed {
     pub(crate) fn lost_host_note(&self, host: &HostName, error: &HostError) -> Problem {
         if let Some(replacement) = self.cluster.replaced.get(host) {
             let cause = format!("{host} (replaced by {}): {error}", replacement.by);
-            return Problem::new(ErrorCode::HostRemoved, cause).with_help(
+            return Problem::new(ErrorCode::HostRemoved, cause).with_help(format!(
                 "its old instances must not start: wipe its disk before you switch it on, or start \
-                 it without a network; once it is reachable, `sdtd deploy` cleans it",
-            );
+                 it without a network; once it is reachable, `sdtd deploy` cleans it. If its disk \
+                 is gone for good, run `sdtd deploy --forget {host}`"
+            ));
         }
 
         let cause = format!("{host} (no longer in the inventory): {error}");

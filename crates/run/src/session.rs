@@ -45,6 +45,9 @@ pub struct RunConfig {
     pub patience: u32,
     /// How long the run waits while another one holds the cluster's lock.
     pub lock_wait: Duration,
+    /// How long a run that only reads waits for a host that may be off; `None` waits as long as ssh
+    /// does.
+    pub straggler_wait: Option<Duration>,
     /// When hosts pass packages on to each other.
     pub relay_policy: RelayPolicy,
     /// A text that no other cluster has. Generated values are derived from it at the first deploy.

@@ -1,6 +1,7 @@
 //! The options that every command accepts.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
@@ -35,7 +36,7 @@ pub struct GlobalArgs {
         value_name = "N"
     )]
     pub forks: usize,
-    /// Wait N times as long as usual for services to start and stop, for slow hosts.
+    /// Wait N times as long as usual for hosts to answer, and for services to start and stop.
     #[arg(long, global = true, hide_short_help = true, default_value_t = 1)]
     #[arg(value_name = "N", env = "SDTD_PATIENCE")]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=100))]
@@ -81,7 +82,14 @@ pub struct GlobalArgs {
     pub ask_sudo_password: bool,
     #[arg(skip)]
     pub sudo_keyring: sdtd_run::fleet::sudo::SudoKeyring,
+    /// Whether the command answers without the hosts that are much slower than the others.
+    #[arg(skip)]
+    pub skips_stragglers: bool,
 }
+
+/// How long a command that only reads waits for a host once half of all have answered. It covers
+/// one lost packet of a new connection, which Linux sends again after a second (RFC 6298).
+const STRAGGLER_WAIT: Duration = Duration::from_secs(2);
 
 impl GlobalArgs {
     /// Returns a copy that hides progress, for commands that print their own output.
@@ -99,6 +107,21 @@ impl GlobalArgs {
             yes: true,
             ..self.clone()
         }
+    }
+
+    /// Returns a copy that waits only briefly for hosts that may be off, for commands that a person
+    /// waits for and that change no host.
+    pub fn without_stragglers(&self) -> Self {
+        Self {
+            skips_stragglers: true,
+            ..self.clone()
+        }
+    }
+
+    /// Returns how long a host that may be off is waited for; `None` waits as long as ssh does.
+    pub fn straggler_wait(&self) -> Option<Duration> {
+        self.skips_stragglers
+            .then(|| STRAGGLER_WAIT * self.patience)
     }
 
     /// Returns when hosts pass packages on to each other.

@@ -23,6 +23,25 @@ impl AcceptOutageArg {
     }
 }
 
+/// The option that gives up data of which no copy is left.
+#[derive(Debug, Default, Args)]
+pub struct AcceptLossArg {
+    /// Let partitions of these topics start empty if the lost disk had their only replica. Without
+    /// this, the command lists them and changes nothing.
+    #[arg(long, value_name = "TOPIC,…", value_delimiter = ',')]
+    accept_loss: Vec<String>,
+}
+
+impl AcceptLossArg {
+    /// Adds the accepted losses to a request.
+    pub fn add_to(&self, request: Request) -> Request {
+        Request {
+            accepted_losses: self.accept_loss.iter().cloned().collect(),
+            ..request
+        }
+    }
+}
+
 /// The options for rolling restarts.
 #[derive(Debug, Default, Args)]
 pub struct RollArgs {

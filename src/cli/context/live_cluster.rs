@@ -57,6 +57,7 @@ async fn with_hosts(
     work: impl AsyncFnOnce(&CommandRun, &Observed) -> CommandResult,
 ) -> CommandResult {
     let opened = open_inventory(global, inventory)?;
+    let global = &global.without_stragglers();
     let run = begin_silent_run_with(global, opened, command, root_need).await?;
     let observed = observe_reachable(&run.session).await;
     let result = if observed.facts.is_empty() {

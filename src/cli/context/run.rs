@@ -132,6 +132,7 @@ pub(crate) async fn begin_run_with(
         sockets: sockets.path().to_owned(),
         kept: persistent_socket_folder(),
         forks: global.forks,
+        straggler_wait: global.straggler_wait(),
     };
     let asks = (report::can_ask() && !global.yes).then(|| events.clone());
 
@@ -145,7 +146,12 @@ pub(crate) async fn begin_run_with(
             .map(|()| false),
     };
 
-    // Hosts that are connected later in the run need the same options and passwords.
+    // Hosts that are connected later in the run need the same options and passwords. They get their
+    // time: a host that is just slow would otherwise never be connected.
+    let access = ConnectOptions {
+        straggler_wait: None,
+        ..access
+    };
     let later = Arc::new((access, asks, global.sudo_keyring.clone(), stored));
     let joiner = HostConnector::new(move |hosts| {
         let later = Arc::clone(&later);
@@ -170,6 +176,7 @@ pub(crate) async fn begin_run_with(
         forks: global.forks,
         patience: global.patience,
         lock_wait: std::time::Duration::from_secs(global.lock_wait),
+        straggler_wait: global.straggler_wait(),
         relay_policy: global.relay_policy(),
         seed: uuid::Uuid::new_v4().to_string(),
         hide_secrets: report::hide_secrets,

@@ -4,6 +4,7 @@ use sdtd_host::{HostError, host_problems};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
+use sdtd_run::Observed;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::error::{CommandError, CommandResult};
@@ -34,13 +35,37 @@ impl UnreachablePolicy {
 /// Fails if `failed` lists any host. The error names them, except with `--json`, whose document has
 /// done so.
 pub fn fail_if_unreachable(global: &GlobalArgs, failed: &[(HostName, HostError)]) -> CommandResult {
+    fail_for_hosts(global, failed, FailureKind::Unreachable)
+}
+
+/// Like [`fail_if_unreachable`], for a command that has shown what the other hosts know.
+pub fn fail_if_hosts_are_missing(global: &GlobalArgs, observed: &Observed) -> CommandResult {
+    fail_for_hosts(global, &observed.missing, missing_hosts_kind(observed))
+}
+
+/// Returns what the missing hosts mean for a command that only reads. A minority that is off is a
+/// fault of the cluster. Anything else is more likely one of this machine or of its access.
+pub fn missing_hosts_kind(observed: &Observed) -> FailureKind {
+    let are_off = observed.missing.iter().all(|(_, e)| e.is_out_of_reach());
+    if are_off && observed.missing.len() * 2 < observed.cluster.listed_hosts().count() {
+        FailureKind::Unverified
+    } else {
+        FailureKind::Unreachable
+    }
+}
+
+fn fail_for_hosts(
+    global: &GlobalArgs,
+    failed: &[(HostName, HostError)],
+    kind: FailureKind,
+) -> CommandResult {
     if failed.is_empty() {
         return Ok(());
     }
     if global.json {
-        return Err(CommandError::Reported(FailureKind::Unreachable));
+        return Err(CommandError::Reported(kind));
     }
-    Err(CommandFailure::of_problems(FailureKind::Unreachable, host_problems(failed)).into())
+    Err(CommandFailure::of_problems(kind, host_problems(failed)).into())
 }
 
 /// Returns the names of the hosts that do not answer, and the problems of those that refuse sdtd.

@@ -65,6 +65,13 @@ pub async fn run(simulator: &mut Simulator, command: &Command) -> String {
         [command @ ("deploy" | "plan"), "--delete-data", service] => {
             return delete_data(simulator, command, service).await;
         }
+        ["deploy", "with", "outage"] => return deploy_with_outage(simulator).await,
+        ["deploy", "--forget", host] => {
+            simulator.hosts_to_forget.insert(host.parse().unwrap());
+            let output = deploy(simulator).await;
+            simulator.hosts_to_forget.clear();
+            return output;
+        }
         ["deploy", "--replace", host] => {
             simulator.replace = Some(host.parse().unwrap());
             let output = deploy(simulator).await;
@@ -420,6 +427,15 @@ async fn deploy(simulator: &mut Simulator) -> String {
         Ok(result) => summary(&result),
         Err(failure) => format_failure(&failure),
     }
+}
+
+/// Runs a deploy that may stop all members at once, and need not end with a verified cluster.
+async fn deploy_with_outage(simulator: &mut Simulator) -> String {
+    let planned = simulator.plan().await.unwrap();
+    simulator.observer.lock().unwrap().allows_shutdown = true;
+    let result = simulator.apply(planned).await.unwrap();
+    simulator.observer.lock().unwrap().allows_shutdown = false;
+    summary(&result)
 }
 
 /// Runs `deploy` or `plan` with `--delete-data`.

@@ -367,6 +367,14 @@ impl Topics for FakeDriver {
 
 #[async_trait]
 impl ReplicaPlacement for FakeDriver {
+    /// Every fake partition has several replicas.
+    async fn find_sole_replicas(
+        &self,
+        _request: DriverRequest<'_>,
+    ) -> Result<BTreeMap<String, Vec<i32>>, Problem> {
+        Ok(BTreeMap::new())
+    }
+
     /// Plans one move for each member that gains or loses its data. Only leaving members end up
     /// empty.
     async fn plan_replica_moves(

@@ -107,6 +107,7 @@ pub struct Simulator {
     pub roll: RollOptions,
     /// Whether `--accept-unavailable` is given.
     pub accepts_outage: bool,
+    pub hosts_to_forget: BTreeSet<HostName>,
     /// The security change that a deploy makes.
     pub security: Option<SecurityAction>,
     /// The operator's secrets.
@@ -152,6 +153,7 @@ impl Simulator {
             verifies_packages: false,
             roll: RollOptions::default(),
             accepts_outage: false,
+            hosts_to_forget: BTreeSet::new(),
             security: None,
             secrets: ClusterSecrets::default(),
             catalog,
@@ -222,6 +224,11 @@ impl Simulator {
         let hosts = cluster.hosts.iter();
         let addresses = hosts.map(|(name, host)| (host.address.clone(), name.clone()));
         world.addresses.extend(addresses);
+        for (name, host) in &cluster.hosts {
+            if let Some(state) = world.hosts.get_mut(name) {
+                state.address = host.address.parse().ok();
+            }
+        }
         // A host that died in an earlier run has kept that run's lock, which has expired by now.
         for host in world.hosts.values_mut() {
             host.lock.take_if(|(owner, _)| owner.run == RUN_ID);
@@ -234,6 +241,7 @@ impl Simulator {
             .with_user_packages(self.packages.path())
             .offline();
         let config = RunConfig {
+            straggler_wait: None,
             run_id: RUN_ID.to_owned(),
             catalog: self.catalog.clone(),
             drivers: DriverRegistry::default()
@@ -275,6 +283,7 @@ impl Simulator {
             RequestedAction::Deploy(DeployOptions {
                 instances_to_reinitialize: self.reinitialize.clone(),
                 data_to_delete: self.data_to_delete.clone(),
+                hosts_to_forget: self.hosts_to_forget.clone(),
                 verifies_packages: self.verifies_packages,
             })
         };
@@ -287,6 +296,7 @@ impl Simulator {
             action,
             roll_options: self.roll.clone(),
             accepts_outage: self.accepts_outage,
+            accepted_losses: BTreeSet::new(),
         }
     }
 

@@ -236,6 +236,7 @@ impl KafkaClient {
     }
 
     /// Addresses with an idle connection come first, then the bootstrap brokers, then all others.
+    /// Hosts that are probably off come last.
     fn endpoints_to_try(&self) -> Vec<BrokerEndpoint> {
         let state = self.lock_state();
         let mut endpoints: Vec<BrokerEndpoint> = Vec::new();
@@ -245,10 +246,11 @@ impl KafkaClient {
             }
         }
 
-        let (idle, others): (Vec<_>, Vec<_>) = endpoints
-            .into_iter()
-            .partition(|endpoint| self.pool.has_idle_connection(endpoint));
-        [idle, others].concat()
+        endpoints.sort_by_cached_key(|endpoint| {
+            let needs_connection = !self.pool.has_idle_connection(endpoint);
+            (needs_connection, self.pool.is_probably_off(endpoint))
+        });
+        endpoints
     }
 
     fn cache_brokers_and_controller(&self, metadata: &ClusterMetadata) {

@@ -90,6 +90,7 @@ impl LoadClient for OwnClient {
             topic: load.topic.clone(),
             compression: BatchCompression::None,
             timeout: load.timeout,
+            max_batch_bytes: None,
         };
         let deliveries = Arc::new(Deliveries {
             pending: Mutex::default(),

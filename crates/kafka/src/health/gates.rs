@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use tracing::debug;
 
 use sdtd_driver::{DriverRequest, ProbeAnswer};
-use sdtd_model::text_for_people::join_first;
+use sdtd_model::text_for_people::{count_noun, join_first};
 
 use super::partitions::{self, BrokerReadiness};
 use crate::admin::{ClusterMetadata, ConfigResource, KafkaClient};
@@ -199,14 +199,23 @@ pub async fn probe_in_sync(driver_request: DriverRequest<'_>) -> Result<ProbeAns
     Ok(match partitions::broker_readiness(&metadata, id) {
         BrokerReadiness::Ready => ProbeAnswer::Yes(None),
         BrokerReadiness::Unregistered => ProbeAnswer::NotYet("it is not registered".to_owned()),
-        BrokerReadiness::CatchingUp(behind) => {
-            let first = behind.first().map(ToString::to_string).unwrap_or_default();
-            ProbeAnswer::NotYet(format!(
-                "catching up with {} partitions: {first}",
-                behind.len()
-            ))
-        }
+        BrokerReadiness::CatchingUp(behind) => ProbeAnswer::NotYet(describe_backlog(&behind)),
     })
+}
+
+/// A partition without a leader has nobody to copy from, so waiting does not help it.
+fn describe_backlog(behind: &[partitions::PartitionState]) -> String {
+    let (led, leaderless): (Vec<_>, Vec<_>) = behind
+        .iter()
+        .partition(|state| state.partition.leader.is_some());
+    match (led.first(), leaderless.first()) {
+        (Some(first), _) => format!("catching up with {} partitions: {first}", led.len()),
+        (None, Some(first)) => format!(
+            "it waits for a broker that is down and has the last messages of {}: {first}",
+            count_noun(leaderless.len(), "partition")
+        ),
+        (None, None) => String::new(),
+    }
 }
 
 /// Probes whether a broker or controller may start empty: others have its data, and it is not
@@ -230,12 +239,24 @@ pub async fn probe_can_reinitialize(
         }
     }
 
-    let metadata = client.fetch_metadata().await?;
+    // A loss can only be accepted where no other replica exists: another one would be truncated.
+    let mut metadata = client.fetch_metadata().await?;
+    for topic in &mut metadata.topics {
+        if driver_request.view.accepted_losses.contains(&topic.name) {
+            topic
+                .partitions
+                .retain(|partition| partition.replicas != [id]);
+        }
+    }
+
     let alone = partitions::partitions_only_in_sync_on(&metadata, id);
-    if !alone.is_empty() {
+    if let Some(first) = alone.first() {
         return Ok(ProbeAnswer::Broken(format!(
-            "no other live broker is in sync with {}: broker {id} may have had the only complete replica, and starting it empty could lose data",
-            list_partitions(&alone)
+            "no other live broker is in sync with {}: broker {id} may have had the only complete \
+             replica, and starting it empty could lose data. `sdtd topics elect {} --unclean` \
+             continues from what another replica has",
+            list_partitions(&alone),
+            first.topic
         )));
     }
 

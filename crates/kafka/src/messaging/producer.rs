@@ -34,6 +34,8 @@ const QUICK_QUEUE_LIMIT: usize = 16 << 20;
 const QUICK_ACKNOWLEDGEMENT: Duration = Duration::from_millis(200);
 /// The largest batch of several messages. Brokers accept 1 MiB by default.
 const BATCH_LIMIT: usize = 1_000_000;
+/// `socket.request.max.bytes` of a broker with a small heap.
+const SMALLEST_REQUEST_LIMIT: usize = 16 << 20;
 /// The bytes of messages without a key that go to one partition before the next has its turn
 /// (KIP-794).
 const STICKY_BYTES: usize = 16 << 10;
@@ -212,7 +214,7 @@ impl<'a> TopicProducer<'a> {
     }
 
     /// Starts a request to each idle broker that leads partitions with unsent messages.
-    fn send_batches(&mut self) -> Result<()> {
+    fn send_batches(&mut self) -> Result<(), Problem> {
         let busy: BTreeSet<i32> = self
             .queues
             .values()
@@ -242,6 +244,12 @@ impl<'a> TopicProducer<'a> {
             };
             let records = encode_batch(&queue.batch, identity, self.options.compression)
                 .map_err(|error| BrokerError::Exchange(error.to_string()))?;
+            let limit = self.options.max_batch_bytes.unwrap_or(usize::MAX);
+            // Smaller ones are left to the broker, so that all messages before them are counted.
+            if records.len() > limit.max(SMALLEST_REQUEST_LIMIT) {
+                return Err(message_too_large(&self.options.topic, records.len()));
+            }
+
             queue.sent_to = Some(leader);
             batches
                 .entry(leader)
@@ -432,11 +440,15 @@ fn partition_of_key(key: &[u8], partition_count: i32) -> i32 {
 
 fn message_too_large(topic: &str, size: usize) -> Problem {
     let limit = (size + 1024).next_power_of_two();
-    Problem::new(
-        ErrorCode::ServiceRefused,
-        format!("a message of about {size} bytes is too large for topic `{topic}`"),
-    )
-    .with_help(format!(
-        "allow it with `sdtd topics alter {topic} --config max.message.bytes={limit}`"
-    ))
+    let cause = format!("a message of about {size} bytes is too large for topic `{topic}`");
+    let allow = format!("`sdtd topics alter {topic} --config max.message.bytes={limit}`");
+    let help = if size > SMALLEST_REQUEST_LIMIT {
+        format!(
+            "split it. Or allow it with {allow}, if `socket.request.max.bytes` and the heap of the \
+             brokers are large enough"
+        )
+    } else {
+        format!("allow it with {allow}")
+    };
+    Problem::new(ErrorCode::ServiceRefused, cause).with_help(help)
 }

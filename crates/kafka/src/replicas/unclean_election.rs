@@ -140,7 +140,11 @@ pub(crate) fn find_leaderless(
                 "{topic}-{}: none of its brokers {:?} is alive, so there is no replica that could become the leader",
                 p.index, p.replicas
             );
-            let help = "start one of them with its disk";
+            let help = format!(
+                "start one of them with its disk. If that is lost, `sdtd replace HOST --accept-loss \
+                 {topic}` starts the partition empty, and `sdtd topics delete {topic}` deletes the \
+                 whole topic"
+            );
             return Err(Problem::new(ErrorCode::NoReplicaAlive, cause).with_help(help));
         };
         all.push(LeaderlessPartition {

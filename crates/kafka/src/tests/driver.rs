@@ -39,6 +39,7 @@ pub(crate) fn view() -> ClusterView {
         members: vec![member],
         roles: Vec::new(),
         absent: BTreeSet::new(),
+        accepted_losses: Default::default(),
         leaving: Vec::new(),
         roots: BTreeMap::new(),
         verify: Vec::new(),

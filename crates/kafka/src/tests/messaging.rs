@@ -39,6 +39,7 @@ async fn a_forbidden_topic_is_not_reported_as_unknown() {
         topic: "velib".to_owned(),
         compression: BatchCompression::None,
         timeout: Duration::from_secs(1),
+        max_batch_bytes: None,
     };
     let (_sender, input) = tokio::sync::mpsc::channel(1);
     let mut on_acknowledged = |_: &[QueuedMessage]| {};

@@ -50,6 +50,7 @@ impl Bench {
             leaving: Vec::new(),
             roles: Vec::new(),
             absent: BTreeSet::new(),
+            accepted_losses: Default::default(),
             roots: BTreeMap::new(),
             verify: Vec::new(),
         };

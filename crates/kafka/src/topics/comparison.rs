@@ -86,7 +86,7 @@ pub fn compare_topics(
     let mut findings = Vec::new();
     for spec in wanted {
         let Some(topic) = metadata.topic(&spec.name) else {
-            findings.push(TopicFinding::Change(TopicChange::Create(spec.clone())));
+            findings.push(TopicFinding::Change(creation_of(spec.clone())));
             continue;
         };
         findings.extend(compare_partitions(spec, topic));
@@ -116,6 +116,17 @@ pub fn compare_topics(
         }
     }
     findings
+}
+
+/// Returns the change that creates a topic. One with at most two replicas gets
+/// `min.insync.replicas=1` unless it names a value: the brokers' default of 2 would stop its writes
+/// whenever a broker is off. Scaling has the same rule.
+pub(super) fn creation_of(mut spec: TopicSpec) -> TopicChange {
+    if usize::try_from(spec.replication).is_ok_and(|replicas| replicas <= FEW) {
+        let min_isr = spec.config.entry(MIN_ISR.to_owned());
+        min_isr.or_insert_with(|| "1".to_owned());
+    }
+    TopicChange::Create(spec)
 }
 
 fn compare_partitions(spec: &TopicSpec, topic: &TopicMetadata) -> Option<TopicFinding> {

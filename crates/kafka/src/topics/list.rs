@@ -2,7 +2,10 @@
 
 use sdtd_driver::{PartitionInfo, TopicInfo};
 
-use crate::admin::{ConfigResource, ConfigSource, ConfigsByResource, KafkaClient, TopicMetadata};
+use crate::admin::{
+    ConfigEntry, ConfigResource, ConfigSource, ConfigsByResource, KafkaClient, MIN_ISR,
+    TopicMetadata,
+};
 use crate::wire::Result;
 
 /// The start of the names of probe topics. Eight hex digits for the time and eight random ones
@@ -32,10 +35,10 @@ pub async fn list_topics(client: &KafkaClient) -> Result<Vec<TopicInfo>> {
 
 /// Combines a topic's partitions and its own settings for display.
 pub(crate) fn build_topic_info(topic: &TopicMetadata, configs: &ConfigsByResource) -> TopicInfo {
-    let own_settings = configs
-        .get(&ConfigResource::Topic(topic.name.clone()))
-        .into_iter()
-        .flatten()
+    let entries = configs.get(&ConfigResource::Topic(topic.name.clone()));
+    let entries = entries.map_or(&[][..], Vec::as_slice);
+    let own_settings = entries
+        .iter()
         .filter(|entry| entry.source == ConfigSource::Topic)
         .map(|entry| (entry.name.clone(), entry.value.clone().unwrap_or_default()));
     let partitions = topic.partitions.iter().map(|partition| PartitionInfo {
@@ -51,6 +54,13 @@ pub(crate) fn build_topic_info(topic: &TopicMetadata, configs: &ConfigsByResourc
         internal: topic.internal || topic.name.starts_with(PROBE_PREFIX),
         replication: topic.replication_range().map_or(0, |(_, most)| most),
         config: own_settings.collect(),
+        min_in_sync: find_number(entries, MIN_ISR),
+        max_batch_bytes: find_number(entries, "max.message.bytes"),
         partitions: partitions.collect(),
     }
+}
+
+fn find_number(entries: &[ConfigEntry], key: &str) -> Option<usize> {
+    let entry = entries.iter().find(|entry| entry.name == key)?;
+    entry.value.as_ref()?.parse().ok()
 }

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use kafka_protocol::ResponseError;
 use tracing::debug;
 
 use sdtd_driver::{DriverRequest, TopicInfo, Topics};
@@ -88,7 +89,7 @@ impl Topics for KafkaDriver {
         request: DriverRequest<'_>,
         topics: &BTreeMap<String, DesiredTopic>,
     ) -> Vec<ResourceChange> {
-        let created = topic_specs(topics).into_iter().map(TopicChange::Create);
+        let created = topic_specs(topics).into_iter().map(comparison::creation_of);
         topic_changes(request, created)
     }
 
@@ -112,7 +113,14 @@ impl Topics for KafkaDriver {
     ) -> Result<(), Problem> {
         let client = client_of_service(request);
         let names: Vec<&str> = names.iter().map(String::as_str).collect();
-        client.delete_topics(&names).await?;
+        match client.delete_topics(&names).await {
+            // With ZooKeeper, the controller answers only when every broker has deleted its replicas,
+            // also one that is off. For clients the topic is gone before that.
+            Err(error) if error.is_refused_only_with(&[ResponseError::RequestTimedOut]) => {
+                debug!(%error, "the deletion goes on in the background");
+            }
+            deleted => deleted?,
+        }
         client.wait_for_topic_deletion(&names).await?;
         Ok(())
     }

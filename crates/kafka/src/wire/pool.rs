@@ -92,6 +92,11 @@ impl ConnectionPool {
         result
     }
 
+    /// Whether the host of an address is probably off.
+    pub fn is_probably_off(&self, endpoint: &BrokerEndpoint) -> bool {
+        self.dialer.is_probably_off(&endpoint.host)
+    }
+
     /// Whether a request to this address could be sent at once, without connecting or waiting.
     pub fn has_idle_connection(&self, endpoint: &BrokerEndpoint) -> bool {
         let slots = self.lock_slots();

@@ -119,6 +119,15 @@ fn add_host_metrics(
     for (name, help, value) in samples {
         writer.add_sample(name, help, value);
     }
+
+    for (kind, value) in usage.board.by_kind() {
+        let labels = [("host", host.name.as_str()), ("kind", &format!("{kind:?}"))];
+        families.writer_for("sdtd_host_", &labels).add_sample(
+            "board_fault",
+            "A sign of a sick board; 0 without it",
+            value.unwrap_or(0) as f64,
+        );
+    }
 }
 
 fn add_instance_metrics(families: &mut MetricFamilies, instance: &InstanceSnapshot) {

@@ -89,6 +89,15 @@ fn format_promql_condition(
             "sdtd_instance_metric > sdtd_instance_metric_limit".to_owned(),
             "member",
         ),
+        AlertKind::RootReadOnly
+        | AlertKind::DiskErrors
+        | AlertKind::UnderVoltage
+        | AlertKind::HostHot
+        | AlertKind::HostThrottled
+        | AlertKind::ClockNotSynchronized => (
+            format!("sdtd_host_board_fault{{kind=\"{kind:?}\"}} > 0"),
+            "host",
+        ),
         AlertKind::DiskFilling => (format_disk_condition(), "host"),
         AlertKind::GroupFallsBehind => (format_group_condition(service?, delay_s), "consumergroup"),
         AlertKind::HostOverloaded => (

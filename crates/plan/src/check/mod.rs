@@ -90,7 +90,7 @@ pub struct HostCheck {
 
 impl HostCheck {
     /// Creates a passed check. [`Self::warn`] and [`Self::fail`] change its verdict.
-    fn pass(what: &'static str, host: &HostName, found: impl Into<String>) -> Self {
+    pub fn pass(what: &'static str, host: &HostName, found: impl Into<String>) -> Self {
         Self {
             what,
             host: host.clone(),
@@ -118,7 +118,9 @@ impl HostCheck {
             == (other.what, other.verdict, &other.found, &other.help)
     }
 
-    fn warn(self, code: ErrorCode, help: impl Into<String>) -> Self {
+    /// Turns the check into a warning, with what the user can do about it.
+    #[must_use]
+    pub fn warn(self, code: ErrorCode, help: impl Into<String>) -> Self {
         Self {
             verdict: CheckVerdict::Warn,
             code: Some(code),

@@ -37,7 +37,7 @@ pub(super) fn private_address_checks(context: &RenderContext<'_>) -> Vec<HostChe
     let mut checks = Vec::new();
     for (host, role) in fixed_roles {
         let found = format!(
-            "the members of {role} store its IP address in their data: they can't find each other if a router gives all hosts new addresses"
+            "the members of {role} store its IP address in their data: if a router gives the hosts new addresses, the cluster is down until you correct the inventory and deploy"
         );
         let check = HostCheck::pass("addresses", &host, found);
         checks.push(check.warn(ErrorCode::PrivateAddressKept, help));

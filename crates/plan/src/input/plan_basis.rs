@@ -23,6 +23,7 @@ pub(crate) fn plan_basis(input: PlanInput<'_>) -> String {
         stable.time = 0;
         stable.disks.clear();
         stable.listening.clear();
+        stable.addresses.clear();
         for unit in stable.units.values_mut() {
             unit.uptime_s = None;
             unit.memory_mb = None;

@@ -11,6 +11,8 @@ use super::roll_options::RollOptions;
 pub struct PlanOptions {
     /// Instances that lost their data and are to start empty.
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
+    /// Topics whose partitions may start empty where such an instance had their only replica.
+    pub accepted_losses: BTreeSet<String>,
     /// Services that have left the inventory and whose data are to be deleted.
     pub data_to_delete: BTreeSet<ServiceName>,
     /// Whether hosts return to their state before the last change, whatever the inventory says now.
@@ -47,6 +49,7 @@ impl PlanOptions {
     /// The options of a plan that only follows the inventory.
     pub const FOLLOW_INVENTORY: &'static Self = &Self {
         instances_to_reinitialize: BTreeSet::new(),
+        accepted_losses: BTreeSet::new(),
         data_to_delete: BTreeSet::new(),
         is_rollback: false,
         instances_to_roll_back: BTreeSet::new(),

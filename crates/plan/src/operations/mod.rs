@@ -37,6 +37,7 @@ pub mod maintenance;
 mod member_removal;
 pub(crate) mod obsolete_roles;
 pub(crate) mod package_installation;
+pub(crate) mod relocation;
 pub(crate) mod replaced_hosts;
 mod restart_gates;
 pub(crate) mod role_changes;

@@ -109,11 +109,14 @@ impl RoleChanges {
                 changes.driver_changes.push((change, driver_change));
             }
             if let Some(batch) = found.batch_on(&id.host, steps) {
-                let batch = Batch {
+                let mut batch = Batch {
                     instance: Some(id.clone()),
                     because,
                     ..batch
                 };
+                if role.stage.is_relocated {
+                    role.add_readdressing(&desired.member, &mut batch);
+                }
                 changes.batches.push((change, batch));
             }
         }

@@ -29,6 +29,8 @@ pub struct StageContext<'a> {
     pub leaving: &'a [DesiredInstance],
     /// The package that each host runs each service from.
     pub trees: &'a PackageTrees,
+    /// Whether the cluster was carried to another network, and all its instances are stopped.
+    pub is_relocated: bool,
 }
 
 impl<'a> StageContext<'a> {

@@ -120,6 +120,7 @@ fn push_starts(
         let batches = view
             .members_of_role(&role.role)
             .filter(|member| selection.includes(member) && !is_running(input, member))
+            .filter(|member| view.is_host_reachable(member))
             .map(|member| start_batch(input, role, member))
             .collect();
         let wave = Wave {

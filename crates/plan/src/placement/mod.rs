@@ -451,7 +451,12 @@ impl InstancePlacer<'_> {
             describe_slots(existing),
             describe_slots(wanted)
         );
-        self.refuse(ErrorCode::MembersNotChangeable, cause);
+        let help = format!(
+            "write {} into the inventory again",
+            describe_slots(existing)
+        );
+        let problem = Problem::new(ErrorCode::MembersNotChangeable, cause);
+        self.done.refused.push(problem.with_help(help));
         false
     }
 

@@ -20,6 +20,7 @@ use crate::transitions::finalization::versions_not_finalized;
 use crate::transitions::generated_values::fixed_values;
 use crate::transitions::host_replacement;
 use crate::transitions::migrations::earlier_value_key;
+use crate::transitions::relocation::{is_relocated, lost_addresses};
 use crate::transitions::security_steps::security_record_during;
 
 use super::footprints::FootprintSource;
@@ -46,7 +47,8 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
             describe_prefix(record.prefix.as_deref()),
             describe_prefix(prefix.as_deref())
         );
-        let problem = Problem::new(ErrorCode::FixedSettingChanged, cause);
+        let problem = Problem::new(ErrorCode::FixedSettingChanged, cause)
+            .with_help("change it back in the inventory");
         refused.insert("prefix".to_owned(), problem);
     }
 
@@ -76,7 +78,7 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
                     format!(
                         "`{key}` can't change from `{old}` to `{new}` after the first deployment"
                     ),
-                )),
+                ).with_help(format!("change the inventory so that it is `{old}` again"))),
             };
             refused.extend(problem.map(|problem| (key.clone(), problem)));
         }
@@ -216,6 +218,13 @@ pub(crate) fn new_records(
         .iter()
         .map(|(name, host)| ((*name).clone(), host_access(host)))
         .collect();
+    if !is_stage_end && is_relocated(input) {
+        for (name, old) in lost_addresses(input) {
+            hosts
+                .entry(name.clone())
+                .and_modify(|host| old.clone_into(&mut host.address));
+        }
+    }
     let replaced = host_replacement::replacements_to_record(input, &mut hosts, is_stage_end);
 
     // These are shared: they are the same on every host, and as large as the cluster.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::InstanceId;
+use sdtd_model::id::{HostName, InstanceId};
 
 use crate::desired::DesiredInstance;
 use crate::desired::initialized_data::InitializedData;
@@ -22,10 +22,22 @@ pub(crate) fn empty_start_refusals(
 ) -> Vec<Problem> {
     let lost = instances_with_lost_data(context, desired, initialized_data);
     let mut problems = Vec::new();
+    let mut on_wiped_hosts: BTreeMap<&HostName, Vec<String>> = BTreeMap::new();
     for (id, folders) in &lost {
-        if !instances_to_reinitialize.contains(*id) {
+        if instances_to_reinitialize.contains(*id) {
+            continue;
+        }
+        if context.facts[&id.host].record.is_none() {
+            on_wiped_hosts
+                .entry(&id.host)
+                .or_default()
+                .push(id.to_string());
+        } else {
             problems.push(lost_data_problem(context, id, folders));
         }
+    }
+    for (host, instances) in on_wiped_hosts {
+        problems.push(wiped_host_problem(host, &instances));
     }
 
     // An interrupted reinitialization may have left files in the folders.
@@ -38,6 +50,18 @@ pub(crate) fn empty_start_refusals(
         }
     }
     problems
+}
+
+fn wiped_host_problem(host: &HostName, instances: &[String]) -> Problem {
+    let cause = format!(
+        "{host} has nothing of this cluster any more, although it had the data of {}",
+        instances.join(", ")
+    );
+    let help = format!(
+        "if it has a new disk, `sdtd replace {host}` copies its data from the other hosts; \
+         otherwise check that its address leads to the right machine"
+    );
+    Problem::new(ErrorCode::DataMissing, cause).with_help(help)
 }
 
 fn lost_data_problem(context: &RenderContext<'_>, id: &InstanceId, folders: &[String]) -> Problem {

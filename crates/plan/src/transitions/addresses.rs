@@ -2,18 +2,18 @@
 //! (`stored_addresses`).
 //!
 //! If the role is a `dynamic_quorum`, the driver changes the address in the service's list of
-//! voters first, and then the member restarts with it. In all other cases the member needs its old
-//! address back.
-
-use std::net::Ipv4Addr;
+//! voters first, and then the member restarts with it. Other members, and a majority of voters,
+//! get new addresses while the cluster is stopped (`relocation.rs`).
 
 use sdtd_inventory::HostConnection;
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::{HostName, InstanceId};
+use sdtd_model::id::InstanceId;
 use sdtd_plan_model::RoleRef;
 
 use crate::input::PlanInput;
+
+use super::relocation::is_relocated;
 
 /// A member whose address changed, while other members still store the old one in their data.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,8 +47,8 @@ impl ChangedAddress {
         })
     }
 
-    /// Returns why the address must not change; `None` for a voter on an SSH host that keeps its
-    /// port.
+    /// Returns why the address must not change; `None` if the port stays, and the member is a voter
+    /// on an SSH host or its cluster is relocated.
     pub(crate) fn address_change_refusal(&self, input: PlanInput<'_>) -> Option<Problem> {
         let host = input.cluster.hosts.get(&self.member.host);
         let role = input
@@ -58,7 +58,9 @@ impl ChangedAddress {
         let is_dynamic_quorum = role.lifecycle.dynamic_quorum.is_some();
         let has_list = is_dynamic_quorum && !moves.is_some_and(|moves| moves.fixed);
         let is_ssh = host.is_some_and(|h| matches!(h.connection, HostConnection::Ssh { .. }));
-        if has_list && is_ssh && port_part(&self.old) == port_part(&self.new) {
+        if (has_list && is_ssh || is_relocated(input))
+            && port_part(&self.old) == port_part(&self.new)
+        {
             return None;
         }
 
@@ -70,7 +72,8 @@ impl ChangedAddress {
         let help = if port_part(old) == port_part(new) {
             let old = address_part(old);
             format!(
-                "give {} its old address {old} again, by a fixed lease in the router or a static address, and write it into the inventory",
+                "write {old} into the inventory again; sdtd follows a new address once {} no longer \
+                 has the old one",
                 self.member.host
             )
         } else {
@@ -81,7 +84,7 @@ impl ChangedAddress {
 }
 
 /// Returns the error that a role has no leader, since its voters use each other's old addresses.
-/// Its help has the commands that repair this.
+/// These are names, or addresses that the hosts still have: else the cluster counts as relocated.
 #[must_use]
 pub fn lost_voters_problem(role: &RoleRef, changed: &[ChangedAddress]) -> Problem {
     let moved: Vec<String> = changed
@@ -99,25 +102,8 @@ pub fn lost_voters_problem(role: &RoleRef, changed: &[ChangedAddress]) -> Proble
         moved.join(", ")
     );
 
-    let numbers: Vec<(&HostName, &str)> = changed
-        .iter()
-        .map(|one| (&one.member.host, address_part(&one.old)))
-        .filter(|(_, old)| old.parse::<Ipv4Addr>().is_ok())
-        .collect();
-    let help = if numbers.is_empty() {
-        "make the old names resolve to the hosts until `sdtd deploy` has finished".to_owned()
-    } else {
-        let mut lines = Vec::new();
-        for (host, old) in numbers {
-            lines.push(format!(
-                "`sdtd exec --only {host} -- ip address add {old}/24 dev eth0`"
-            ));
-        }
-        format!(
-            "add the old addresses to the hosts again: {} (with the name of their network device); wait half a minute, then run the same command again; a reboot removes the old addresses",
-            lines.join(", ")
-        )
-    };
+    let help = "make the old addresses lead to the hosts until `sdtd deploy` has finished, names by \
+                a line in each host's /etc/hosts; `sdtd status` shows whether they have a leader";
     Problem::new(ErrorCode::VotersDisconnected, cause).with_help(help)
 }
 

@@ -18,6 +18,7 @@ pub mod migrations;
 #[cfg(test)]
 mod migrations_tests;
 pub mod packages_in_use;
+pub mod relocation;
 pub mod secret_settings;
 pub mod security_steps;
 pub mod version_advice;

@@ -1,7 +1,7 @@
 //! Creates the view of the cluster that probes and drivers get: members, addresses, ports, and the
 //! probes of roles.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sdtd_catalog::RoleSpec;
 use sdtd_inventory::Service;
@@ -25,7 +25,10 @@ pub fn cluster_view(input: PlanInput<'_>) -> ClusterView {
 /// Returns the cluster as probes and drivers see it, with the instances of this placement.
 pub(crate) fn view_of_placement(input: PlanInput<'_>, placement: &Placement) -> ClusterView {
     let trees = package_trees(input, &placement.with_leaving());
-    view_of_context(&render_context(input, placement, &trees))
+    ClusterView {
+        accepted_losses: input.options.accepted_losses.clone(),
+        ..view_of_context(&render_context(input, placement, &trees))
+    }
 }
 
 /// Returns the view with the instances for which a context renders files.
@@ -61,6 +64,7 @@ pub(crate) fn view_of_context(context: &RenderContext<'_>) -> ClusterView {
             .filter(|h| !context.facts.contains_key(*h))
             .cloned()
             .collect(),
+        accepted_losses: BTreeSet::new(),
         roles,
         security: context.cluster.security.state.clone(),
         roots,

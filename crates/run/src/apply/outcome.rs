@@ -114,10 +114,13 @@ impl SkippedHosts {
         match prepared.request.action {
             // A job belongs to its engine, not to a host.
             RequestedAction::ChangeJob { .. } => Self::default(),
-            // No later run would clean these.
+            // No later run would clean these. A replaced host is known to be dead.
             RequestedAction::Destroy(_) => Self {
                 listed: host_problems(&observed.missing),
-                lost: observed.lost_host_notes(),
+                lost: (observed.lost.iter())
+                    .filter(|(host, _)| !observed.cluster.replaced.contains_key(host))
+                    .map(|(host, error)| observed.lost_host_note(host, error))
+                    .collect(),
             },
             _ => Self {
                 listed: host_problems(&observed.missing),

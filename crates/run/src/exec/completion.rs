@@ -622,6 +622,7 @@ mod tests {
             leaving: Vec::new(),
             roles: Vec::new(),
             absent: [].into(),
+            accepted_losses: Default::default(),
             roots: BTreeMap::new(),
             verify: Vec::new(),
         };

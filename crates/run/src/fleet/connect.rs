@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
 use tracing::debug;
 
 use sdtd_host::{
@@ -33,6 +34,9 @@ pub struct ConnectOptions {
     pub kept: PathBuf,
     /// How many hosts are connected to at once.
     pub forks: usize,
+    /// How long the other hosts are still waited for once half of all have answered; `None` waits
+    /// as long as ssh does.
+    pub straggler_wait: Option<Duration>,
 }
 
 impl ConnectOptions {
@@ -61,16 +65,46 @@ pub async fn connect_hosts(hosts: &[Host], access: &ConnectOptions) -> ConnectRe
         });
     }
 
+    let began = Instant::now();
+    let mut deadline = None;
     let mut connected = BTreeMap::new();
     let mut failed = Vec::new();
-    for (name, result) in tasks.join_all().await {
+    while let Some((name, result)) = join_next_before(&mut tasks, deadline).await {
         match result {
             Ok(remote) => _ = connected.insert(name, remote),
             Err(error) => failed.push((name, error)),
         }
+
+        // The hosts that have answered show how slow the network and the boards are.
+        if deadline.is_none() && connected.len() * 2 >= hosts.len() {
+            let wait = access
+                .straggler_wait
+                .filter(|_| hosts.len() <= access.forks);
+            deadline = wait.map(|wait| Instant::now() + wait.max(began.elapsed() * 2));
+        }
+    }
+
+    for host in hosts {
+        let has_failed = failed.iter().any(|(name, _)| *name == host.name);
+        if !has_failed && !connected.contains_key(&host.name) {
+            debug!(host = %host.name, "not waiting any longer for a host");
+            failed.push((host.name.clone(), HostError::Silent(began.elapsed())));
+        }
     }
     failed.sort_by(|a, b| a.0.cmp(&b.0));
     (connected, failed)
+}
+
+/// Returns the result of the next task that ends; `None` after the last one, or at the deadline.
+async fn join_next_before<T: 'static>(
+    tasks: &mut JoinSet<T>,
+    deadline: Option<Instant>,
+) -> Option<T> {
+    let joined = match deadline {
+        Some(deadline) => timeout_at(deadline, tasks.join_next()).await.ok()?,
+        None => tasks.join_next().await,
+    };
+    Some(joined?.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic())))
 }
 
 async fn connect_host(host: &Host, access: &ConnectOptions) -> Result<RemoteHost, HostError> {

@@ -13,6 +13,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures_util::future::join_all;
 
 use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{ConnectedHosts, HostError};
@@ -93,16 +96,27 @@ impl Fleet {
     }
 
     /// Connects to those of `hosts` that were not tried yet. Returns the errors of all of `hosts`
-    /// that are not connected.
-    pub(crate) async fn connect_more(&self, hosts: &[Host]) -> HostErrors {
+    /// that are not connected. `limit` is the longest wait for each.
+    pub(crate) async fn connect_more(&self, hosts: &[Host], limit: Option<Duration>) -> HostErrors {
         let mut untried = hosts.to_vec();
         untried.retain(|host| {
             let known = self.connections();
             !known.hosts.contains_key(&host.name) && !known.failed.contains_key(&host.name)
         });
 
-        if !untried.is_empty() {
-            let (connected, failed) = self.connector.connect(untried).await;
+        let attempts = match limit {
+            _ if untried.is_empty() => Vec::new(),
+            None => vec![self.connector.connect(untried).await],
+            Some(limit) => {
+                join_all(
+                    untried
+                        .into_iter()
+                        .map(|host| self.connect_within(host, limit)),
+                )
+                .await
+            }
+        };
+        for (connected, failed) in attempts {
             let mut known = self.connections();
             known.hosts = known.hosts.extended_by(connected);
             known.failed.extend(failed);
@@ -111,6 +125,19 @@ impl Fleet {
         let mut failed: HostErrors = self.connections().failed.clone().into_iter().collect();
         failed.retain(|(name, _)| hosts.iter().any(|host| host.name == *name));
         failed
+    }
+
+    async fn connect_within(&self, host: Host, limit: Duration) -> ConnectResult {
+        let silent = (host.name.clone(), HostError::Silent(limit));
+        let attempt = tokio::time::timeout(limit, self.connector.connect(vec![host])).await;
+        attempt.unwrap_or_else(|_| (BTreeMap::new(), vec![silent]))
+    }
+
+    /// Takes the result of another attempt to connect to the [`missing`](Self::missing) hosts.
+    pub fn add_returned_hosts(&mut self, (connected, missing): ConnectResult) {
+        self.missing = missing;
+        let mut known = self.connections();
+        known.hosts = known.hosts.extended_by(connected);
     }
 
     /// Closes the connections, for all clones.

@@ -22,7 +22,8 @@ pub(super) async fn add_leaving_hosts(session: &Session, observed: &mut Observed
     if hosts.is_empty() {
         return;
     }
-    observed.lost = session.fleet.connect_more(&hosts).await;
+    let limit = session.config.straggler_wait;
+    observed.lost = session.fleet.connect_more(&hosts, limit).await;
     hosts.retain(|host| !observed.is_lost(&host.name));
 
     // A host's request depends on its place in the cluster, so it is added before it is asked.

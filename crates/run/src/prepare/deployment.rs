@@ -15,6 +15,7 @@ use sdtd_plan::packages::{PackageOffers, missing_packages};
 use sdtd_plan::placement::Placement;
 use sdtd_plan::planner::removal_refusals;
 use sdtd_plan::transitions::packages_in_use::different_package_warnings;
+use sdtd_plan::transitions::relocation::{is_relocated, relocation_refusal};
 use sdtd_plan_model::Plan;
 
 use crate::observe::jobs::observe_jobs;
@@ -29,7 +30,7 @@ use super::discovered_values::discover_unrecorded_values;
 use super::dynamic_drift::find_dynamic_drift;
 use super::few_replicas::few_replicas_notes;
 use super::foreign_things::refuse_foreign_things;
-use super::host_replacement::check_may_replace;
+use super::host_replacement::{check_may_replace, forget_replaced_hosts};
 use super::package_search::{FoundPackage, PackagePolicy, find_packages, pack_extra_files};
 use super::package_verification::verify_packages;
 use super::planner::{RequestPlanner, plan_failure};
@@ -62,6 +63,9 @@ pub(super) async fn prepare_deployment(
     }
 
     let mut observed = observe_majority(&session).await?;
+    if let RequestedAction::Deploy(options) = &request.action {
+        forget_replaced_hosts(&mut observed, &options.hosts_to_forget)?;
+    }
     let refusals = removal_refusals(RequestPlanner::new(&session, request, &observed).input());
     CommandFailure::if_any(FailureKind::Refused, refusals)?;
 
@@ -98,20 +102,31 @@ async fn plan_deployment(
 
     session.events.emit_phase("plan");
     mark_instances_to_reinitialize(&mut planner, &packages)?;
-    check_may_reinitialize(&planner).await?;
+    if let Some(problem) = relocation_refusal(planner.input(), &placement) {
+        return Err(CommandFailure::new(FailureKind::Refused, problem));
+    }
+    let accepted_losses = check_may_reinitialize(&planner).await?;
+
+    // The services of a relocated cluster can't answer, and are stopped before anything else.
+    let stopped = is_relocated(planner.input()).then(|| observed.with_stopped_instances());
+    let asked = RequestPlanner {
+        observed: stopped.as_ref().unwrap_or(observed),
+        options: planner.options.clone(),
+        ..planner
+    };
 
     // All questions to the cluster at once: on a slow network each takes its time.
     let ((logins, unlisted_logins), jobs, moves, mut resources, live, few_replicas) = tokio::try_join!(
-        async { Ok(plan_logins(&planner).await) },
-        async { Ok(observe_jobs(session, observed).await) },
+        async { Ok(plan_logins(&asked).await) },
+        async { Ok(observe_jobs(session, asked.observed).await) },
         async {
-            let mut moves = plan_moves(&planner, &placement).await?;
-            add_vote_repairs(&planner, &placement, &mut moves).await?;
+            let mut moves = plan_moves(&asked, &placement).await?;
+            add_vote_repairs(&asked, &placement, &mut moves).await?;
             Ok(moves)
         },
-        compare_resources(&planner),
-        find_dynamic_drift(&planner),
-        async { Ok(few_replicas_notes(&planner, &placement).await) },
+        compare_resources(&asked),
+        find_dynamic_drift(&asked),
+        async { Ok(few_replicas_notes(&asked, &placement).await) },
     )?;
     resources.extend(logins);
 
@@ -128,6 +143,7 @@ async fn plan_deployment(
     plan.left.extend(unlisted_logins);
     let warnings = &mut plan.warnings;
     warnings.extend(observed.removed_host_notes(&placement));
+    warnings.extend(accepted_losses);
     warnings.extend(few_replicas);
     warnings.extend(missing_tools);
     // Without a download it is not known whether a source has the cluster's package.

@@ -1,5 +1,6 @@
 //! Checks that a host that is to be replaced is really dead, before anything changes.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use sdtd_facts::HostRecord;
@@ -40,6 +41,36 @@ pub(super) async fn check_may_replace(
         if observed.is_lost(host) {
             check_is_dead(session, host, by, observed).await?;
         }
+    }
+    Ok(())
+}
+
+/// Treats these replaced hosts as if they were clean, so that the plan drops them from all records.
+///
+/// # Errors
+/// When one of them was not replaced.
+pub(super) fn forget_replaced_hosts(
+    observed: &mut Observed,
+    hosts: &BTreeSet<HostName>,
+) -> Result<(), CommandFailure> {
+    for host in hosts {
+        // One that answers is cleaned by this run, which is better.
+        let is_lost = observed.is_lost(host);
+        if let Some(replacement) = observed.cluster.replaced.get_mut(host) {
+            replacement.gone |= is_lost;
+            observed.lost.retain(|(lost, _)| lost != host);
+            continue;
+        }
+
+        let cause = format!("--forget {host}: no record names it as a replaced host");
+        let help = match observed.cluster.is_listed(host) || is_lost {
+            true => format!("if it is dead, run `sdtd replace {host} --with OTHER` first"),
+            false => {
+                "leave out `--forget`: it is forgotten already, or has another name".to_owned()
+            }
+        };
+        let problem = Problem::new(ErrorCode::UnknownHost, cause).with_help(help);
+        return Err(CommandFailure::new(FailureKind::Usage, problem));
     }
     Ok(())
 }

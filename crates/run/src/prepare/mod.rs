@@ -157,7 +157,11 @@ async fn prepare_start_stop(
     request: &Request,
     selection: &InstanceSelection,
 ) -> Result<PreparedPlan, CommandFailure> {
-    let observed = observe_all(session).await?;
+    // The gates of a restart would wait for the instances of a host that is off.
+    let observed = match request.action {
+        RequestedAction::Restart(_) => observe_all(session).await?,
+        _ => observe_majority(session).await?,
+    };
     let planner = RequestPlanner::new(session, request, &observed);
     let plan = match &request.action {
         RequestedAction::Start(_) => start_stop::plan_start(planner.input(), selection),
@@ -201,7 +205,16 @@ fn warn_of_removed_hosts(session: &Session, observed: &Observed) {
         session.events.emit_warning(problem);
     }
 
-    // Lost hosts are named in the run's result.
+    for (host, _) in &observed.lost {
+        if observed.cluster.replaced.contains_key(host) {
+            let cause = format!("{host} was replaced and does not answer, so it is not cleaned");
+            let problem = Problem::new(ErrorCode::HostRemoved, cause);
+            let help = "wipe its disk if you use it again";
+            session.events.emit_warning(problem.with_help(help));
+        }
+    }
+
+    // Other lost hosts are named in the run's result.
     let mut placement = session.planned_placement(observed);
     placement
         .removed

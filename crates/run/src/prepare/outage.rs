@@ -9,6 +9,7 @@ use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan::hosts::role_moves::interrupted_moves;
+use sdtd_plan::transitions::relocation::{is_relocated, relocation_warning};
 use sdtd_plan_model::{Batch, InstanceView, Plan, ResourceChange, Step, UnitChange};
 
 use crate::observed::Observed;
@@ -40,6 +41,12 @@ pub async fn check_outage(
     policy: OutagePolicy,
 ) -> Result<Vec<Problem>, CommandFailure> {
     let mut notes = Vec::new();
+    // The plan says itself that everything stops, and the services may be unable to answer.
+    let input = session.plan_input(observed);
+    if is_relocated(input) && plan.warnings.contains(&relocation_warning(input)) {
+        return Ok(notes);
+    }
+
     let mut refused = Vec::new();
     for (service, members) in stopped_instances(plan, &observed.facts) {
         let outage = assess_service_outage(session, plan, observed, &service, &members).await;

@@ -1,6 +1,11 @@
 //! Finds instances that must start empty although they had data, and checks that nothing is lost by
 //! it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use tracing::debug;
+
+use sdtd_catalog::descriptor::DataFolderSpec;
 use sdtd_driver::ProbeAnswer;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
@@ -11,11 +16,15 @@ use sdtd_plan::hosts::role_moves::instances_to_reinitialize;
 use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::planner::instances_with_lost_data;
 use sdtd_plan::transitions::host_replacement;
+use sdtd_plan_model::InstanceView;
 
 use crate::observed::Observed;
+use crate::verify::Prober;
 
 use super::planner::{RequestPlanner, plan_failure};
 use super::request::RequestedAction;
+
+type PartitionsByTopic = BTreeMap<String, Vec<i32>>;
 
 /// Adds the instances that must start empty to the planner's options: those that an interrupted run
 /// had begun, those that take over from a dead host, and those that lost their data on the restored
@@ -44,7 +53,10 @@ pub(super) fn mark_instances_to_reinitialize(
     };
     if !facts.contains_key(host) {
         let cause = format!("{host} is unreachable, so its instances can't be restored");
-        let help = "install the host again under its old name so that `ssh` reaches it, and run the same command again";
+        let help = format!(
+            "give it a new disk with the same name and address, and run the same command again; or \
+             add another host to `hosts:`, and run `sdtd replace {host} --with OTHER`"
+        );
         return Err(CommandFailure::new(
             FailureKind::Unreachable,
             Problem::new(ErrorCode::ReplacementUnreachable, cause).with_help(help),
@@ -68,18 +80,20 @@ fn mark_lost_instances(
     Ok(())
 }
 
-/// Checks that other members have the data of the instances that start empty.
+/// Checks that other members have the data of the instances that start empty, and returns a warning
+/// for each loss that the user has accepted.
 ///
 /// Problems that end by waiting are no reason to fail: each instance waits for them when it is its
 /// turn.
 ///
 /// # Errors
-/// When something would be lost: all of it is named.
+/// When something else would be lost: all of it is named.
 pub(super) async fn check_may_reinitialize(
     planner: &RequestPlanner<'_>,
-) -> Result<(), CommandFailure> {
+) -> Result<Vec<Problem>, CommandFailure> {
+    let mut warnings = Vec::new();
     if planner.options.instances_to_reinitialize.is_empty() {
-        return Ok(());
+        return Ok(warnings);
     }
 
     let prober = planner.create_prober();
@@ -87,10 +101,30 @@ pub(super) async fn check_may_reinitialize(
     for id in &planner.options.instances_to_reinitialize {
         let role = planner.catalog().role_spec(&id.service, &id.role);
         let data = role.and_then(|role| role.data.as_ref());
-        let Some(member) = prober.view.find_instance(id) else {
+        let (Some(data), Some(member)) = (data, prober.view.find_instance(id)) else {
             continue;
         };
-        for probe in data.into_iter().flat_map(|data| &data.may_reinitialize) {
+
+        let accepted = &planner.options.accepted_losses;
+        let lost = match find_sole_replicas(&prober, data, member).await {
+            Ok(lost) => lost,
+            // The instance's gate finds a loss later, except an accepted one: that must be listed.
+            Err(problem) if accepted.is_empty() => {
+                debug!(cause = problem.cause, "could not list sole replicas");
+                PartitionsByTopic::new()
+            }
+            Err(problem) => return Err(CommandFailure::new(FailureKind::Refused, problem)),
+        };
+        if !lost.is_empty() {
+            let problem = loss_problem(planner, id, &lost);
+            if lost.keys().any(|topic| !accepted.contains(topic)) {
+                problems.push(problem.with_help(acceptance_help(&lost, accepted)));
+                continue;
+            }
+            warnings.push(problem.with_help("these partitions start empty, as you have accepted"));
+        }
+
+        for probe in &data.may_reinitialize {
             if let ProbeAnswer::Broken(why) = prober.probe_instance(probe, member).await {
                 let problem = Problem::new(ErrorCode::DataNotRecoverable, format!("{id}: {why}"));
                 let help = "bring back a host that has the data, or its disk; nothing was changed";
@@ -98,5 +132,55 @@ pub(super) async fn check_may_reinitialize(
             }
         }
     }
-    CommandFailure::if_any(FailureKind::Refused, problems)
+    CommandFailure::if_any(FailureKind::Refused, problems)?;
+    Ok(warnings)
+}
+
+async fn find_sole_replicas(
+    prober: &Prober,
+    data: &DataFolderSpec,
+    member: &InstanceView,
+) -> Result<PartitionsByTopic, Problem> {
+    let action = data.refill.as_ref().map(|refill| &refill.action);
+    let driver = action.and_then(|action| prober.drivers.get(&action.driver));
+    let driver = driver.and_then(|driver| driver.replica_placement());
+    let (Some(action), Some(driver)) = (action, driver) else {
+        return Ok(PartitionsByTopic::new());
+    };
+
+    let request = prober.driver_request(&action.action, &member.id.service, Some(member));
+    driver.find_sole_replicas(request).await
+}
+
+fn loss_problem(
+    planner: &RequestPlanner<'_>,
+    id: &InstanceId,
+    lost: &PartitionsByTopic,
+) -> Problem {
+    // The instance has the name of its new host already, but the user knows the dead one.
+    let mut replaced = planner.observed.cluster.replaced.iter();
+    let predecessor = replaced.find(|(_, replacement)| replacement.by == id.host);
+    let host = predecessor.map_or(&id.host, |(host, _)| host);
+
+    let mut lines = Vec::new();
+    for (topic, partitions) in lost {
+        let indexes: Vec<String> = partitions.iter().map(ToString::to_string).collect();
+        let noun = if indexes.len() == 1 {
+            "partition"
+        } else {
+            "partitions"
+        };
+        lines.push(format!("topic {topic}: {noun} {}", indexes.join(", ")));
+    }
+    let cause = format!("{host} had the only replica of these partitions: their messages are lost");
+    Problem::new(ErrorCode::DataNotRecoverable, cause).with_log(lines)
+}
+
+fn acceptance_help(lost: &PartitionsByTopic, accepted: &BTreeSet<String>) -> String {
+    let topics: BTreeSet<&str> = lost.keys().chain(accepted).map(String::as_str).collect();
+    format!(
+        "if its disk can be saved, bring it back. Otherwise run the same command with \
+         `--accept-loss {}`: these partitions start empty, and all others keep their messages",
+        Vec::from_iter(topics).join(",")
+    )
 }

@@ -22,6 +22,8 @@ pub struct Request {
     pub roll_options: RollOptions,
     /// Whether data with a single replica may be unavailable during restarts.
     pub accepts_outage: bool,
+    /// Topics whose partitions may start empty where their only replica is lost.
+    pub accepted_losses: BTreeSet<String>,
 }
 
 /// What a command does to a cluster.
@@ -90,6 +92,8 @@ pub struct DeployOptions {
     pub instances_to_reinitialize: BTreeSet<InstanceId>,
     /// Services that have left the inventory and whose data are to be deleted.
     pub data_to_delete: BTreeSet<ServiceName>,
+    /// Replaced hosts that are gone for good, and that no later run tries to clean.
+    pub hosts_to_forget: BTreeSet<HostName>,
     /// Whether every file of the packages on the hosts is compared with the archives.
     pub verifies_packages: bool,
 }
@@ -143,6 +147,7 @@ impl Request {
     pub(super) fn plan_options(&self) -> PlanOptions {
         let mut options = PlanOptions {
             roll_options: self.roll_options.clone(),
+            accepted_losses: self.accepted_losses.clone(),
             is_rollback: matches!(self.action, RequestedAction::Rollback),
             ..PlanOptions::default()
         };

@@ -22,6 +22,8 @@ use super::http::{HttpRequest, HttpResponse};
 
 /// How long one connection or answer may take.
 const WITHIN: Duration = Duration::from_secs(5);
+/// How long one host may try to connect to another that sdtd can't reach, and that is probably off.
+const WITHIN_IF_OFF: Duration = Duration::from_millis(700);
 /// The most bytes of an answer that are read.
 const ANSWER_LIMIT: usize = 1 << 20;
 /// The most bytes of an HTTP body that are shown as the reason of a failed probe.
@@ -150,6 +152,7 @@ impl Prober {
                 port,
                 text: sent,
                 pattern,
+                otherwise,
             } => {
                 let text = match self.send_and_read(member, port, sent.as_bytes()).await {
                     Ok(text) => text,
@@ -157,7 +160,8 @@ impl Prober {
                 };
                 match_pattern(&text, pattern).unwrap_or_else(|| {
                     let said = text.lines().next().unwrap_or("nothing");
-                    ProbeAnswer::NotYet(format!("`{probe}` answers `{said}`"))
+                    let meaning = otherwise.clone();
+                    ProbeAnswer::NotYet(meaning.unwrap_or(format!("`{probe}` answers `{said}`")))
                 })
             }
             Probe::Exec { hook, within } => self.probe_hook(member, hook, *within).await,
@@ -508,6 +512,7 @@ impl Dialer for ClusterDialer {
         });
         let stream = match known {
             Some((remote, address)) => remote.dial(address, port).await,
+            None if self.is_probably_off(host) => self.dial_absent_host(host, port).await,
             None => self.dial_from_any(host, port).await,
         }?;
 
@@ -524,12 +529,40 @@ impl Dialer for ClusterDialer {
         Ok(stream)
     }
 
+    fn is_probably_off(&self, host: &str) -> bool {
+        self.find_absent_member(host).is_some()
+    }
+
     fn patience(&self) -> u32 {
         self.patience
     }
 }
 
 impl ClusterDialer {
+    fn find_absent_member(&self, address: &str) -> Option<&InstanceView> {
+        let mut members = self.view.members.iter();
+        members.find(|member| member.address == address && !self.view.is_host_reachable(member))
+    }
+
+    /// The others may still reach a host that sdtd does not, so they try, but only briefly.
+    async fn dial_absent_host(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
+        let attempt = self.dial_from_any(address, port);
+        match tokio::time::timeout(WITHIN_IF_OFF * self.patience, attempt).await {
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => debug!(address, port, %error, "could not connect to an absent host"),
+            Err(_) => debug!(
+                address,
+                port, "an absent host does not answer the others either"
+            ),
+        }
+
+        // SSH reports every failed forward as refused, which would suggest that the host is on.
+        let member = self.find_absent_member(address);
+        let host = member.map_or(address, |member| member.id.host.as_str());
+        let cause = format!("{host} does not answer");
+        Err(io::Error::new(io::ErrorKind::HostUnreachable, cause))
+    }
+
     /// Tries each host in turn. A refusal ends the search: that host has reached the address.
     async fn dial_from_any(&self, address: &str, port: u16) -> io::Result<BoxedStream> {
         let mut first = None;
@@ -583,6 +616,7 @@ mod tests {
             leaving: Vec::new(),
             roles: Vec::new(),
             absent: [].into(),
+            accepted_losses: Default::default(),
             roots: BTreeMap::new(),
             verify: Vec::new(),
         }

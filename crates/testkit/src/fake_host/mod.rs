@@ -78,6 +78,8 @@ pub struct FakeHostState {
     pub memory_mb: u64,
     /// Its clock, in seconds since 1970.
     pub time: i64,
+    /// Its own address, if that is known.
+    pub address: Option<std::net::Ipv4Addr>,
     /// Its setting of `vm.swappiness`, where it has one.
     pub swappiness: Option<u32>,
     /// Whether it can't resolve its own name unless `/etc/hosts` has it.
@@ -286,6 +288,7 @@ impl InMemoryHost for FakeHost {
             listening: state.listening.clone(),
             resolves: resolvable_names(state, &self.host, &request.names),
             looks_up: !state.lacks_getent,
+            addresses: state.address.into_iter().collect(),
             swappiness: state.swappiness,
             record,
             ledger,

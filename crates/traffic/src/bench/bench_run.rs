@@ -331,6 +331,7 @@ async fn run_worker_step(
     let place = worker.location_name();
     let reports = async {
         worker.send_order(&step).await?;
+        let mut reported_until_s = 0.0;
         while let WorkerReport::Progress {
             acknowledged,
             read_back,
@@ -339,6 +340,8 @@ async fn run_worker_step(
         {
             let mut recorder = recorder.borrow_mut();
             recorder.acknowledged.add_report(&acknowledged);
+            recorder.add_to_series(reported_until_s, &acknowledged);
+            reported_until_s = acknowledged.last_at_s.max(reported_until_s);
             recorder.read_back.add_report(&read_back);
             recorder
                 .measurement

@@ -251,6 +251,7 @@ impl LoadWorker {
                 topic: setup.topic.clone(),
                 compression: setup.workload.compression,
                 timeout: PARTITION_TIMEOUT,
+                max_batch_bytes: None,
             };
             client
                 .produce(&options, input, &mut |messages| {

@@ -64,6 +64,18 @@ pub struct StepMeasurement {
     pub had_lagging_replicas: bool,
     /// The hosts and instances that did not answer at some time, with the cause.
     pub missing: BTreeMap<String, String>,
+    /// What was acknowledged in each whole second. Results of earlier versions lack it.
+    #[serde(default)]
+    pub series: Vec<SecondMeasurement>,
+}
+
+/// The writes of one second of a step.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct SecondMeasurement {
+    /// The bytes of the values that were acknowledged.
+    pub bytes: u64,
+    /// The longest that one of them took, in milliseconds.
+    pub max_latency_ms: f64,
 }
 
 impl StepMeasurement {
@@ -155,6 +167,32 @@ pub(super) struct StepRecorder {
 }
 
 impl StepRecorder {
+    /// Spreads a worker's report evenly over the seconds since its report before, at `since_s`.
+    pub fn add_to_series(&mut self, since_s: f64, report: &TrafficReport) {
+        let until_s = report.last_at_s;
+        if until_s <= since_s {
+            return;
+        }
+
+        let series = &mut self.measurement.series;
+        series.resize(
+            series.len().max(until_s.ceil() as usize),
+            SecondMeasurement::default(),
+        );
+        for (index, second) in series.iter_mut().enumerate().skip(since_s as usize) {
+            let overlap = until_s.min(index as f64 + 1.0) - since_s.max(index as f64);
+            second.bytes += (report.bytes as f64 * overlap.max(0.0) / (until_s - since_s)) as u64;
+        }
+
+        let slowest = report
+            .latencies
+            .iter()
+            .map(|(microseconds, _)| *microseconds)
+            .max();
+        let last = &mut series[until_s.ceil() as usize - 1];
+        last.max_latency_ms = last.max_latency_ms.max(slowest.unwrap_or(0) as f64 / 1e3);
+    }
+
     /// Adds a snapshot to the hosts' mean usage, and notes missing sources and lagging replicas of
     /// `topic`.
     pub fn add_snapshot(&mut self, snapshot: &ClusterSnapshot, topic: &str) {
@@ -196,7 +234,15 @@ impl StepRecorder {
     /// Returns a copy of the measurement with the traffic that was reported so far.
     pub fn to_measurement(&self) -> StepMeasurement {
         let wanted = self.measurement.wanted_bytes_per_s;
+        let whole_seconds = self.acknowledged.seconds as usize;
         StepMeasurement {
+            series: self
+                .measurement
+                .series
+                .iter()
+                .take(whole_seconds)
+                .copied()
+                .collect(),
             acknowledged: self.acknowledged.to_measurement(wanted),
             read_back: self
                 .measurement
@@ -204,5 +250,29 @@ impl StepRecorder {
                 .map(|_| self.read_back.to_measurement(wanted)),
             ..self.measurement.clone()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_is_spread_over_the_seconds_that_it_covers() {
+        let mut recorder = StepRecorder::default();
+        let report = TrafficReport {
+            bytes: 400,
+            last_at_s: 2.5,
+            latencies: vec![(7000, 1)],
+        };
+
+        recorder.add_to_series(0.5, &report);
+
+        let series = &recorder.measurement.series;
+        assert_eq!(
+            Vec::from_iter(series.iter().map(|one| one.bytes)),
+            [100, 200, 100]
+        );
+        assert_eq!(series[2].max_latency_ms.round() as u64, 7);
     }
 }

@@ -145,7 +145,7 @@ impl GroupsContext<'_> {
         if is_complete {
             Ok(())
         } else {
-            Err(incomplete_problem("the list may be incomplete").into())
+            Err(incomplete_failure("the list may be incomplete"))
         }
     }
 
@@ -177,7 +177,7 @@ impl GroupsContext<'_> {
         {
             Ok(())
         } else {
-            Err(incomplete_problem("the lag of some partitions is unknown").into())
+            Err(incomplete_failure("the lag of some partitions is unknown"))
         }
     }
 
@@ -281,13 +281,13 @@ impl GroupsContext<'_> {
     }
 
     /// A group is called unknown only if all brokers have answered.
-    fn find_group(&self, name: &str) -> Result<&GroupSnapshot, Problem> {
+    fn find_group(&self, name: &str) -> Result<&GroupSnapshot, CommandFailure> {
         let groups = &self.snapshot.groups;
         if let Some(group) = groups.iter().find(|group| group.name == name) {
             return Ok(group);
         }
         if !self.snapshot.has_all_groups() {
-            return Err(incomplete_problem(&format!("group `{name}` was not found")));
+            return Err(incomplete_failure(&format!("group `{name}` was not found")));
         }
 
         let help = suggest_names(
@@ -301,7 +301,8 @@ impl GroupsContext<'_> {
             ErrorCode::UnknownGroup,
             format!("there is no group `{name}`"),
         )
-        .with_help(remove_control_characters(&help)))
+        .with_help(remove_control_characters(&help))
+        .into())
     }
 
     fn print_unless_json(&self, text: &str) -> Result<(), CommandFailure> {
@@ -343,9 +344,12 @@ fn refuse_members(group: &GroupSnapshot) -> Result<(), CommandFailure> {
     Err(CommandFailure::new(FailureKind::Refused, problem))
 }
 
-fn incomplete_problem(consequence: &str) -> Problem {
-    Problem::new(ErrorCode::ServiceUnreachable, format!("{consequence}, because not all brokers answer"))
-        .with_help("other brokers take over within about 20 seconds if they can; `sdtd status` shows what is down")
+fn incomplete_failure(consequence: &str) -> CommandFailure {
+    let cause = format!("{consequence}, because not all brokers answer");
+    let help = "other brokers take over within about 20 seconds if they can; `sdtd status` shows \
+                what is down";
+    let problem = Problem::new(ErrorCode::ServiceUnreachable, cause).with_help(help);
+    CommandFailure::new(FailureKind::Unverified, problem)
 }
 
 /// Names the likely reasons why a group could not be changed.

@@ -26,6 +26,7 @@ use sdtd_traffic::samples::SampleKind;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryOption;
+use crate::cli::context::blocked_partitions::{BrokerHosts, count_blocked_partitions};
 use crate::cli::context::live_cluster::{MessageService, with_services};
 use crate::cli::context::run::CommandRun;
 use crate::cli::error::{CommandResult, usage_error};
@@ -172,6 +173,27 @@ pub(crate) async fn run_produce_command(global: &GlobalArgs, args: &ProduceArgs)
     .await
 }
 
+/// Fails if no message could be written, and else names the partitions that take none.
+fn check_writable(
+    service: &MessageService,
+    topic: &TopicInfo,
+    partition: Option<i32>,
+) -> Result<(), CommandFailure> {
+    let mut wanted = topic.clone();
+    wanted
+        .partitions
+        .retain(|one| partition.is_none_or(|index| one.index == index));
+
+    let notes = BrokerHosts::of_service(&service.handle).blocked_partition_notes(&wanted);
+    if count_blocked_partitions(&wanted) == wanted.partitions.len() {
+        return CommandFailure::if_any(FailureKind::Failed, notes);
+    }
+    for note in notes {
+        print_note(&note.cause);
+    }
+    Ok(())
+}
+
 async fn send_messages(
     global: &GlobalArgs,
     args: &ProduceArgs,
@@ -189,6 +211,9 @@ async fn send_messages(
         let help = "`sdtd topics list` shows those that you can write to";
         return Err(usage_error(format!("`{name}` is an internal topic"), help).into());
     }
+
+    let topic = service.handle.find_topic(name).await?;
+    check_writable(&service, &topic, args.partition)?;
 
     let is_typed = args.is_typed();
     if is_typed {
@@ -213,6 +238,7 @@ async fn send_messages(
             BatchCompression::None
         },
         timeout: args.timeout * global.patience,
+        max_batch_bytes: topic.max_batch_bytes,
     };
     let status = (!is_typed && !global.quiet).then(StatusLine::start);
     let queue = forward_until_stop(from_thread, run.session.stop.clone());

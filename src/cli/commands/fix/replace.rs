@@ -14,7 +14,7 @@ use sdtd_run::prepare::RequestedAction;
 use crate::cli::args::data_moves::ThrottleArg;
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
-use crate::cli::args::roll::AcceptOutageArg;
+use crate::cli::args::roll::{AcceptLossArg, AcceptOutageArg};
 use crate::cli::args::timings::TimingsArg;
 use crate::cli::context::change::{RequestedChange, apply_request};
 use crate::cli::context::inventory::{OpenedInventory, open_inventory};
@@ -36,6 +36,8 @@ pub struct ReplaceArgs {
     moving: ThrottleArg,
     #[command(flatten)]
     accept: AcceptOutageArg,
+    #[command(flatten)]
+    loss: AcceptLossArg,
     #[command(flatten)]
     timings: TimingsArg,
 }
@@ -62,7 +64,7 @@ pub(crate) async fn run_replace_command(global: &GlobalArgs, args: &ReplaceArgs)
         None => RequestedAction::RestoreHost { host, throttle },
         Some(by) => RequestedAction::ReplaceHost { host, by, throttle },
     };
-    let request = args.accept.request(action);
+    let request = args.loss.add_to(args.accept.request(action));
     let change = RequestedChange { request, edit };
     apply_request(global, run, change, &args.timings).await
 }

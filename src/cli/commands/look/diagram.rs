@@ -11,6 +11,7 @@ use crate::cli::commands::setup::plan::plan_offline;
 use crate::cli::context::inventory::open_inventory;
 use crate::cli::output::print_text;
 use crate::diagram::{to_mermaid, to_svg};
+use crate::report::{Output, print_note};
 
 #[derive(Debug, Args)]
 pub struct DiagramArgs {
@@ -35,6 +36,12 @@ pub fn run_diagram_command(global: &GlobalArgs, args: &DiagramArgs) -> Result<()
     let opened = open_inventory(global, &args.inventory)?;
     let planned = plan_offline(&opened)?;
     let diagram = Diagram::new(&opened.loaded.cluster, &opened.catalog, &planned.view);
+    if matches!(args.format, DiagramFormat::Mermaid) && Output::is_terminal() {
+        print_note(
+            "paste this between the lines ```mermaid and ``` of a Markdown file, and GitHub or \
+             GitLab draws it; `--format svg` gives a picture",
+        );
+    }
     print_text(&match args.format {
         DiagramFormat::Mermaid => to_mermaid(&diagram),
         DiagramFormat::Svg => to_svg(&diagram, None),

@@ -7,6 +7,7 @@ use clap::Args;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::format::shell::quote;
+use sdtd_model::id::HostName;
 use sdtd_monitor::instance_logs::{READ_FACTOR, log_choice_script, log_tail_script};
 use sdtd_plan::operations::start_stop::InstanceSelection;
 use sdtd_plan_model::{ClusterView, InstanceView};
@@ -19,6 +20,7 @@ use crate::cli::context::run::begin_unlogged_run;
 use crate::cli::context::scripts::{
     ALIVE, LineFilter, ScriptJob, end_interrupted_run, finish_run, run_scripts,
 };
+use crate::cli::context::unreachable::fail_if_hosts_are_missing;
 use crate::cli::error::CommandResult;
 
 #[derive(Debug, Args)]
@@ -41,8 +43,8 @@ const TAIL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs `sdtd logs`.
 pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandResult {
-    let run = begin_unlogged_run(global, &args.inventory, "logs").await?;
-    let observed = observe_reachable(&run.session).await;
+    let run = begin_unlogged_run(&global.without_stragglers(), &args.inventory, "logs").await?;
+    let mut observed = observe_reachable(&run.session).await;
     let view = run.session.cluster_view(&observed);
 
     let selection = InstanceSelection(args.only.clone());
@@ -58,13 +60,18 @@ pub(crate) async fn run_logs(global: &GlobalArgs, args: &LogsArgs) -> CommandRes
         .into());
     }
 
+    // A host that is off only matters if one of the wanted logs is there.
+    let is_wanted = |host: &HostName| jobs.iter().any(|job| job.host == *host);
+    observed.missing.retain(|(host, _)| is_wanted(host));
+
     let ended = match run_scripts(global, &run, jobs).await? {
         Some(ended) => ended,
         // Ctrl-C is the usual end of following.
         None if args.follow => Vec::new(),
         None => return Err(end_interrupted_run(run).await.into()),
     };
-    Ok(finish_run(run, observed.missing, ended).await?)
+    finish_run(run, Vec::new(), ended).await?;
+    fail_if_hosts_are_missing(&global.without_screen(), &observed)
 }
 
 /// Lines that sdtd's own probes cause are hidden, so more lines are read than shown.

@@ -3,6 +3,7 @@
 pub mod dashboard;
 pub mod diagram;
 pub mod logs;
+pub mod report;
 pub mod serve_dashboard;
 pub mod status;
 pub mod top;

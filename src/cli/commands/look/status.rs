@@ -5,27 +5,37 @@ use std::time::Duration;
 use clap::Args;
 use futures_util::future::join_all;
 use serde::Serialize;
+use tokio::task::JoinSet;
+use tracing::debug;
 
 use sdtd_facts::{Facts, UnitFact};
 use sdtd_host::HostError;
+use sdtd_inventory::Host;
 use sdtd_model::error::FailureKind;
+use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
-use sdtd_model::text_for_people::describe_version;
+use sdtd_model::text_for_people::{count_noun, describe_version, join_first};
+use sdtd_monitor::alerts::Alert;
+use sdtd_monitor::examine_boards;
 use sdtd_plan::records::removed_services::removed_service_notes;
 use sdtd_plan::records::unfinished_restores::find_unfinished_restores;
 use sdtd_plan::transitions::version_advice::{NewerVersion, newer_versions, support_warnings};
 use sdtd_plan::transitions::{migrations, versions};
 use sdtd_plan_model::InstanceView;
+use sdtd_run::fleet::ConnectResult;
 use sdtd_run::observe::jobs::observe_jobs;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::observe::security::security_notes;
 use sdtd_run::verify::{InstanceStatus, Prober, client_address};
+use sdtd_run::{Observed, Session};
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
+use crate::cli::context::blocked_partitions::{BrokerHosts, count_blocked_partitions};
 use crate::cli::context::run::{CommandRun, begin_unlogged_run};
-use crate::cli::context::unreachable::{fail_if_unreachable, split_host_errors};
+use crate::cli::context::service_handle::ServiceHandle;
+use crate::cli::context::unreachable::{fail_if_hosts_are_missing, split_host_errors};
 use crate::cli::error::{CommandError, CommandResult};
 use crate::cli::output::output_error;
 use crate::report::job_table::{JobRow, job_rows, write_job_table};
@@ -43,6 +53,11 @@ pub struct StatusArgs {
 /// How long `--watch` waits before it shows the status again.
 const WATCH_INTERVAL: Duration = Duration::from_secs(2);
 
+/// How long the brokers of an unhealthy cluster may take to list their topics.
+const TOPICS_WITHIN: Duration = Duration::from_secs(3);
+/// How many notes on partitions are shown; `sdtd topics list` has all topics.
+const MOST_BLOCKED_NOTES: usize = 10;
+
 /// An instance, as a row of the table or in JSON.
 #[derive(Debug, Clone, Serialize)]
 struct InstanceRow {
@@ -59,6 +74,8 @@ struct InstanceRow {
     health: String,
     /// Whether its host is no longer in the inventory.
     leaving: bool,
+    #[serde(skip)]
+    has_answering_host: bool,
 }
 
 /// The JSON output of `sdtd status`: overall health, instances, jobs, unreachable hosts, and notes.
@@ -67,6 +84,14 @@ struct StatusDocument<'a> {
     v: u32,
     cluster: String,
     healthy: bool,
+    /// What matters most, for people.
+    summary: String,
+    /// Notes on partitions that take no writes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    blocked: Vec<Problem>,
+    /// Notes on power, heat, disks and clocks of hosts.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    boards: Vec<Problem>,
     instances: &'a [InstanceRow],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     jobs: Vec<JobRow>,
@@ -96,19 +121,41 @@ struct StatusDocument<'a> {
 /// Runs `sdtd status`.
 ///
 /// # Errors
-/// `Unreachable` if a host is, else `Unverified` if an instance or a job is unhealthy, or a restore
-/// is unfinished.
+/// `Unreachable` if half of the hosts are, or one refuses sdtd. Else `Unverified` if a host is off,
+/// an instance or a job is unhealthy, or a restore is unfinished.
 pub(crate) async fn run_status_command(global: &GlobalArgs, args: &StatusArgs) -> CommandResult {
-    let run = begin_unlogged_run(global, &args.inventory, "status").await?;
+    let mut brief = global.without_stragglers();
+    if args.watch {
+        // A host that comes back must not cause a question about its key between two screens.
+        brief = brief.without_questions();
+    }
+    let mut run = begin_unlogged_run(&brief, &args.inventory, "status").await?;
+
+    let mut reconnections = JoinSet::new();
     let result = loop {
         let result = print_status(global, args, &run).await;
         if !args.watch || run.session.stop.is_requested() {
             break result;
         }
+        if reconnections.is_empty() {
+            reconnections.spawn(connect_missing_hosts(&run.session));
+        }
         tokio::time::sleep(WATCH_INTERVAL).await;
+        if let Some(Ok(attempt)) = reconnections.try_join_next() {
+            run.session.fleet.add_returned_hosts(attempt);
+        }
     };
+    reconnections.shutdown().await;
     run.close().await;
     result
+}
+
+fn connect_missing_hosts(session: &Session) -> impl Future<Output = ConnectResult> + use<> {
+    let missing = session.fleet.missing().iter();
+    let hosts = missing.map(|(name, _)| session.inventory.hosts[name].clone());
+    let hosts: Vec<Host> = hosts.collect();
+    let connector = session.fleet.connector().clone();
+    async move { connector.connect(hosts).await }
 }
 
 /// Probes all instances and jobs once.
@@ -119,7 +166,8 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         .session
         .create_prober(run.session.cluster_view(&observed))
         .with_shared_answers();
-    let (security, rows, engines) = tokio::join!(
+    let (boards, security, rows, engines) = tokio::join!(
+        examine_boards(&prober.connected_hosts, &prober.view),
         security_notes(&run.session, &observed, &prober),
         instance_rows(&prober, &observed.facts, failed),
         observe_jobs(&run.session, &observed)
@@ -142,6 +190,19 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     let healthy = restores.is_empty()
         && rows.iter().all(|row| row.healthy || row.leaving)
         && jobs.iter().all(|job| job.healthy);
+    let blocked = match healthy {
+        true => BlockedPartitions::default(),
+        false => find_blocked_partitions(run, &observed).await,
+    };
+    let sentence = summarize(
+        &observed,
+        &rows,
+        &jobs,
+        restores.len(),
+        blocked.count,
+        &boards,
+    );
+    let boards: Vec<Problem> = boards.iter().map(board_note).collect();
 
     let mut out = standard_output();
     if global.json {
@@ -150,6 +211,9 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
             v: sdtd_model::event::SCHEMA,
             cluster: observed.cluster.name.to_string(),
             healthy: healthy && failed.is_empty(),
+            summary: sentence,
+            blocked: blocked.notes,
+            boards,
             instances: &rows,
             jobs,
             security,
@@ -166,6 +230,8 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         if args.watch {
             out.write_line("\u{1b}[2J\u{1b}[H").map_err(output_error)?;
         }
+        out.write_wrapped(&sentence).map_err(output_error)?;
+        out.write_line("").map_err(output_error)?;
         let table: Vec<Vec<String>> = rows.iter().map(table_cells).collect();
         let headers = [
             "Instance", "State", "Role", "Version", "Up", "Memory", "Address", "Health",
@@ -177,6 +243,8 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         }
 
         let notes = [
+            blocked.notes,
+            boards,
             leaving,
             removed,
             unfinished,
@@ -193,9 +261,113 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         out.write_lines(&newer).map_err(output_error)?;
     }
 
-    fail_if_unreachable(global, failed)?;
+    fail_if_hosts_are_missing(global, &observed)?;
     let unwell = CommandError::Reported(FailureKind::Unverified);
     if healthy { Ok(()) } else { Err(unwell) }
+}
+
+/// The partitions that take no writes.
+#[derive(Default)]
+struct BlockedPartitions {
+    count: usize,
+    notes: Vec<Problem>,
+}
+
+/// Finds none if the cluster has no topics, or no broker says in time what they are.
+async fn find_blocked_partitions(run: &CommandRun, observed: &Observed) -> BlockedPartitions {
+    let mut blocked = BlockedPartitions::default();
+    let Ok(handle) = ServiceHandle::find(run, observed, |d| d.topics.as_ref(), "has topics") else {
+        return blocked;
+    };
+    let limit = TOPICS_WITHIN * run.session.config.patience;
+    let Ok(Ok(topics)) = tokio::time::timeout(limit, handle.list_topics()).await else {
+        debug!("the topics are not known");
+        return blocked;
+    };
+
+    let hosts = BrokerHosts::of_service(&handle);
+    for topic in &topics {
+        blocked.count += count_blocked_partitions(topic);
+        blocked.notes.extend(hosts.blocked_partition_notes(topic));
+    }
+    blocked.notes.truncate(MOST_BLOCKED_NOTES);
+    blocked
+}
+
+fn board_note(alert: &Alert) -> Problem {
+    Problem::new(ErrorCode::BoardUnhealthy, alert.sentence()).with_help(alert.help())
+}
+
+/// Says what matters most: causes first, and then what they mean for clients.
+fn summarize(
+    observed: &Observed,
+    rows: &[InstanceRow],
+    jobs: &[JobRow],
+    unfinished_restores: usize,
+    blocked_partitions: usize,
+    boards: &[Alert],
+) -> String {
+    let cluster = &observed.cluster.name;
+    let has_answers = !observed.facts.is_empty();
+    if has_answers && observed.facts.values().all(|host| host.record.is_none()) {
+        return format!("{cluster} is not deployed.");
+    }
+
+    let (silent, refusing): (Vec<_>, Vec<_>) =
+        (observed.missing.iter()).partition(|(_, error)| error.is_out_of_reach());
+    let names_of = |hosts: Vec<&(HostName, HostError)>| {
+        Vec::from_iter(hosts.into_iter().map(|(host, _)| host.to_string()))
+    };
+    // The instances of a missing host need no words of their own.
+    let unhealthy = rows
+        .iter()
+        .filter(|row| !row.healthy && !row.leaving && row.has_answering_host);
+    let (stopped, ailing): (Vec<_>, Vec<_>) = unhealthy.partition(|row| row.state != "active");
+    let ids_of = |rows: Vec<&InstanceRow>| Vec::from_iter(rows.iter().map(|r| r.instance.clone()));
+    let failed_jobs = jobs.iter().filter(|job| !job.healthy).count();
+
+    let mut faults = Vec::new();
+    faults.extend(clause(names_of(silent), "does not answer", "do not answer"));
+    faults.extend(clause(names_of(refusing), "refuses sdtd", "refuse sdtd"));
+    faults.extend(clause(ids_of(stopped), "is down", "are down"));
+    faults.extend(clause(ids_of(ailing), "is not healthy", "are not healthy"));
+    for (count, noun, one, many) in [
+        (failed_jobs, "job", "is not healthy", "are not healthy"),
+        (
+            unfinished_restores,
+            "restore",
+            "is unfinished",
+            "are unfinished",
+        ),
+        (
+            blocked_partitions,
+            "partition",
+            "takes no writes",
+            "take no writes",
+        ),
+    ] {
+        let verb = if count == 1 { one } else { many };
+        faults.extend((count > 0).then(|| format!("{} {verb}", count_noun(count, noun))));
+    }
+
+    match boards.first() {
+        _ if !faults.is_empty() => format!("{cluster}: {}.", faults.join("; ")),
+        Some(worst) => format!(
+            "{cluster}: all instances are healthy. {}.",
+            worst.sentence()
+        ),
+        None => format!(
+            "{cluster}: all is well, with {} on {}.",
+            count_noun(rows.len(), "instance"),
+            count_noun(observed.facts.len(), "host")
+        ),
+    }
+}
+
+/// Returns the names with their verb in singular or plural; `None` without names.
+fn clause(names: Vec<String>, one: &str, many: &str) -> Option<String> {
+    let verb = if names.len() == 1 { one } else { many };
+    (!names.is_empty()).then(|| format!("{} {verb}", join_first(names, 3, ", ")))
 }
 
 fn table_cells(row: &InstanceRow) -> Vec<String> {
@@ -273,5 +445,6 @@ async fn instance_row(
         healthy: asked.is_healthy,
         health: asked.health,
         leaving: false,
+        has_answering_host: known.is_ok(),
     }
 }

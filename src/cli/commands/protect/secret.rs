@@ -64,7 +64,7 @@ pub(crate) async fn run_secret_command(global: &GlobalArgs, args: &SecretArgs) -
     };
 
     let run = begin_run(
-        &global.without_screen(),
+        &global.without_screen().without_stragglers(),
         opened,
         "secret",
         UnreachablePolicy::Ignore,

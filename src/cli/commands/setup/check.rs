@@ -3,17 +3,17 @@
 use clap::Args;
 use serde::Serialize;
 
-use sdtd_host::HostError;
 use sdtd_model::error::FailureKind;
-use sdtd_model::error_code::code_suffix;
+use sdtd_model::error_code::{ErrorCode, code_suffix};
 use sdtd_model::event::{Problem, SCHEMA};
-use sdtd_model::id::HostName;
+use sdtd_monitor::examine_boards;
 use sdtd_plan::check::{
     CheckVerdict, HostCheck, SUDO, foreign_thing_problems, group_equal_checks, sudo_password_check,
 };
 use sdtd_plan::hosts::sudoers::{SudoUsers, sudoers_rule};
 use sdtd_plan::packages::PackageOffers;
 use sdtd_plan::planner;
+use sdtd_run::Observed;
 use sdtd_run::observe::observe_reachable;
 use sdtd_run::observe::security::check_certificates;
 use sdtd_run::prepare::connections::check_connections;
@@ -26,8 +26,10 @@ use crate::cli::args::inventory::InventoryArg;
 use crate::cli::args::timings::TimingsArg;
 use crate::cli::context::change::apply_request;
 use crate::cli::context::inventory::open_inventory;
-use crate::cli::context::run::{begin_run, begin_unlogged_run};
-use crate::cli::context::unreachable::{UnreachablePolicy, fail_if_unreachable, split_host_errors};
+use crate::cli::context::run::{CommandRun, begin_run, begin_unlogged_run};
+use crate::cli::context::unreachable::{
+    UnreachablePolicy, fail_if_hosts_are_missing, fail_if_unreachable, split_host_errors,
+};
 use crate::cli::error::{CommandError, CommandResult};
 use crate::cli::output::output_error;
 use crate::report::{StatusMark, standard_output};
@@ -92,7 +94,7 @@ struct HostFindings {
 
 /// Checks the hosts and prints the results. Failed checks are returned inside `Ok`.
 async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindings, CommandError> {
-    let run = begin_unlogged_run(global, &args.inventory, "check").await?;
+    let run = begin_unlogged_run(&global.without_stragglers(), &args.inventory, "check").await?;
     let observed = observe_reachable(&run.session).await;
     let input = run.session.plan_input(&observed);
     let checks = planner::host_checks(input).map_err(plan_failure);
@@ -100,6 +102,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     let packages = check_apt_packages(&run.session, input, &PackageOffers::new()).await;
     let certificates = check_certificates(&run.session, &observed);
     let tools = check_local_tools(&run.session, input).await;
+    let boards = check_boards(&run, &observed).await;
     let cluster = run.session.inventory.name.to_string();
     let sudo_users = global
         .sudo_keyring
@@ -107,6 +110,7 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     run.close().await;
 
     let mut checks = checks?;
+    checks.extend(boards);
     checks.extend(connections?);
     checks.extend(packages);
     checks.extend(certificates);
@@ -132,17 +136,39 @@ async fn check_hosts(global: &GlobalArgs, args: &CheckArgs) -> Result<HostFindin
     Ok(HostFindings {
         can_fix: checks.iter().any(|check| check.fix.is_some()),
         sudo_users,
-        result: fail_by_verdict(global, &document, &observed.missing),
+        result: fail_by_verdict(global, &document, &observed),
     })
+}
+
+async fn check_boards(run: &CommandRun, observed: &Observed) -> Vec<HostCheck> {
+    let view = run.session.cluster_view(observed);
+    let alerts = examine_boards(&run.session.fleet.hosts(), &view).await;
+
+    let mut checks = Vec::new();
+    for host in observed.facts.keys() {
+        let count_before = checks.len();
+        for alert in alerts.iter().filter(|one| one.host.as_ref() == Some(host)) {
+            let check = HostCheck::pass("board", host, alert.sentence());
+            checks.push(check.warn(ErrorCode::BoardUnhealthy, alert.help()));
+        }
+        if checks.len() == count_before {
+            checks.push(HostCheck::pass("board", host, "no signs of trouble"));
+        }
+    }
+    checks
 }
 
 /// An unreachable host takes precedence over a failed check.
 fn fail_by_verdict(
     global: &GlobalArgs,
     document: &CheckDocument<'_>,
-    failed: &[(HostName, HostError)],
+    observed: &Observed,
 ) -> CommandResult {
-    fail_if_unreachable(global, failed)?;
+    // Before the first deploy there is no cluster that could be unhealthy.
+    if observed.facts.values().any(|host| host.record.is_some()) {
+        fail_if_hosts_are_missing(global, observed)?;
+    }
+    fail_if_unreachable(global, &observed.missing)?;
     let kind = match foreign_thing_problems(document.checks).is_empty() {
         true => FailureKind::Failed,
         false => FailureKind::Refused,

@@ -7,7 +7,7 @@ use clap::Args;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
-use sdtd_model::id::{InstanceId, ServiceName};
+use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_run::apply::{RunOutcome, apply_prepared};
 use sdtd_run::prepare::{
     DeployOptions, DriftPolicy, PackagePolicy, Request, RequestedAction, prepare_plan,
@@ -15,7 +15,7 @@ use sdtd_run::prepare::{
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
-use crate::cli::args::roll::RollArgs;
+use crate::cli::args::roll::{AcceptLossArg, RollArgs};
 use crate::cli::args::timings::TimingsArg;
 use crate::cli::context::change::{apply_request, create_operator, report_outcome};
 use crate::cli::context::inventory::open_inventory;
@@ -36,6 +36,11 @@ pub struct DeployArgs {
     /// tell that the other instances lack some of them.
     #[arg(long, value_name = "INSTANCE")]
     reinitialize: Vec<InstanceId>,
+    #[command(flatten)]
+    loss: AcceptLossArg,
+    /// Stop looking for a replaced host whose disk is gone for good (may be repeated).
+    #[arg(long, value_name = "HOST")]
+    forget: Vec<HostName>,
     /// Delete the data of a service or an app that is no longer in the inventory, or that leaves a
     /// host on which it has data of its own (may be repeated). Without this, such data are never deleted.
     #[arg(long, value_name = "SERVICE")]
@@ -57,8 +62,10 @@ pub(crate) async fn run_deploy_command(global: &GlobalArgs, args: &DeployArgs) -
     let request = args.roll.request(RequestedAction::Deploy(DeployOptions {
         instances_to_reinitialize: args.reinitialize.iter().cloned().collect(),
         data_to_delete: args.delete_data.iter().cloned().collect(),
+        hosts_to_forget: args.forget.iter().cloned().collect(),
         verifies_packages: args.deep,
     }));
+    let request = args.loss.add_to(request);
     let Some(saved) = saved else {
         return apply_request(global, run, request.into(), &args.timings).await;
     };

@@ -9,7 +9,6 @@ use anyhow::Context;
 use clap::Args;
 use serde::{Deserialize, Serialize};
 
-use sdtd_host::host_problems;
 use sdtd_inventory::FindingSeverity;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
@@ -26,9 +25,10 @@ use sdtd_run::prepare::{
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
+use crate::cli::args::roll::AcceptLossArg;
 use crate::cli::context::inventory::{OpenedInventory, open_inventory};
 use crate::cli::context::run::begin_run;
-use crate::cli::context::unreachable::UnreachablePolicy;
+use crate::cli::context::unreachable::{UnreachablePolicy, fail_if_hosts_are_missing};
 use crate::cli::error::{CommandError, CommandResult};
 use crate::cli::output::output_error;
 use crate::report::{SecretMask, standard_output};
@@ -46,6 +46,8 @@ pub struct PlanArgs {
     /// Start an instance with empty data because its data are lost (may be repeated).
     #[arg(long, value_name = "INSTANCE", conflicts_with = "offline")]
     reinitialize: Vec<InstanceId>,
+    #[command(flatten)]
+    loss: AcceptLossArg,
     /// Delete the data of a service or an app that leaves the inventory or a host (may be repeated).
     #[arg(long, value_name = "SERVICE", conflicts_with = "offline")]
     delete_data: Vec<ServiceName>,
@@ -136,12 +138,15 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
         return print_plan(global, args, &plan);
     }
 
-    let run = begin_run(global, opened, "plan", UnreachablePolicy::OutOfReach).await?;
+    let brief = global.without_stragglers();
+    let run = begin_run(&brief, opened, "plan", UnreachablePolicy::OutOfReach).await?;
     let request = Request::from(RequestedAction::Deploy(DeployOptions {
         instances_to_reinitialize: args.reinitialize.iter().cloned().collect(),
         data_to_delete: args.delete_data.iter().cloned().collect(),
         verifies_packages: args.deep,
+        ..DeployOptions::default()
     }));
+    let request = args.loss.add_to(request);
     let package_policy = match args.out {
         Some(_) => PackagePolicy::Fetch,
         None => PackagePolicy::OnlyName,
@@ -193,10 +198,7 @@ pub(crate) async fn run_plan_command(global: &GlobalArgs, args: &PlanArgs) -> Co
         FailureKind::Pending => Ok(()),
         _ => Err(failure),
     })?;
-    Err(
-        CommandFailure::of_problems(FailureKind::Unreachable, host_problems(&observed.missing))
-            .into(),
-    )
+    fail_if_hosts_are_missing(&global.without_screen(), &observed)
 }
 
 fn print_plan(global: &GlobalArgs, args: &PlanArgs, plan: &Plan) -> CommandResult {

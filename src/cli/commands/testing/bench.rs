@@ -30,7 +30,7 @@ use crate::cli::output::{output_error, print_text};
 use crate::report::{StatusLine, bench_text, standard_output};
 
 /// The file in a cluster's state folder that keeps its results.
-const RESULTS_FILE: &str = "bench.jsonl";
+pub const RESULTS_FILE: &str = "bench.jsonl";
 /// The largest message in bytes; brokers with a small heap refuse requests of 16 MiB.
 const MAX_MESSAGE_BYTES: u64 = 10_000_000;
 /// The shortest step in which hosts can be sampled.

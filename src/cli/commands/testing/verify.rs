@@ -2,10 +2,11 @@
 
 use clap::Args;
 
-use sdtd_model::error::FailureKind;
+use sdtd_host::host_problems;
+use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::event::RunSummary;
 use sdtd_run::apply::VerificationMarker;
-use sdtd_run::observe::observe_all;
+use sdtd_run::observe::observe_majority;
 use sdtd_run::verify::{instance_summaries, verify_cluster};
 
 use crate::cli::args::global::GlobalArgs;
@@ -13,7 +14,7 @@ use crate::cli::args::inventory::InventoryArg;
 use crate::cli::context::inventory::open_inventory;
 use crate::cli::context::run::begin_run;
 use crate::cli::context::unreachable::UnreachablePolicy;
-use crate::cli::error::{CommandError, CommandResult};
+use crate::cli::error::CommandResult;
 
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
@@ -24,8 +25,9 @@ pub struct VerifyArgs {
 /// Runs `sdtd verify`. If it passes, the cluster is recorded as verified.
 pub(crate) async fn run_verify_command(global: &GlobalArgs, args: &VerifyArgs) -> CommandResult {
     let opened = open_inventory(global, &args.inventory)?;
-    let run = begin_run(global, opened, "verify", UnreachablePolicy::Fatal).await?;
-    let observed = match observe_all(&run.session).await {
+    let brief = global.without_stragglers();
+    let run = begin_run(&brief, opened, "verify", UnreachablePolicy::OutOfReach).await?;
+    let observed = match observe_majority(&run.session).await {
         Ok(observed) => observed,
         Err(failure) => return Err(run.fail(failure, "some hosts did not answer").await),
     };
@@ -34,10 +36,11 @@ pub(crate) async fn run_verify_command(global: &GlobalArgs, args: &VerifyArgs) -
     let prober = run
         .session
         .create_prober(run.session.cluster_view(&observed));
-    if !verify_cluster(&prober, &run.events).await {
+    let missing = host_problems(&observed.missing);
+    if !verify_cluster(&prober, &run.events).await || !missing.is_empty() {
         drop(prober);
-        let error = CommandError::Reported(FailureKind::Unverified);
-        return Err(run.fail(error, "the verification failed").await);
+        let failure = CommandFailure::of_problems(FailureKind::Unverified, missing);
+        return Err(run.fail(failure, "the verification failed").await);
     }
     VerificationMarker::in_folder(&run.state_folder()).clear();
 

@@ -16,6 +16,8 @@ mod planning;
 mod refill;
 mod throttle;
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 
 use sdtd_driver::{
@@ -26,7 +28,8 @@ use sdtd_plan_model::service_change::ReplicaChange;
 use sdtd_plan_model::{InstanceView, ResourceChange};
 
 use crate::driver::KafkaDriver;
-use crate::members::is_broker;
+use crate::health::partitions::unreplicated_partitions;
+use crate::members::{client_of_service, is_broker, member_id};
 use crate::resource_change::replica_change;
 
 pub use apply::{apply_change, change_replication, restore_all_preferred_leaders};
@@ -73,6 +76,23 @@ impl ReplicaPlacement for KafkaDriver {
     ) -> Option<ResourceChange> {
         let change = interrupted::cancellation(interrupted)?;
         Some(replica_change(request, change))
+    }
+
+    async fn find_sole_replicas(
+        &self,
+        request: DriverRequest<'_>,
+    ) -> Result<BTreeMap<String, Vec<i32>>, Problem> {
+        let mut by_topic: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+        let Some(broker) = member_id(request) else {
+            return Ok(by_topic);
+        };
+
+        let metadata = client_of_service(request).fetch_metadata().await?;
+        for state in unreplicated_partitions(&metadata, broker) {
+            let partitions = by_topic.entry(state.topic).or_default();
+            partitions.push(state.partition.index);
+        }
+        Ok(by_topic)
     }
 
     fn plan_unregistration(

@@ -75,7 +75,7 @@ pub(crate) async fn run_elect_command(
         .into());
     }
 
-    let quiet = global.without_screen();
+    let quiet = global.without_screen().without_stragglers();
     let policy = UnreachablePolicy::OutOfReach;
     let run = begin_run_with(&quiet, opened, "topics", policy, RootNeed::IfFree).await?;
     let result = elect_leaders(global, &what, &run).await;

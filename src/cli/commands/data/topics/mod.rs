@@ -20,11 +20,13 @@ use sdtd_model::{DesiredTopic, TopicKeys};
 use sdtd_plan::records::unlisted_topics::recorded_topic_keys;
 use sdtd_plan_model::{ClusterView, ResourceChange};
 use sdtd_run::Observed;
-use sdtd_run::observe::observe_all;
+use sdtd_run::observe::observe_majority;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::{InventoryArg, InventoryOption};
+use crate::cli::context::blocked_partitions::{BrokerHosts, count_blocked_partitions};
 use crate::cli::context::inventory::open_inventory;
+use crate::cli::context::live_cluster::with_services;
 use crate::cli::context::operator::ask_to_continue;
 use crate::cli::context::run::{CommandRun, RootNeed, begin_run_with};
 use crate::cli::context::service_handle::ServiceHandle;
@@ -70,7 +72,7 @@ enum TopicsCommand {
         /// Number of partitions.
         #[arg(long, default_value_t = 1)]
         partitions: i32,
-        /// Replicas of each partition; by default one per broker, at most 3.
+        /// Replicas of each partition; by default one per broker whose host is on, at most 3.
         #[arg(long)]
         replication: Option<i16>,
         /// Set a topic setting (may be repeated).
@@ -159,21 +161,31 @@ impl TopicsCommand {
 pub(crate) async fn run_topics_command(global: &GlobalArgs, args: &TopicsArgs) -> CommandResult {
     let mut what = args.what.clone();
     let inventory = what.take_inventory()?;
+    if let TopicsCommand::List { .. } | TopicsCommand::Describe { .. } = what {
+        return with_services(global, &inventory, "topics", async |run, observed| {
+            run_topic_subcommand(global, &what, run, observed).await
+        })
+        .await;
+    }
+
     let opened = open_inventory(global, &inventory)?;
     if let TopicsCommand::Elect(args) = &what {
         return run_elect_command(global, opened, args).await;
     }
 
     let run = begin_run_with(
-        &global.without_screen(),
+        &global.without_screen().without_stragglers(),
         opened,
         "topics",
-        UnreachablePolicy::Fatal,
+        UnreachablePolicy::OutOfReach,
         RootNeed::IfFree,
     )
     .await?;
 
-    let result = run_topic_subcommand(global, &what, &run).await;
+    let result = match observe_majority(&run.session.without_events()).await {
+        Ok(observed) => run_topic_subcommand(global, &what, &run, &observed).await,
+        Err(failure) => Err(failure.into()),
+    };
     let exit = result
         .as_ref()
         .map_or_else(|error| exit_code(error.kind()), |()| 0);
@@ -189,9 +201,12 @@ async fn run_topic_subcommand(
     global: &GlobalArgs,
     what: &TopicsCommand,
     run: &CommandRun,
+    observed: &Observed,
 ) -> CommandResult {
-    let observed = observe_all(&run.session).await?;
-    let handle = ServiceHandle::find(run, &observed, |d| d.topics.as_ref(), "supports topics")?;
+    let handle = ServiceHandle::find(run, observed, |d| d.topics.as_ref(), "supports topics")?;
+    for (host, error) in &observed.missing {
+        report::print_note(&format!("{host}: {error}"));
+    }
 
     match what {
         TopicsCommand::List { all, .. } => {
@@ -200,7 +215,12 @@ async fn run_topic_subcommand(
             Ok(print_topics(global, &topics)?)
         }
         TopicsCommand::Describe { name, .. } => {
-            Ok(print_topic(global, &handle.find_topic(name).await?)?)
+            let hosts = BrokerHosts::of_service(&handle);
+            Ok(print_topic(
+                global,
+                &handle.find_topic(name).await?,
+                &hosts,
+            )?)
         }
         TopicsCommand::Create {
             name,
@@ -231,7 +251,7 @@ async fn run_topic_subcommand(
             confirm_and_change_topics(
                 global,
                 run,
-                &observed,
+                observed,
                 &handle,
                 [(name.clone(), topic)].into(),
                 &TopicKeys::new(),
@@ -255,7 +275,7 @@ async fn run_topic_subcommand(
             confirm_and_change_topics(
                 global,
                 run,
-                &observed,
+                observed,
                 &handle,
                 [(name.clone(), topic)].into(),
                 &TopicKeys::new(),
@@ -263,14 +283,14 @@ async fn run_topic_subcommand(
             .await
         }
         TopicsCommand::Delete { names, .. } => {
-            confirm_and_delete_topics(global, run, &observed, &handle, names).await
+            confirm_and_delete_topics(global, run, observed, &handle, names).await
         }
         TopicsCommand::Elect(_) | TopicsCommand::Apply { .. } => {
-            let managed = recorded_topic_keys(run.session.plan_input(&observed));
+            let managed = recorded_topic_keys(run.session.plan_input(observed));
             confirm_and_change_topics(
                 global,
                 run,
-                &observed,
+                observed,
                 &handle,
                 run.session.inventory.topics.clone(),
                 &managed,
@@ -280,9 +300,12 @@ async fn run_topic_subcommand(
     }
 }
 
-/// One replica for each instance that serves clients, and three at most.
+/// One replica for each instance that serves clients, and three at most. Those on hosts that are
+/// off can't take one.
 fn default_replication(view: &ClusterView, service: &ServiceName) -> i16 {
-    i16::try_from(view.client_facing_instances(service).take(3).count()).unwrap_or(3)
+    let brokers = view.client_facing_instances(service);
+    let reachable = brokers.filter(|broker| view.is_host_reachable(broker));
+    i16::try_from(reachable.count().clamp(1, 3)).unwrap_or(3)
 }
 
 fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), CommandFailure> {
@@ -297,12 +320,16 @@ fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), Command
     };
     let topic_row = |t: &TopicInfo| {
         let settings: Vec<String> = t.config.iter().map(|(k, v)| format!("{k}={v}")).collect();
-        let state = if in_sync(t) { "in sync" } else { "NOT in sync" };
+        let state = match count_blocked_partitions(t) {
+            0 if in_sync(t) => "in sync".to_owned(),
+            0 => "NOT in sync".to_owned(),
+            blocked => format!("no writes to {}", report::count_noun(blocked, "partition")),
+        };
         vec![
             t.name.clone(),
             t.partitions.len().to_string(),
             t.replication.to_string(),
-            state.to_owned(),
+            state,
             settings.join(" "),
         ]
     };
@@ -315,16 +342,20 @@ fn print_topics(global: &GlobalArgs, topics: &[TopicInfo]) -> Result<(), Command
         .map_err(output_error)
 }
 
-fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFailure> {
+fn print_topic(
+    global: &GlobalArgs,
+    topic: &TopicInfo,
+    hosts: &BrokerHosts,
+) -> Result<(), CommandFailure> {
     if global.json {
         return standard_output().write_json(topic).map_err(output_error);
     }
 
     let mut lines = vec![format!(
-        "{}: {} partitions, {} replicas",
+        "{}: {}, {}",
         topic.name,
-        topic.partitions.len(),
-        topic.replication
+        report::count_noun(topic.partitions.len(), "partition"),
+        report::count_noun(topic.replication, "replica")
     )];
     lines.extend(
         topic
@@ -348,9 +379,14 @@ fn print_topic(global: &GlobalArgs, topic: &TopicInfo) -> Result<(), CommandFail
         ]
     };
     let rows: Vec<Vec<String>> = topic.partitions.iter().map(partition_row).collect();
-    standard_output()
-        .write_table(&["Partition", "Leader", "Replicas", "In sync"], &rows)
-        .map_err(output_error)
+    let mut out = standard_output();
+    out.write_table(&["Partition", "Leader", "Replicas", "In sync"], &rows)
+        .map_err(output_error)?;
+
+    for note in hosts.blocked_partition_notes(topic) {
+        out.write_note(&note).map_err(output_error)?;
+    }
+    Ok(())
 }
 
 /// Creates or alters topics to match `wanted`.

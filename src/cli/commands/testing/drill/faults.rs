@@ -11,6 +11,7 @@ use sdtd_catalog::Catalog;
 use sdtd_drill::drill_context::DrillContext;
 use sdtd_drill::drill_run::{DrillOutcome, DrillReport, run_drill};
 use sdtd_drill::drill_spec::{DrillSpec, FaultSpec};
+use sdtd_drill::history::count_lost_messages;
 use sdtd_inventory::HostConnection;
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
@@ -221,7 +222,9 @@ async fn run_drills(
     for drill in &drills {
         run.events
             .emit_phase(format!("drill {}: {}", drill.name, drill.title));
-        reports.push(run_drill(&context, drill).await);
+        let report = run_drill(&context, drill).await;
+        keep_for_reports(&run, drill, &report);
+        reports.push(report);
         // The next drill must not run on a cluster that has not become healthy again.
         let broken = reports
             .last()
@@ -257,6 +260,18 @@ async fn run_drills(
         print_reports(&reports).map_err(output_error)?;
     }
     kind.map_or(Ok(()), |kind| Err(CommandError::Reported(kind)))
+}
+
+/// Keeps a drill for `sdtd report`, unless it did not run to its end.
+fn keep_for_reports(run: &CommandRun, drill: &DrillSpec, report: &DrillReport) {
+    if report.ended == DrillOutcome::NotHere || run.session.stop.is_requested() {
+        return;
+    }
+    if let Err(error) = report.to_past_drill(drill).append_to(&run.state_folder()) {
+        let cause = format!("the drill can't be kept for `sdtd report`: {error}");
+        run.events
+            .emit_warning(Problem::new(ErrorCode::LocalFileFailed, cause));
+    }
 }
 
 /// Asks only if a program such as the dashboard started the run. On the command line, naming a
@@ -317,15 +332,10 @@ fn headline(reports: &[DrillReport], all: usize) -> String {
     if let [report] = reports
         && let (Some(verdict), Some(pause_ms)) = (&report.verdict, report.pause_ms)
     {
-        let lost = verdict
-            .rounds
-            .iter()
-            .map(|pass| pass.lost.len() + pass.other.len());
         text = format!(
             "{text}; acknowledged {}, lost {}, writes paused {:.1} s",
             group_digits(verdict.acked, ","),
-            lost.max()
-                .map_or("unknown".to_owned(), |lost| lost.to_string()),
+            count_lost_messages(verdict).map_or("unknown".to_owned(), |lost| lost.to_string()),
             (pause_ms / 100) as f64 / 10.0
         );
     }
@@ -401,8 +411,16 @@ fn print_reports(reports: &[DrillReport]) -> std::io::Result<()> {
     }
 
     for report in reports {
-        for seen in &report.evidence {
-            out.write_line(&format!("  {}: {seen}", report.name))?;
+        let mut moments = Vec::new();
+        for (milestone, after_ms) in &report.timeline.0 {
+            moments.push(format!(
+                "{:.1} s {}",
+                *after_ms as f64 / 1e3,
+                milestone.display_name()
+            ));
+        }
+        if !moments.is_empty() {
+            out.write_wrapped(&format!("  {}: {}", report.name, moments.join(", ")))?;
         }
         for wrong in &report.wrong {
             out.write_line(&format!(

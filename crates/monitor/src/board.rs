@@ -1,0 +1,108 @@
+//! The signs of a sick board: too little power, heat, a failing card, a clock that nothing sets.
+//!
+//! `board.sh` prints what the kernel says, and [`BoardSigns`] judges it. A host that lacks a file
+//! has no such sign.
+
+use serde::{Deserialize, Serialize};
+
+use sdtd_model::format::shell::quote;
+use sdtd_model::id::HostName;
+use sdtd_plan_model::ClusterView;
+
+use crate::alert_kind::AlertKind;
+
+/// The temperature from which a Raspberry Pi slows down, in degrees Celsius.
+const HOT: u64 = 80;
+/// The bits of `get_throttled` for under-voltage: now, and since the boot.
+const UNDER_VOLTAGE_BITS: u32 = 1 | 1 << 16;
+/// Those for a processor that is slowed down now: capped or throttled. The soft limit is left out,
+/// since a Raspberry Pi 3B+ reaches it under any load.
+const THROTTLED_BITS: u32 = 0b110;
+
+/// What the kernel of a host says about the machine's health.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BoardSigns {
+    under_voltage: bool,
+    throttled: bool,
+    degrees: u64,
+    read_only: bool,
+    disk_errors: u64,
+    unsynchronized: bool,
+}
+
+impl BoardSigns {
+    /// Adds a line of `board.sh`, without its `board:`.
+    pub(crate) fn add_line(&mut self, line: &str) {
+        let (name, value) = line.split_once(' ').unwrap_or_default();
+        let number: u64 = value.parse().unwrap_or(0);
+        match name {
+            "voltage-alarm" => self.under_voltage |= number > 0,
+            "throttled" => {
+                let bits = u32::from_str_radix(value.trim_start_matches("0x"), 16).unwrap_or(0);
+                self.under_voltage |= bits & UNDER_VOLTAGE_BITS != 0;
+                self.throttled |= bits & THROTTLED_BITS != 0;
+            }
+            "millidegrees" => self.degrees = number / 1000,
+            // Since Linux 6.15, ext4 stays `rw` after an error, and adds this option.
+            "root" => self.read_only = value.split(',').any(|o| o == "ro" || o == "emergency_ro"),
+            // The file system and the log may count the same errors.
+            "disk-errors" => self.disk_errors = self.disk_errors.max(number),
+            "synchronized" => self.unsynchronized = value == "no",
+            _ => {}
+        }
+    }
+
+    /// Returns each kind of alert about boards, the worst first, with its value if this board has it.
+    pub(crate) fn by_kind(&self) -> [(AlertKind, Option<u64>); 6] {
+        [
+            (AlertKind::RootReadOnly, self.read_only.then_some(1)),
+            (
+                AlertKind::DiskErrors,
+                Some(self.disk_errors).filter(|n| *n > 0),
+            ),
+            (AlertKind::UnderVoltage, self.under_voltage.then_some(1)),
+            (AlertKind::HostHot, Some(self.degrees).filter(|n| *n >= HOT)),
+            (AlertKind::HostThrottled, self.throttled.then_some(1)),
+            (
+                AlertKind::ClockNotSynchronized,
+                self.unsynchronized.then_some(1),
+            ),
+        ]
+    }
+}
+
+/// Returns the shell text that defines the function `print_board` for a host.
+pub(crate) fn board_function(view: &ClusterView, host: &HostName) -> String {
+    let root = view.roots.get(host).map_or("", String::as_str);
+    format!("root={}\n{}", quote(root), include_str!("board.sh"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn kinds_of(lines: &[&str]) -> Vec<AlertKind> {
+        let mut signs = BoardSigns::default();
+        lines.iter().for_each(|line| signs.add_line(line));
+        let found = signs.by_kind().into_iter();
+        found
+            .filter_map(|(kind, value)| value.map(|_| kind))
+            .collect()
+    }
+
+    #[test]
+    fn the_option_for_errors_does_not_make_a_file_system_read_only() {
+        assert_eq!(kinds_of(&["root rw,errors=remount-ro"]), []);
+        assert_eq!(
+            kinds_of(&["root rw,emergency_ro"]),
+            [AlertKind::RootReadOnly]
+        );
+    }
+
+    #[test]
+    fn past_under_voltage_counts_and_past_throttling_does_not() {
+        assert_eq!(kinds_of(&["throttled 50000"]), [AlertKind::UnderVoltage]);
+        assert_eq!(kinds_of(&["throttled e0000"]), []);
+        assert_eq!(kinds_of(&["throttled 40004"]), [AlertKind::HostThrottled]);
+    }
+}

@@ -1,0 +1,29 @@
+//! Looks once for the signs of sick boards, for commands that run no collector.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tracing::debug;
+
+use sdtd_host::ConnectedHosts;
+use sdtd_plan_model::ClusterView;
+
+use crate::alerts::{Alert, list_board_alerts};
+use crate::board::{BoardSigns, board_function};
+
+/// How long a host may take for the script.
+const WITHIN: Duration = Duration::from_secs(5);
+
+/// Asks all connected hosts once, and returns their alerts. A host that does not answer has none.
+pub async fn examine_boards(hosts: &ConnectedHosts, view: &ClusterView) -> Vec<Alert> {
+    let asked = hosts.iter().map(async |(host, remote)| {
+        let script = format!("{}\nprint_board", board_function(view, host));
+        let mut signs = BoardSigns::default();
+        let mut add_line = |line: &str| signs.add_line(line.trim_start_matches("board:"));
+        if let Err(error) = remote.run_script(&script, WITHIN, &mut add_line).await {
+            debug!(%host, %error, "could not examine the board");
+        }
+        list_board_alerts(host, &signs)
+    });
+    join_all(asked).await.concat()
+}

@@ -1,0 +1,102 @@
+//! The stops and hooks of a cluster that was carried to another network
+//! (`transitions/relocation.rs`).
+
+use sdtd_catalog::hook_environment;
+use sdtd_facts::Facts;
+use sdtd_plan_model::{Batch, ClusterView, InstanceView, Step, UnitChange, Wave};
+
+use crate::desired::init_marker_path;
+use crate::hosts::paths::HostPaths;
+use crate::input::PlanInput;
+use crate::records::predicted_facts::facts_after_waves;
+
+use super::FoundOperations;
+use super::host_preparation::system_file_owner;
+use super::schedule::schedule;
+use super::stage_context::RoleContext;
+use super::start_stop::{InstanceSelection, push_stops};
+
+/// The seconds that a hook may take to correct the addresses in the data of an instance.
+const READDRESS_WITHIN: u64 = 600;
+
+/// Returns the waves that stop all instances, and the facts after them.
+pub(crate) fn stop_waves(input: PlanInput<'_>, view: &ClusterView) -> (Vec<Wave>, Facts) {
+    let mut found = FoundOperations::default();
+    push_stops(input, view, &InstanceSelection::default(), &mut found);
+    let waves = schedule(found.operations, input.facts);
+
+    let mut facts = facts_after_waves(input.facts, &waves, &[]);
+    // Otherwise the ports of the stopped instances would seem to be taken by other programs.
+    for host in facts.values_mut() {
+        if let Some(record) = &host.record {
+            host.listening
+                .retain(|one| !record.ports.contains(&one.port));
+        }
+    }
+    (waves, facts)
+}
+
+impl RoleContext<'_> {
+    /// Adds the role's `readdress_hook` to a batch that starts an instance, after its files.
+    pub(super) fn add_readdressing(&self, member: &InstanceView, batch: &mut Batch) {
+        let is_start = |step: &Step| {
+            matches!(
+                step,
+                Step::Unit {
+                    to: UnitChange::Start,
+                    ..
+                }
+            )
+        };
+        let start = batch.steps.iter().position(is_start);
+        if let (Some(start), Some(steps)) = (start, self.readdress_steps(member)) {
+            batch.steps.splice(start..start, steps);
+        }
+    }
+
+    /// The hook is on the host only meanwhile, since most clusters never need it.
+    fn readdress_steps(&self, member: &InstanceView) -> Option<Vec<Step>> {
+        let context = self.stage.context;
+        let hook = self.spec.readdress_hook.as_ref()?;
+        let folder = context.catalog.service_folder(&member.id.service)?;
+        let paths = HostPaths::new(context.cluster, &context.cluster.hosts[&member.id.host]);
+        let state = paths.unit_state_folder(&member.unit);
+        let marker = init_marker_path(&state, "readdress");
+        // Instances of one host start at the same time, so each has its own copy.
+        let hook_path = format!("{state}/readdress");
+
+        let mut addresses = Vec::new();
+        for other in context.planned_instances() {
+            if let Some(number) = other
+                .number
+                .filter(|_| other.id.service == member.id.service)
+            {
+                addresses.push(format!("{number}={}", other.address));
+            }
+        }
+        let mut env = member.env.clone();
+        env.insert(hook_environment::ADDRESSES.to_owned(), addresses.join(" "));
+
+        // An interrupted run may have left them.
+        let leftovers = [hook_path.clone(), marker.clone()].map(Step::remove);
+        let mut steps = Vec::from(leftovers.clone());
+        steps.push(Step::File {
+            path: hook_path.clone(),
+            before: None,
+            after: folder.text_file(hook)?.to_owned(),
+            owner: system_file_owner(&paths),
+            mode: "0755".to_owned(),
+            is_internal: true,
+        });
+        steps.push(Step::Once {
+            name: "correct the addresses in its data".to_owned(),
+            hook: hook_path,
+            marker,
+            user: member.user.clone(),
+            env,
+            within: READDRESS_WITHIN,
+        });
+        steps.extend(leftovers);
+        Some(steps)
+    }
+}
