@@ -28,7 +28,7 @@ pub fn a_dead_host_is_restored_under_load(lab: &mut Lab) {
     let off = cli
         .run(&["replace", DEAD_HOST, path, "--yes"])
         .assert_code(3);
-    off.assert_contains(&["pi2 is unreachable", "install the host again"]);
+    off.assert_contains(&["pi2 is unreachable", "give it a new disk"]);
 
     boot_with_empty_disk(lab, DEAD_HOST);
     cli.run(&["deploy", path, "--yes"]).assert_code(6);
@@ -100,9 +100,9 @@ fn assert_only_replica_is_protected(lab: &mut Lab, cli: &Cli, path: &str) {
         .run(&["replace", DEAD_HOST, path, "--yes"])
         .assert_code(6);
     refused.assert_contains(&[
-        "kafka.broker@pi2",
-        "single-",
-        "may have had the only complete replica",
+        "pi2 had the only replica",
+        "topic single: partition",
+        "--accept-loss single",
     ]);
     lab.on(DEAD_HOST, &format!("! test -e {folder}/meta.properties"));
 
