@@ -163,8 +163,10 @@ impl TopicStore<'_> {
         }
         let compared = compare_data("its partitions", &expected, &found);
 
-        let temporary =
-            TopicKeys::from([(name.to_owned(), while_loading.config.into_keys().collect())]);
+        // A topic with few replicas is created with `MIN_IN_SYNC`, which this one may not have had.
+        let temporary = while_loading.config.into_keys();
+        let temporary = temporary.chain([MIN_IN_SYNC.to_owned()]).collect();
+        let temporary = TopicKeys::from([(name.to_owned(), temporary)]);
         self.ensure_topic(name, definition, &temporary).await?;
         compared
     }
@@ -462,6 +464,9 @@ fn fit_definition(
     // With another number of replicas, the saved minimum may never be reached.
     if fitted.replication != saved.replication {
         fitted.config.remove(MIN_IN_SYNC);
+        if fitted.replication <= 2 {
+            fitted.config.insert(MIN_IN_SYNC.to_owned(), "1".to_owned());
+        }
     }
     if let Some(wanted) = in_inventory {
         fitted.partitions = saved.partitions.max(wanted.partitions);
@@ -488,12 +493,12 @@ mod tests {
         assert_eq!(fit_definition(&saved, None, 5), saved);
         assert_eq!(
             fit_definition(&saved, None, 1),
-            topic(6, 1, &[("retention.ms", "1")])
+            topic(6, 1, &[(MIN_IN_SYNC, "1"), ("retention.ms", "1")])
         );
         let wanted = topic(3, 2, &[("retention.ms", "9")]);
         assert_eq!(
             fit_definition(&saved, Some(&wanted), 5),
-            topic(6, 2, &[("retention.ms", "9")])
+            topic(6, 2, &[(MIN_IN_SYNC, "1"), ("retention.ms", "9")])
         );
     }
 }
