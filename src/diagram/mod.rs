@@ -55,7 +55,6 @@ mod tests {
                     ports: vec![(*label).to_owned()],
                 })
                 .collect(),
-            topics: Vec::from_iter((name == "db").then(|| "clicks (6 × 3)".to_owned())),
         };
         Diagram {
             title: "two & more".to_owned(),
@@ -92,7 +91,6 @@ mod tests {
             "web",
             "7000",
             "80 to 8080",
-            "clicks (6 × 3)",
         ] {
             assert!(text.contains(word), "no {word} in\n{text}");
         }

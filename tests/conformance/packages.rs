@@ -58,7 +58,6 @@ fn build_package_with_text(
     )]);
 
     let step = Step::Package {
-        links: BTreeMap::new(),
         private: false,
         name: name.to_owned(),
         version: "1".to_owned(),

@@ -216,7 +216,6 @@ fn write_step(out: &mut String, step: &Step) {
             store,
             owner,
             tools,
-            links,
             ..
         } => {
             let _ = writeln!(
@@ -224,9 +223,6 @@ fn write_step(out: &mut String, step: &Step) {
                 "== package {name} {version} in {store} ({})",
                 who(owner)
             );
-            for (path, target) in links {
-                let _ = writeln!(out, "-- {path} -> {target}");
-            }
             tools
                 .iter()
                 .try_for_each(|(path, text)| write!(out, "-- {path}\n{text}"))

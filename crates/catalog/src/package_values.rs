@@ -48,13 +48,11 @@ pub struct ToolPaths {
     pub config: String,
 }
 
-/// The folders of a service on a host.
+/// The path of the link that points at a service's package on a host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct InstalledPackage {
-    /// The link that points at its package; empty if it has none.
+    /// The link that points at it; empty if the service has no package.
     pub home: String,
-    /// Its configuration folder.
-    pub config: String,
 }
 
 /// The values for the templates of `profile` in `service.yaml`: only the folders of the service.

@@ -102,9 +102,7 @@ pub(super) fn unreachable_host_refusals(
         if !input.facts.contains_key(host) {
             let cause =
                 format!("{host} is unreachable, and the members of {role} can't change without it");
-            let help = format!(
-                "bring {host} back first. If it is dead, undo the change in the inventory, run `sdtd replace {host}`, and make the change afterwards"
-            );
+            let help = "bring the host back first, or undo the change in the inventory";
             problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
         }
     }

@@ -148,7 +148,6 @@ mod tests {
                 gzip: false,
                 owner: None,
                 tools: BTreeMap::new(),
-                links: BTreeMap::new(),
             }],
         };
         let of = |(sum, size, hosts): &(&str, u64, &[usize])| {
