@@ -79,3 +79,13 @@ def restart_one_by_one():
     for host in HOSTS:
         ssh(host, "sudo systemctl restart kafka-broker")
         wait_for(address(host), 9092)
+
+
+def wait_for_class_archives():
+    """Each Java makes its archive a minute after its first start. Nothing is measured meanwhile, as most changes come later."""
+    busy = "grep -qs 'start-jav[a]' /proc/[0-9]*/cmdline"
+    everywhere(HOSTS, lambda host: ssh(host, f"while {busy}; do sleep 2; done"))
+
+
+def remove_class_archives():
+    everywhere(HOSTS, lambda host: ssh(host, "sudo sh -c 'rm -f /var/lib/kafka/tmp/*.jsa'"))

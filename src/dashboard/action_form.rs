@@ -9,6 +9,7 @@ use super::cluster_state::ClusterState;
 #[serde(rename_all = "lowercase")]
 enum ActionKind {
     Start,
+    Stop,
     Restart,
     Scale,
     Rebalance,
@@ -101,6 +102,10 @@ impl ActionForm {
             ActionKind::Start => (
                 choices.selections.contains(target),
                 format!("start --only {target}"),
+            ),
+            ActionKind::Stop => (
+                choices.selections.contains(target),
+                format!("stop --only {target}"),
             ),
             ActionKind::Restart => (
                 choices.selections.contains(target),

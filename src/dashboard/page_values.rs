@@ -11,6 +11,7 @@ use sdtd_monitor::timeline::ClusterTimeline;
 use sdtd_monitor::{GroupSnapshot, HostSnapshot, InstanceSnapshot, TopicSnapshot};
 
 use crate::diagram::{DiagramOverlay, InstanceBadge, to_svg};
+use crate::report::cluster_tables::describe_metric;
 use crate::report::{Output, PlainReporter, SecretMask, Verbosity, read_log, replay};
 
 use super::cluster_state::ClusterState;
@@ -148,6 +149,7 @@ pub(super) fn instance_values(
     let badge = instance_badge(state, instance, language);
     let id = &instance.id;
     let status = instance.status.as_ref();
+    let metrics = instance.metrics.iter();
     context! {
         id => id.to_string(),
         service => id.service.to_string(),
@@ -157,7 +159,7 @@ pub(super) fn instance_values(
         version => status.and_then(|status| status.version.clone()),
         health => status.map(|status| SecretMask::default().mask_text(&status.health)),
         process => Serde(instance.process),
-        metrics => Serde(&instance.metrics),
+        metrics => Value::from_iter(metrics.map(|(name, value)| context! { name => describe_metric(name), value })),
     }
 }
 

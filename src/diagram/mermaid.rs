@@ -11,7 +11,11 @@ use sdtd_plan::view::diagram::Diagram;
 pub fn to_mermaid(diagram: &Diagram) -> String {
     let mut out = format!("---\ntitle: {}\n---\nflowchart TB\n", diagram.title);
     for (n, service) in diagram.services.iter().enumerate() {
-        let _ = writeln!(out, "  s{n}([\"{} {}\"])", service.name, service.version);
+        let label = format!("{} {}", service.name, service.version);
+        let _ = writeln!(out, "  s{n}([\"{}\"])", label.trim_end());
+        for (t, topic) in service.topics.iter().enumerate() {
+            let _ = writeln!(out, "  s{n} -.- s{n}t{t}[(\"{topic}\")]");
+        }
     }
 
     for (n, service) in diagram.services.iter().enumerate() {

@@ -55,6 +55,7 @@ mod tests {
                     ports: vec![(*label).to_owned()],
                 })
                 .collect(),
+            topics: Vec::from_iter((name == "db").then(|| "clicks (6 × 3)".to_owned())),
         };
         Diagram {
             title: "two & more".to_owned(),
@@ -91,6 +92,7 @@ mod tests {
             "web",
             "7000",
             "80 to 8080",
+            "clicks (6 × 3)",
         ] {
             assert!(text.contains(word), "no {word} in\n{text}");
         }

@@ -134,15 +134,16 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
         .flat_map(|link| &link.ports)
         .map(|port| text_width(port) + 2 * GAP);
     let x = label_x + labels.fold(if is_live { 130 } else { 0 }, usize::max);
-    let names = diagram
-        .services
-        .iter()
-        .flat_map(|service| [&service.name, &service.version]);
+    let names = diagram.services.iter().flat_map(|service| {
+        [&service.name, &service.version]
+            .into_iter()
+            .chain(&service.topics)
+    });
     let width = names
         .map(|name| text_width(name) + 4 * GAP)
         .fold(100, usize::max);
 
-    // A row is as high as its highest stack of instances, or as its arrows.
+    // A row is as high as its highest stack of instances, as its arrows, or as its topics.
     let mut rows = Vec::new();
     let mut y = MARGIN + HEADING;
     for service in &diagram.services {
@@ -156,8 +157,11 @@ fn compute_layout<'a>(diagram: &'a Diagram, overlay: Option<&DiagramOverlay>) ->
             .iter()
             .map(|link| arrow_height(&link.ports))
             .sum();
-        let height =
-            stacks.fold(HEADING.max(arrows + HEADING / 2 + 12) + GAP / 2, usize::max) - GAP / 2;
+        let own_height = HEADING + LINE * service.topics.len();
+        let height = stacks.fold(
+            own_height.max(arrows + HEADING / 2 + 12) + GAP / 2,
+            usize::max,
+        ) - GAP / 2;
         rows.push(Rectangle {
             x,
             y,
@@ -296,6 +300,15 @@ fn write_service(
     );
     write_text(svg, row.x + 12, row.y + 20, STRONG, &service.name);
     write_text(svg, row.x + 12, row.y + 35, FAINT, &service.version);
+    for (line, topic) in service.topics.iter().enumerate() {
+        write_text(
+            svg,
+            row.x + 12,
+            row.y + 35 + (line + 1) * LINE,
+            FAINT,
+            topic,
+        );
+    }
 
     let mut y = row.y + HEADING / 2;
     for link in &service.talks_to {

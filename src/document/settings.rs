@@ -43,17 +43,7 @@ fn add_rows(path: &str, value: &Value, rows: &mut Vec<Vec<String>>) {
         scalar => plain_text(scalar),
     };
     let path = path.trim_start_matches("services.").to_owned();
-    rows.push(vec![path, without_login(text)]);
-}
-
-/// Removes the login of a URL also if its password has a `/` or an `@`, which the mask leaves.
-fn without_login(mut text: String) -> String {
-    if let (Some(scheme_end), Some(at)) = (text.find("://"), text.rfind('@'))
-        && scheme_end < at
-    {
-        text.replace_range(scheme_end + "://".len()..at, "…");
-    }
-    text
+    rows.push(vec![path, text]);
 }
 
 fn plain_text(value: &Value) -> String {

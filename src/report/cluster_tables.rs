@@ -149,11 +149,22 @@ pub(super) fn build_metrics_table(instance: &InstanceSnapshot) -> TextTable {
     let rows = instance
         .metrics
         .iter()
-        .map(|(name, value)| vec![name.clone(), format_number(*value)]);
+        .map(|(name, value)| vec![describe_metric(name), format_number(*value)]);
     TextTable {
         headers: vec!["Metric", "Value"],
         rows: rows.collect(),
         if_empty: "No metrics: it does not answer, or its service.yaml has no `metrics:`.",
+    }
+}
+
+/// Turns the name of a metric into words: `latency_ms` becomes `latency (ms)`.
+#[must_use]
+pub fn describe_metric(name: &str) -> String {
+    let words = name.replace('_', " ");
+    match words.rsplit_once(' ') {
+        Some((what, "ms")) => format!("{what} (ms)"),
+        Some((what, "mb")) => format!("{what} (MB)"),
+        _ => words,
     }
 }
 

@@ -26,6 +26,10 @@ versions:
       configs: kafka.admin.ConfigCommand
       reassign: org.apache.kafka.tools.reassign.ReassignPartitionsCommand
       quorum: org.apache.kafka.tools.MetadataQuorumCommand
+      acls: kafka.admin.AclCommand
+      dump: kafka.tools.DumpLogSegments
+      admin_package: org.apache.kafka.tools
+      tools_package: org.apache.kafka.tools
   "3.9.1": *line-3-9
   # https://kafka.apache.org/41/getting-started/upgrade; the levels are those of `kafka-features.sh version-mapping`.
   "4.1.2": &line-4-1
@@ -39,6 +43,7 @@ versions:
       features: "metadata.version=27,transaction.version=2,group.version=1,eligible.leader.replicas.version=1,kraft.version=1"
       log: log4j2.properties
       producer: org.apache.kafka.tools.ConsoleProducer
+      acls: org.apache.kafka.tools.AclCommand
     settings: { mode: kraft }
     requires: { java: "17" }
   "4.1.1": *line-4-1
@@ -64,6 +69,7 @@ versions:
       protocol: "4.4"
       features: "metadata.version=33,transaction.version=2,group.version=1,eligible.leader.replicas.version=1,share.version=2,streams.version=1,kraft.version=1"
       configs: org.apache.kafka.tools.ConfigCommand
+      dump: org.apache.kafka.tools.DumpLogSegments
   "2.7.0":
     end_of_life: it gets no security fixes, and uses log4j 1.2
     no_upgrade_from: { "3.9": *older, "4.1": *older, "4.2": *older, "4.3": *older, "4.4": *older }
@@ -78,6 +84,10 @@ versions:
       configs: kafka.admin.ConfigCommand
       reassign: kafka.admin.ReassignPartitionsCommand
       quorum: ""
+      acls: kafka.admin.AclCommand
+      dump: kafka.tools.DumpLogSegments
+      admin_package: kafka.admin
+      tools_package: kafka.tools
     settings: { mode: zookeeper }
 # Two rolls: https://kafka.apache.org/39/getting-started/upgrade. Brokers of both versions understand each other as
 # long as the older one's protocol is spoken.
@@ -86,6 +96,9 @@ finalize:
   - { when: { mode: kraft }, raises: { action: kafka/features, features: features, text: its feature levels } }
 package:
   link: /opt/kafka
+  links:
+    config/server.properties: "{{ paths.config }}/server.properties"
+    config/zookeeper.properties: "{{ services.zookeeper.config ~ '/zoo.cfg' if 'zookeeper' in services else '' }}"
   checksums: packages/checksums.txt
   file_names: ["kafka_2.13-{{ version }}.tgz", "kafka_2.12-{{ version }}.tgz"]
   sources:
@@ -266,13 +279,29 @@ settings:
     fixed: true
     when: { mode: *zookeeper }
 tools:
-  - { name: kafka-topics.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.topics }}" }
-  - { name: kafka-console-producer.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.producer }}" }
-  - { name: kafka-console-consumer.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.consumer }}" }
-  - { name: kafka-consumer-groups.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.groups }}" }
-  - { name: kafka-configs.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.configs }}" }
-  - { name: kafka-reassign-partitions.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools' {{ release.reassign }}" }
-  - { name: kafka-metadata-quorum.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word ~ ' -Xmx256m -cp \"' ~ paths.home ~ '/libs/*:' ~ paths.config ~ '/tools\" ' ~ release.quorum if release.quorum else '' }}" }
+  - { name: kafka-run-class.sh, command: "{{ (services.java.home ~ '/bin/java') | sh_word }} -Xmx256m -cp '{{ paths.home }}/libs/*:{{ paths.config }}/tools'" }
+  - { name: kafka-topics.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.topics }}" }
+  - { name: kafka-console-producer.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.producer }}" }
+  - { name: kafka-console-consumer.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.consumer }}" }
+  - { name: kafka-consumer-groups.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.groups }}" }
+  - { name: kafka-configs.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.configs }}" }
+  - { name: kafka-reassign-partitions.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.reassign }}" }
+  - { name: kafka-acls.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.acls }}" }
+  - { name: kafka-dump-log.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.dump }}" }
+  - { name: kafka-log-dirs.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.admin_package }}.LogDirsCommand" }
+  - { name: kafka-leader-election.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.admin_package }}.LeaderElectionCommand" }
+  - { name: kafka-delete-records.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.admin_package }}.DeleteRecordsCommand" }
+  - { name: kafka-get-offsets.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.tools_package }}.GetOffsetShell" }
+  - { name: kafka-consumer-perf-test.sh, command: "{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.tools_package }}.ConsumerPerformance" }
+  - { name: kafka-producer-perf-test.sh, command: "{% if release.protocol != '2.7' %}{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} org.apache.kafka.tools.ProducerPerformance{% endif %}" }
+  - { name: kafka-metadata-quorum.sh, command: "{% if release.quorum %}{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} {{ release.quorum }}{% endif %}" }
+  - { name: kafka-cluster.sh, command: "{% if release.quorum %}{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} org.apache.kafka.tools.ClusterTool{% endif %}" }
+  - { name: zookeeper-shell.sh, command: "{% if release.log == 'log4j.properties' %}{{ (paths.home ~ '/bin/kafka-run-class.sh') | sh_word }} org.apache.zookeeper.ZooKeeperMain -server{% endif %}" }
+  # Tutorials begin with these. A second server on the same folders and ports could not start.
+  - { name: kafka-server-start.sh, command: &by-sdtd "sh -c 'echo \"sdtd runs the servers here: use sdtd status, sdtd start and sdtd stop\" >&2; exit 1'" }
+  - { name: kafka-server-stop.sh, command: *by-sdtd }
+  - { name: zookeeper-server-start.sh, command: *by-sdtd }
+  - { name: zookeeper-server-stop.sh, command: *by-sdtd }
 profile:
   env: { KAFKA_HOME: "{{ paths.link }}" }
   path: ["{{ paths.link }}/bin"]
@@ -325,7 +354,7 @@ roles:
       - { template: files/log4j2.properties.j2, path: "{{ paths.config ~ '/controller-log4j2.properties' if release.log == 'log4j2.properties' else '' }}" }
       - &tools-log { template: files/tools-log4j.properties.j2, path: "{{ paths.config ~ '/tools/log4j.properties' if release.log == 'log4j.properties' else '' }}", on_change: nothing }
       - &tools-log2 { template: files/tools-log4j2.properties.j2, path: "{{ paths.config ~ '/tools/log4j2.properties' if release.log == 'log4j2.properties' else '' }}", on_change: nothing }
-      - &format-file { template: files/format.sh.j2, path: "{{ paths.config ~ '/' ~ instance.unit ~ '-format.sh' if service.mode == 'kraft' or instance.role == 'controller' else '' }}", on_change: nothing }
+      - &format-file { template: files/format.sh.j2, path: "{{ paths.config ~ '/' ~ instance.unit ~ '-format.sh' if service.mode in ['kraft', 'brokers-moved'] or instance.role == 'controller' else '' }}", on_change: nothing }
       - &move-file { template: files/metadata.sh.j2, path: "{{ paths.config ~ '/metadata.sh' if release.moves and 'zookeeper' in services else '' }}", on_change: nothing }
     init: [{ name: format, hook: hooks/format.sh, when: { mode: *controllers }, each_folder: true }]
     scale: { option: controllers }
@@ -415,7 +444,7 @@ roles:
     # Brokers have a copy of the controllers' log, and find them by it.
     readdress_hook: hooks/readdress.sh
     # Folders of brokers that were there before their controllers are left alone.
-    init: [{ name: format, hook: hooks/format.sh, when: { mode: kraft }, each_folder: true }]
+    init: [{ name: format, hook: hooks/format.sh, when: { mode: [kraft, brokers-moved] }, each_folder: true }]
     run: *run
     dynamic_config: kafka/live
     scale: { option: brokers, before_removal: [{ driver: kafka/empty }] }

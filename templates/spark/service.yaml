@@ -70,8 +70,8 @@ jobs:
           memory: "{{ job.config['spark.executor.memory'] | default('512m') }}"
           cores: "{{ job.config['spark.executor.cores'] | default(1) }}"
     help: >-
-      add a worker, or raise `heap:` or `cores:` of spark. A worker offers two thirds of its heap, so a job with the defaults
-      needs `heap: 1536M` on one worker, or `768M` on two
+      add a worker, or raise `heap:` or `cores:` of spark. A job with the defaults needs
+      `heap: 1536M` on one worker, or `768M` on two
 references:
   master: "spark://{{ services.spark.master | map(attribute='client') | join(',') }}"
   # The command `spark-submit`, which knows the masters and HDFS. Only hosts with an instance of Spark have it.

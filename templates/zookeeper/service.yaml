@@ -163,7 +163,7 @@ roles:
       - probe: { send: { port: client, text: mntr, pattern: '(?s)zk_version.*' } }
         gauges:
           connections: 'zk_num_alive_connections\s(\d+)'
-          znodes: 'zk_znode_count\s(\d+)'
+          stored_nodes: 'zk_znode_count\s(\d+)'
           latency_ms: 'zk_avg_latency\s([\d.]+)'
         counters:
           requests: 'zk_packets_received\s(\d+)'

@@ -100,6 +100,7 @@ fn sample_steps() -> Vec<Step> {
             after: None,
         },
         Step::Package {
+            links: BTreeMap::new(),
             private: false,
             name: "p".to_owned(),
             version: "1".to_owned(),

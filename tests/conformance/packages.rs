@@ -58,6 +58,7 @@ fn build_package_with_text(
     )]);
 
     let step = Step::Package {
+        links: BTreeMap::new(),
         private: false,
         name: name.to_owned(),
         version: "1".to_owned(),

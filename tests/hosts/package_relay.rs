@@ -125,6 +125,7 @@ impl RelayFixture {
             instance: None,
             because: Vec::new(),
             steps: vec![Step::Package {
+                links: BTreeMap::new(),
                 private: false,
                 name: "kit".to_owned(),
                 version: "1".to_owned(),

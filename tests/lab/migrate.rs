@@ -73,3 +73,35 @@ pub fn kafka_moves_to_kraft_and_back_under_load(lab: &mut Lab) {
         .assert_code(6);
     load.finish();
 }
+
+/// A card dies while the migration is interrupted, and another one before it is finalized. Both
+/// hosts are restored, and the migration can still be undone.
+pub fn dead_cards_are_replaced_during_a_migration(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let inventory = cli.write_inventory(&Inventory::new().with_services(SERVICES));
+    cli.deploy(&inventory).assert_success();
+    let run = |line: &str| {
+        let words = line.split(' ').chain(["--yes", "--lock-wait", "120"]);
+        run_with_timeout(&mut cli.sdtd(&Vec::from_iter(words)), TIMEOUT).assert_success()
+    };
+    run("topics create kept --partitions 3");
+    cli.run(&["produce", "kept", "before"]).assert_success();
+
+    let mut migration = RunningCommand::start(&mut cli.sdtd(&["migrate", "kraft", "--yes"]));
+    migration.wait_until("a broker knows the controllers", || {
+        let settings = lab.on("pi1", "cat /etc/kafka/server.properties");
+        settings.contains("zookeeper.metadata.migration.enable")
+    });
+    migration.kill();
+
+    for (host, next) in [("pi2", "migrate kraft"), ("pi3", "migrate kraft --undo")] {
+        lab.run(&["kill", host]);
+        super::replace::boot_with_empty_disk(lab, host);
+        run(&format!("replace {host}"));
+        run(next);
+        let read = cli.run(&["consume", "kept", "--from", "beginning"]);
+        read.assert_success().assert_contains(&["before"]);
+    }
+    cli.assert_up_to_date(&inventory);
+}

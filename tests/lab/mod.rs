@@ -6,6 +6,7 @@ mod another_network;
 mod architectures;
 mod bench;
 mod cassandra;
+mod class_archive;
 mod clients;
 mod confirmation;
 mod connections;
@@ -103,6 +104,8 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     dashboard::an_action_waits_for_confirmation,
     dashboard::actions_scale_rebalance_and_replace,
     roll::brokers_restart_one_at_a_time_and_the_controller_last,
+    class_archive::a_stale_or_damaged_archive_only_costs_time,
+    class_archive::a_unit_of_an_earlier_version_is_rewritten_without_a_restart,
     host_faults::a_bad_setting_stops_the_roll_at_the_first_broker,
     lost_data::nothing_starts_on_an_empty_data_folder_by_itself,
     replace::a_dead_host_is_restored_under_load,
@@ -117,6 +120,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     readme::deploy_status_and_scale_work_as_shown,
     examples::the_minimal_and_steady_examples_work,
     upgrade::zookeeper_and_kafka_are_upgraded_under_load,
+    migrate::dead_cards_are_replaced_during_a_migration,
     migrate::kafka_moves_to_kraft_and_back_under_load,
     alerts::each_alert_fires_and_ends_on_a_real_fault,
     dashboard_service::the_dashboard_outlives_its_host_and_alerts_once,

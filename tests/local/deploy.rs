@@ -186,6 +186,15 @@ pub(super) fn use_kafka_tools(cli: &Cli, address: &str) {
     );
     assert_eq!(run_tool(cli, &consume).trim(), "hi");
 
+    // Each tool finds its main class in this version, and prints its usage.
+    let tools = r#"for tool in "$KAFKA_HOME"/bin/kafka-*.sh; do "$tool" --help 2>&1 || true; done"#;
+    let usages = run_tool(cli, tools);
+    assert!(
+        !usages.contains("ClassNotFoundException") && !usages.contains("NoClassDefFound"),
+        "{usages}"
+    );
+    assert!(run_tool(cli, r#"cat "$KAFKA_HOME/config/server.properties""#).contains("log.dirs="));
+
     let kcat = format!("kcat -b {address}:9092 -t hello -q");
     let both = format!("echo ho | {kcat} -P && {kcat} -C -o beginning -e | sort");
     assert_eq!(run_tool(cli, &both), "hi\nho\n");

@@ -327,7 +327,7 @@ fn follow_and_watch(shell: &ClusterShell<'_>) {
     assert!(topic["messages_per_s"].as_f64() > Some(0.0), "{topic}");
     let server = &snapshot["instances"][0];
     assert!(
-        server["metrics"]["znodes"].as_f64() > Some(10.0)
+        server["metrics"]["stored_nodes"].as_f64() > Some(10.0)
             && server["process"]["memory_bytes"].as_u64() > Some(10 << 20),
         "{server}"
     );

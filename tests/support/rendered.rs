@@ -216,6 +216,7 @@ fn write_step(out: &mut String, step: &Step) {
             store,
             owner,
             tools,
+            links,
             ..
         } => {
             let _ = writeln!(
@@ -223,6 +224,9 @@ fn write_step(out: &mut String, step: &Step) {
                 "== package {name} {version} in {store} ({})",
                 who(owner)
             );
+            for (path, target) in links {
+                let _ = writeln!(out, "-- {path} -> {target}");
+            }
             tools
                 .iter()
                 .try_for_each(|(path, text)| write!(out, "-- {path}\n{text}"))

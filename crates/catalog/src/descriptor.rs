@@ -478,6 +478,11 @@ pub struct JobResourcesSpec {
 pub struct PackageSpec {
     /// The link on the hosts that points at the installed version, such as `/opt/thing`.
     pub link: String,
+    /// Links that are added to the package if it has no such files, for services whose tutorials
+    /// look for their configuration there. The targets are *templates* with the values of tools; an
+    /// empty one leaves out the link.
+    #[serde(default)]
+    pub links: IndexMap<String, String>,
     /// File names of the package in a user's own folder (*templates*; `*` matches anything).
     #[serde(default)]
     pub file_names: Vec<String>,

@@ -48,11 +48,13 @@ pub struct ToolPaths {
     pub config: String,
 }
 
-/// The path of the link that points at a service's package on a host.
+/// The folders of a service on a host.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct InstalledPackage {
-    /// The link that points at it; empty if the service has no package.
+    /// The link that points at its package; empty if it has none.
     pub home: String,
+    /// Its configuration folder.
+    pub config: String,
 }
 
 /// The values for the templates of `profile` in `service.yaml`: only the folders of the service.

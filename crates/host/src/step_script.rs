@@ -214,6 +214,7 @@ fn write_package_call(
         gzip,
         owner,
         tools,
+        links,
         private,
         ..
     } = step
@@ -221,7 +222,7 @@ fn write_package_call(
         return String::new();
     };
 
-    let function = write_tools_function(functions, n, tools, *private);
+    let function = write_tools_function(functions, n, tools, links, *private);
     let gzip = if *gzip { "yes" } else { "''" };
     format!(
         "unpack {} {} {} {strip} {gzip} {} {function}",
@@ -275,12 +276,13 @@ fn write_env_function(functions: &mut String, n: usize, env: &BTreeMap<String, S
     format!("env_{n}")
 }
 
-/// Appends a shell function that writes tool scripts into a package's folder, and returns the
+/// Appends a shell function that writes tool scripts and links into a package's folder, and returns the
 /// function's name. With `private` it first makes the folder owner-only.
 fn write_tools_function(
     functions: &mut String,
     n: usize,
     tools: &BTreeMap<String, String>,
+    links: &BTreeMap<String, String>,
     private: bool,
 ) -> String {
     let close = if private {
@@ -295,6 +297,14 @@ fn write_tools_function(
             functions,
             "tool \"$1\"/{} <<'{end}' || return 1\n{body}{end}",
             quote(path)
+        );
+    }
+    for (path, target) in links {
+        let _ = writeln!(
+            functions,
+            "tool_link \"$1\"/{} {} || return 1",
+            quote(path),
+            quote(target)
         );
     }
     functions.push_str("}\n");

@@ -245,6 +245,10 @@ tool() { # file: its text comes on standard input
   if [ -e "$1" ]; then cat >/dev/null; else mkdir -p "${1%/*}" && cat >"$1" && chmod 0755 "$1"; fi
 }
 
+tool_link() { # file target
+  [ -e "$1" ] || { mkdir -p "${1%/*}" && ln -sfn "$2" "$1"; }
+}
+
 # once marker user seconds hook env-function, which exports the hook's variables
 once() {
   [ -e "$1" ] && return 100

@@ -457,7 +457,7 @@ error_codes! {
     AllHostsNeeded "SDTD-PLAN-05" {
         title: "The change needs a host that is unreachable",
         cause: "All hosts must take part in this change, since those that miss it could be cut off from the others.",
-        remedy: "Bring the host back first, or undo the change in the inventory.",
+        remedy: "Bring the host back first. If it is dead, restore it with `sdtd replace`, and make the change afterwards.",
     }
     FixedSettingChanged "SDTD-PLAN-06" {
         title: "A setting can't change after the first deployment",

@@ -16,6 +16,10 @@ pub const DOTS: &str = "••••";
 /// A pattern for the words by which the name of a secret setting is recognized.
 const SECRET_WORDS: &str = r"passw(?:or)?d|passphrase|secret|jaas|token|webhook|credential|(?:keystore|private|api|access)[._-]?key";
 
+/// A pattern for the password of a login in an address. People often leave a `/` or an `@` in it
+/// unescaped, so it reaches to the last `@`.
+const URL_PASSWORD: &str = r#"://[^/\s:@]*:([^\s"']+)@"#;
+
 static NAME: LazyLock<Regex> = LazyLock::new(|| compile_pattern(&format!("(?i){SECRET_WORDS}")));
 /// A secret name and its value, anywhere in a line: `password=x`, `"secret": "x"`, `--token x`.
 static GIVEN: LazyLock<Regex> = LazyLock::new(|| {
@@ -26,7 +30,7 @@ static GIVEN: LazyLock<Regex> = LazyLock::new(|| {
 /// The same inside a value: `… password="x";`, and the password of a login in an address.
 static INNER: LazyLock<Regex> = LazyLock::new(|| {
     compile_pattern(&format!(
-        r#"(?i)(?:{SECRET_WORDS})\w*\s*[=:]\s*(?:"([^"]+)"|'([^']+)'|([^"';\s]+))|://[^/\s:@]*:([^/\s@]+)@"#
+        r#"(?i)(?:{SECRET_WORDS})\w*\s*[=:]\s*(?:"([^"]+)"|'([^']+)'|([^"';\s]+))|{URL_PASSWORD}"#
     ))
 });
 /// A quoted word of a command line or an environment: `"DB_PASSWORD=x y"`, `'-Dmy.token=x'`.
@@ -39,7 +43,7 @@ static QUOTED: LazyLock<Regex> = LazyLock::new(|| {
 /// login in an address.
 static IN_YAML: LazyLock<Regex> = LazyLock::new(|| {
     compile_pattern(&format!(
-        r#"(?i)(?:{SECRET_WORDS})[\w.\-]*["']?\s*[=:]\s*("(?:[^"\\]|\\.)*"|'[^']*'|[^\s,}}\]#][^,}}\]#\n]*)|://[^/\s:@]*:([^/\s@]+)@"#
+        r#"(?i)(?:{SECRET_WORDS})[\w.\-]*["']?\s*[=:]\s*("(?:[^"\\]|\\.)*"|'[^']*'|[^\s,}}\]#][^,}}\]#\n]*)|{URL_PASSWORD}"#
     ))
 });
 /// A setting in an XML file, as a Hadoop configuration has it.
@@ -182,6 +186,15 @@ fn is_searchable_secret(value: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_password_in_an_address_may_have_a_slash_or_an_at_sign() {
+        for password in ["a/b", "a@b"] {
+            let line = format!("url db://me:{password}@host/shop");
+            assert_eq!(mask_line(&line), "url db://me:••••@host/shop");
+            assert_eq!(star_out_secrets(&line), "url db://me:***@host/shop");
+        }
+    }
 
     #[test]
     fn values_of_secrets_are_hidden_and_nothing_else() {

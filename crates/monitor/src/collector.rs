@@ -318,13 +318,13 @@ impl Collector {
     }
 }
 
-/// Adds `led_partitions` and `messages/s` to the metrics that the broker's descriptor defines.
+/// Adds `partitions_led` and `messages/s` to the metrics that the broker's descriptor defines.
 fn add_broker_metrics(instance: &mut InstanceSnapshot, sampler: &BrokerSampler) {
     let Some(window) = sampler.end_offsets.current_window() else {
         return;
     };
     let led = window.newest.len() as f64;
-    instance.metrics.insert("led_partitions".to_owned(), led);
+    instance.metrics.insert("partitions_led".to_owned(), led);
 
     let rates = window
         .newest

@@ -351,6 +351,9 @@ pub enum Step {
         owner: Option<String>,
         /// Files written into the tree where it lacks them: tools in `bin/`.
         tools: BTreeMap<String, String>,
+        /// The targets of links that are added to the tree where it has no such files.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        links: BTreeMap<String, String>,
         /// Whether only the owner may read the tree.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         private: bool,

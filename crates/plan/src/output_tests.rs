@@ -119,6 +119,7 @@ fn the_overview_adds_up_what_is_copied() {
         gzip: false,
         owner: None,
         tools: BTreeMap::new(),
+        links: BTreeMap::new(),
         private: false,
     };
     let moved = |index| MovedPartition {

@@ -416,7 +416,7 @@ fn placement_refusals(input: PlanInput<'_>, placement: &Placement) -> Vec<Proble
     {
         refused.push(security_change_refusal(
             &format!("the members of {role} change too"),
-            "make the changes one after the other",
+            "write `security:` as it was, finish the other change with `sdtd deploy`, and change security afterwards",
         ));
     }
     if let Some(transition) = input.transition {

@@ -102,7 +102,9 @@ pub(super) fn unreachable_host_refusals(
         if !input.facts.contains_key(host) {
             let cause =
                 format!("{host} is unreachable, and the members of {role} can't change without it");
-            let help = "bring the host back first, or undo the change in the inventory";
+            let help = format!(
+                "bring {host} back first. If it is dead, undo the change in the inventory, run `sdtd replace {host}`, and make the change afterwards"
+            );
             problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
         }
     }

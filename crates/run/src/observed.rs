@@ -87,9 +87,9 @@ impl Observed {
         }
 
         let cause = format!("{host} (no longer in the inventory): {error}");
-        Problem::new(ErrorCode::HostRemoved, cause).with_help(
-            "it is not cleaned; once it is reachable, put it back into the inventory and run \
-             `sdtd destroy`",
-        )
+        Problem::new(ErrorCode::HostRemoved, cause).with_help(format!(
+            "it is not cleaned until it answers. If it is dead and had instances, run \
+             `sdtd replace {host} --with OTHER`"
+        ))
     }
 }

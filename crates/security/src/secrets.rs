@@ -106,7 +106,9 @@ impl ClusterSecrets {
         found.ok_or_else(|| {
             let cause = format!("the secrets lack the key of the certificate authority {id}");
             let help = "copy CLUSTER.secrets.yaml from your backup into the inventory's folder; \
-                        if it is lost, run `sdtd stop` and `sdtd security replace-ca`";
+                        if it is lost, run `sdtd stop` and `sdtd security replace-ca`. That needs \
+                        all hosts: if one is dead too, destroy the cluster, deploy it anew, and \
+                        restore a backup";
             Problem::new(ErrorCode::AuthorityKeyMissing, cause).with_help(help)
         })
     }

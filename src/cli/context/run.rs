@@ -23,7 +23,7 @@ use sdtd_run::fleet::sudo::become_root_if_free;
 use sdtd_run::fleet::{
     ConnectOptions, ConnectResult, Fleet, HostConnector, accept_host_keys, connect_hosts,
 };
-use sdtd_run::observe::report_unreachable_hosts;
+use sdtd_run::observe::{dead_host_advice, report_unreachable_hosts};
 use sdtd_run::{Observed, RunConfig, Session};
 use sdtd_security::{ClusterSecrets, SecretStore};
 
@@ -219,7 +219,18 @@ pub(crate) async fn begin_run_with(
             true => "hosts are unreachable; nothing was changed",
             false => "sdtd has no access to some hosts; nothing was changed",
         };
-        let failure = report_unreachable_hosts(&run.events, missing);
+        let mut failure = report_unreachable_hosts(&run.events, missing);
+        if unreachable_policy == UnreachablePolicy::Fatal {
+            let advice = dead_host_advice(&format!("`{command}` needs all hosts"), missing);
+            failure.problems.extend(advice.map(|advice| match command {
+                "destroy" => {
+                    advice.with_help(
+                        "take a host that is dead out of the inventory, and run this again",
+                    )
+                }
+                _ => advice,
+            }));
+        }
         return Err(run.fail(failure, headline).await);
     }
     Ok(run)

@@ -74,17 +74,18 @@
     return new Date(seconds * 1000).toLocaleTimeString(root.lang, { hourCycle: "h23" });
   }
 
-  /** Draws a vertical line for each run, restart and election. */
+  /** Draws a vertical line for each run, restart and election. Many of them would hide the curve, and become ticks at the top. */
   function drawMarks(plot) {
     const { ctx, bbox } = plot;
     ctx.save();
     ctx.lineWidth = devicePixelRatio;
-    ctx.setLineDash([3 * devicePixelRatio, 3 * devicePixelRatio]);
+    const isCrowded = marks.size > 4;
+    if (!isCrowded) ctx.setLineDash([3 * devicePixelRatio, 3 * devicePixelRatio]);
     for (const mark of marks.values()) {
       const x = Math.round(plot.valToPos(mark.time, "x", true)) + 0.5;
       if (x < bbox.left) continue;
       ctx.strokeStyle = themeColor({ run: "accent", role: "warning", started: "good" }[mark.kind] ?? "bad");
-      ctx.stroke(new Path2D(`M${x},${bbox.top} v${bbox.height}`));
+      ctx.stroke(new Path2D(`M${x},${bbox.top} v${isCrowded ? 8 * devicePixelRatio : bbox.height}`));
     }
     ctx.restore();
   }
@@ -116,7 +117,7 @@
         y: { range: (_, __, highest) => [0, unit === "percent" ? 100 : Math.max(10, highest * 1.1)] },
       },
       axes: [
-        { ...axis, size: 20, space: 55, incrs: [60, 120, 300, 600], grid: { show: false }, values: (_, times) => times.map((time) => formatTime(time).slice(0, 5)) },
+        { ...axis, size: 24, gap: 8, space: 55, incrs: [60, 120, 300, 600], grid: { show: false }, values: (_, times) => times.map((time) => formatTime(time).slice(0, 5)) },
         { ...axis, size: 48, space: 28, grid: { stroke: () => themeColor("line"), width: 1 }, values: (_, values) => values.map((value) => formatValue(value, unit, "compact")) },
       ],
       series: [{}, ...["accent", "second"].slice(0, names.length).map((color) => ({

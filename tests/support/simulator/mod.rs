@@ -37,6 +37,7 @@ use sdtd_model::id::{HostName, InstanceId, ServiceName};
 use sdtd_packages::PackageCache;
 use sdtd_plan::input::plan_options::SecurityAction;
 use sdtd_plan::input::roll_options::RollOptions;
+use sdtd_plan::transitions::migrations::postponed_migration_note;
 use sdtd_plan_model::Plan;
 use sdtd_run::apply::{
     self, Answer, MaintenanceOutcome, MaintenanceTask, RollbackResult, RunOutcome, Verification,
@@ -536,6 +537,7 @@ impl Simulator {
 
     /// Asserts that a new run has an empty plan, and that verification passes.
     pub async fn assert_converged(&mut self) {
+        let was_repair = self.replace.is_some() || !self.reinitialize.is_empty();
         self.reinitialize.clear();
         let (mut session, mut collected) = self.create_session();
         // The next run is a plain deploy, which knows of replaced hosts from the records alone.
@@ -543,6 +545,9 @@ impl Simulator {
         let next = prepare_plan(&session, &Request::default(), PackagePolicy::OnlyName)
             .await
             .unwrap_or_else(|e| panic!("planning fails after the run: {e}"));
+        if was_repair && postponed_migration_note(session.plan_input(&next.observed)).is_some() {
+            return;
+        }
         assert!(
             next.plan.is_empty(),
             "the next plan is not empty:\n{}",

@@ -35,7 +35,7 @@ use crate::wire::{
 };
 
 /// The advice if the cluster refuses new feature levels.
-pub const BLOCKED: &str = "all registered brokers and controllers must run the new version; unregister those that are gone for good";
+pub const BLOCKED: &str = "all registered brokers and controllers must run the new version; remove a broker that is gone for good with `kafka-cluster.sh unregister --id N` on a host";
 /// The feature that lets voters change. It is raised in a request of its own, after the others.
 const VOTERS: &str = "kraft.version";
 /// The protocol's number for raising a feature.

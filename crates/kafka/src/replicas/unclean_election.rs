@@ -140,11 +140,14 @@ pub(crate) fn find_leaderless(
                 "{topic}-{}: none of its brokers {:?} is alive, so there is no replica that could become the leader",
                 p.index, p.replicas
             );
-            let help = format!(
-                "start one of them with its disk. If that is lost, `sdtd replace HOST --accept-loss \
-                 {topic}` starts the partition empty, and `sdtd topics delete {topic}` deletes the \
-                 whole topic"
-            );
+            let deletion = format!("`sdtd topics delete {topic}` deletes the whole topic");
+            let help = match p.replicas.len() {
+                1 => format!(
+                    "start it with its disk. If that is lost, `sdtd replace HOST --accept-loss \
+                     {topic}` starts the partition empty, and {deletion}"
+                ),
+                _ => format!("start one of them with its disk. If all are lost, {deletion}"),
+            };
             return Err(Problem::new(ErrorCode::NoReplicaAlive, cause).with_help(help));
         };
         all.push(LeaderlessPartition {

@@ -8,6 +8,7 @@ pub(crate) mod compare;
 pub(crate) mod config_fingerprint;
 pub(crate) mod empty_data_guard;
 pub(crate) mod initialized_data;
+pub(crate) mod java_launcher;
 
 use std::collections::BTreeSet;
 
@@ -53,6 +54,22 @@ impl DesiredFile {
             lines.filter(move |line| line.starts_with(&begin))
         };
         self.member_list.iter().flat_map(lines_with_key)
+    }
+}
+
+/// Describes a file that only sdtd itself uses on a host, such as a record.
+pub(crate) fn sdtd_file(path: String, text: String) -> DesiredFile {
+    DesiredFile {
+        path,
+        template: None,
+        text,
+        mode: "0644".to_owned(),
+        on_change: FileChangeAction::Nothing,
+        owned: false,
+        is_internal: true,
+        first_start_only: false,
+        member_list: None,
+        dynamic_keys: DynamicKeys::default(),
     }
 }
 

@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sdtd_catalog::DynamicKeys;
-use sdtd_catalog::descriptor::FileChangeAction;
 use sdtd_facts::{HostFacts, HostRecord};
 use sdtd_inventory::Host;
 use sdtd_model::id::{HostName, ServiceName};
@@ -11,7 +9,7 @@ use sdtd_plan_model::move_records::format_move_records;
 use sdtd_plan_model::{FolderClaim, Step};
 
 use crate::desired::compare::StepCollector;
-use crate::desired::{DesiredFile, DesiredFolder};
+use crate::desired::{DesiredFile, DesiredFolder, sdtd_file};
 use crate::hosts::paths::{HostPaths, is_hook_path};
 use crate::hosts::role_moves;
 use crate::input::PlanError;
@@ -208,20 +206,25 @@ pub(super) fn sdtd_folder(path: String) -> DesiredFolder {
     }
 }
 
-/// Describes a file that only sdtd itself uses on a host, such as a record.
-pub(crate) fn sdtd_file(path: String, text: String) -> DesiredFile {
-    DesiredFile {
-        path,
-        template: None,
-        text,
-        mode: "0644".to_owned(),
-        on_change: FileChangeAction::Nothing,
-        owned: false,
+/// Returns `steps` between those that put a hook on the host, and that remove it with its marker.
+pub(super) fn with_temporary_hook(
+    paths: &HostPaths,
+    hook_path: &str,
+    marker: &str,
+    text: &str,
+    steps: Vec<Step>,
+) -> Vec<Step> {
+    let removal = [hook_path, marker].map(|path| Step::remove(path.to_owned()));
+    let hook = Step::File {
+        path: hook_path.to_owned(),
+        before: None,
+        after: text.to_owned(),
+        owner: system_file_owner(paths),
+        mode: "0755".to_owned(),
         is_internal: true,
-        first_start_only: false,
-        member_list: None,
-        dynamic_keys: DynamicKeys::default(),
-    }
+    };
+    // An interrupted run may have left both.
+    [&removal[..], &[hook], &steps, &removal].concat()
 }
 
 /// Returns the owner of files that belong to no service: root on a real host, and `None` on a local

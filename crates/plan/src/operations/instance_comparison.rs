@@ -19,14 +19,16 @@ use crate::desired::compare::StepCollector;
 use crate::desired::config_fingerprint::{
     ConfigFingerprint, FingerprintDifference, compare_fingerprint, keep_earlier_fingerprint,
 };
-use crate::desired::{DesiredFile, DesiredInitStep, DesiredInstance, knows_too_few_members};
+use crate::desired::{
+    DesiredFile, DesiredInitStep, DesiredInstance, knows_too_few_members, sdtd_file,
+};
 use crate::hosts::paths::HostPaths;
 use crate::transitions::finalization::pinned_keys;
 
 use super::command_plan::unit_step;
 use super::drain::InstanceDrain;
 use super::dynamic_changes::RestartNeed;
-use super::host_preparation::{sdtd_file, sdtd_folder, system_file_owner};
+use super::host_preparation::{sdtd_folder, system_file_owner};
 use super::instance_changes::InstanceChange;
 use super::security_changes::certificate_step;
 use super::stage_context::{RoleContext, StageContext};
@@ -72,7 +74,7 @@ impl RoleContext<'_> {
             .iter()
             .partition(|file| self.drops_pinned_setting(desired, file, facts));
         for file in before_unit {
-            found.add_file(facts, file, user);
+            found.add_file(facts, file, if file.owned { user } else { root.as_ref() });
         }
         let is_unit_changed = found.steps.add_file(facts, &desired.unit, root.as_ref());
         for file in after_unit {

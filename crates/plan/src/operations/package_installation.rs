@@ -134,6 +134,7 @@ fn push_package(
                 gzip: file.is_some_and(|f| f.gzip),
                 owner: context.system_user(host, service),
                 tools: context.tool_starters(host, service)?,
+                links: context.package_links(host, service)?,
                 private: false,
             });
         }
@@ -176,6 +177,7 @@ fn push_extra_files(
         gzip: file.is_some_and(|f| f.gzip),
         owner: stage.context.system_user(host, service),
         tools: BTreeMap::new(),
+        links: BTreeMap::new(),
         private: true,
     });
 }

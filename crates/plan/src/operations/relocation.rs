@@ -11,7 +11,7 @@ use crate::input::PlanInput;
 use crate::records::predicted_facts::facts_after_waves;
 
 use super::FoundOperations;
-use super::host_preparation::system_file_owner;
+use super::host_preparation::with_temporary_hook;
 use super::schedule::schedule;
 use super::stage_context::RoleContext;
 use super::start_stop::{InstanceSelection, push_stops};
@@ -77,26 +77,21 @@ impl RoleContext<'_> {
         let mut env = member.env.clone();
         env.insert(hook_environment::ADDRESSES.to_owned(), addresses.join(" "));
 
-        // An interrupted run may have left them.
-        let leftovers = [hook_path.clone(), marker.clone()].map(Step::remove);
-        let mut steps = Vec::from(leftovers.clone());
-        steps.push(Step::File {
-            path: hook_path.clone(),
-            before: None,
-            after: folder.text_file(hook)?.to_owned(),
-            owner: system_file_owner(&paths),
-            mode: "0755".to_owned(),
-            is_internal: true,
-        });
-        steps.push(Step::Once {
+        let correction = Step::Once {
             name: "correct the addresses in its data".to_owned(),
-            hook: hook_path,
-            marker,
+            hook: hook_path.clone(),
+            marker: marker.clone(),
             user: member.user.clone(),
             env,
             within: READDRESS_WITHIN,
-        });
-        steps.extend(leftovers);
-        Some(steps)
+        };
+        let text = folder.text_file(hook)?;
+        Some(with_temporary_hook(
+            &paths,
+            &hook_path,
+            &marker,
+            text,
+            vec![correction],
+        ))
     }
 }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use sdtd_model::id::HostName;
 use sdtd_plan_model::{Batch, Step};
 
-use crate::desired::DesiredFile;
 use crate::desired::compare::StepCollector;
+use crate::desired::{DesiredFile, sdtd_file};
 use crate::records::previous_state::PreviousHostState;
 
-use super::host_preparation::{sdtd_file, system_file_owner};
+use super::host_preparation::system_file_owner;
 use super::stage_context::StageContext;
 use super::{Dependency, FoundOperations, Operation, OperationKind};
 

@@ -26,7 +26,7 @@ use sdtd_plan_model::{
 
 use crate::desired::compare::StepCollector;
 use crate::desired::initialized_data::InitializedData;
-use crate::desired::{DesiredFile, init_marker_path};
+use crate::desired::{DesiredFile, init_marker_path, sdtd_file};
 use crate::hosts::paths::{HostPaths, is_within};
 use crate::input::{PlanError, PlanInput};
 use crate::packages;
@@ -40,7 +40,7 @@ use crate::records::removed_services::{
 use crate::render::certificates::installed_certificate;
 use crate::transitions::secret_settings::secrets_file_text_without;
 
-use super::host_preparation::{record_text, sdtd_file, system_file_owner};
+use super::host_preparation::{record_text, system_file_owner, with_temporary_hook};
 
 /// The seconds that a store may take to delete the paths of one service.
 const DELETE_WITHIN: u64 = 600;
@@ -294,18 +294,7 @@ fn deletion_batch(
     let marker = init_marker_path(&state, "delete");
     let hook_path = format!("{}/{hook}", member.hooks);
 
-    // An interrupted run may have left them.
-    let leftovers = [hook_path.clone(), marker.clone()].map(Step::remove);
-    let mut steps = Vec::from(leftovers.clone());
-    steps.push(Step::File {
-        path: hook_path.clone(),
-        before: None,
-        after: folder.text_file(hook)?.to_owned(),
-        owner: system_file_owner(&host_paths),
-        mode: "0755".to_owned(),
-        is_internal: true,
-    });
-
+    let mut steps = Vec::new();
     let mut env = member.env.clone();
     env.insert(hook_environment::PATHS.to_owned(), paths.join("\n"));
     let key_path = format!("{state}/delete.key.pem");
@@ -325,14 +314,15 @@ fn deletion_batch(
     }
     steps.push(Step::Once {
         name: format!("delete {} in {store}", paths.join(", ")),
-        hook: hook_path,
-        marker,
+        hook: hook_path.clone(),
+        marker: marker.clone(),
         user: member.user.clone(),
         env,
         within: DELETE_WITHIN,
     });
     steps.extend(certificate.map(|_| Step::remove(key_path)));
-    steps.extend(leftovers);
+    let text = folder.text_file(hook)?;
+    let steps = with_temporary_hook(&host_paths, &hook_path, &marker, text, steps);
 
     Some(Batch {
         host: member.id.host.clone(),

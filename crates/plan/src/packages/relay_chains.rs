@@ -148,6 +148,7 @@ mod tests {
                 gzip: false,
                 owner: None,
                 tools: BTreeMap::new(),
+                links: BTreeMap::new(),
             }],
         };
         let of = |(sum, size, hosts): &(&str, u64, &[usize])| {

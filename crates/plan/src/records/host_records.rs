@@ -78,12 +78,26 @@ pub(crate) fn fixed_value_refusals(input: PlanInput<'_>, placement: &Placement) 
                     format!(
                         "`{key}` can't change from `{old}` to `{new}` after the first deployment"
                     ),
-                ).with_help(format!("change the inventory so that it is `{old}` again"))),
+                ).with_help(fixed_value_help(key, old))),
             };
             refused.extend(problem.map(|problem| (key.clone(), problem)));
         }
     }
     refused.into_values().collect()
+}
+
+/// Says how to put a fixed value back into the inventory. `key` is such as `service.setting`.
+fn fixed_value_help(key: &str, old: &str) -> String {
+    match key.split_once('.') {
+        _ if key.ends_with(FIRST_FOLDER) => {
+            format!("put the folder that holds {old} first under `data:` again")
+        }
+        Some((service, setting)) if !key.contains('@') => {
+            let old = if old.is_empty() { "\"\"" } else { old };
+            format!("write `{setting}: {old}` under `{service}:` again")
+        }
+        _ => format!("undo that change in the inventory, so that it is `{old}` again"),
+    }
 }
 
 fn describe_prefix(prefix: Option<&str>) -> String {

@@ -37,7 +37,7 @@ pub(crate) fn empty_start_refusals(
         }
     }
     for (host, instances) in on_wiped_hosts {
-        problems.push(wiped_host_problem(host, &instances));
+        problems.push(wiped_host_problem(host, &instances, lost.keys().copied()));
     }
 
     // An interrupted reinitialization may have left files in the folders.
@@ -52,14 +52,26 @@ pub(crate) fn empty_start_refusals(
     problems
 }
 
-fn wiped_host_problem(host: &HostName, instances: &[String]) -> Problem {
+fn wiped_host_problem<'a>(
+    host: &HostName,
+    instances: &[String],
+    all_lost: impl Iterator<Item = &'a InstanceId> + Clone,
+) -> Problem {
     let cause = format!(
         "{host} has nothing of this cluster any more, although it had the data of {}",
         instances.join(", ")
     );
+
+    // `replace` restores one host, and would be refused for the others.
+    let command = if all_lost.clone().all(|id| &id.host == host) {
+        format!("sdtd replace {host}")
+    } else {
+        let options: Vec<String> = all_lost.map(|id| format!("--reinitialize {id}")).collect();
+        format!("sdtd deploy {}", options.join(" "))
+    };
     let help = format!(
-        "if it has a new disk, `sdtd replace {host}` copies its data from the other hosts; \
-         otherwise check that its address leads to the right machine"
+        "if it has a new disk, `{command}` copies its data from the other hosts; otherwise check \
+         that its address leads to the right machine"
     );
     Problem::new(ErrorCode::DataMissing, cause).with_help(help)
 }

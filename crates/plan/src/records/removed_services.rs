@@ -395,7 +395,9 @@ fn host_refusals(input: PlanInput<'_>, service: &RemovedService) -> Vec<Problem>
                 false => format!("the data of {name} can't be deleted"),
             };
             let cause = format!("{host} is unreachable, and {what} without it");
-            let help = "bring the host back first; if it is dead for good, take it out of the inventory, or replace it with `sdtd replace`";
+            let help = format!(
+                "bring {host} back first. If it is dead, give it a new disk and run `sdtd replace {host}`, or run `sdtd replace {host} --with OTHER`"
+            );
             problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
         }
     }

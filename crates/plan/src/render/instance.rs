@@ -11,8 +11,9 @@ use sdtd_plan_model::{FolderClaim, InstanceView, RoleRef};
 
 use crate::desired::config_fingerprint::config_fingerprint;
 use crate::desired::empty_data_guard::EmptyDataGuard;
+use crate::desired::java_launcher::JAVA_LAUNCHER;
 use crate::desired::{
-    DesiredFile, DesiredFolder, DesiredInitStep, DesiredInstance, init_marker_path,
+    DesiredFile, DesiredFolder, DesiredInitStep, DesiredInstance, init_marker_path, sdtd_file,
 };
 use crate::hosts::paths::HostPaths;
 
@@ -66,6 +67,7 @@ impl RenderContext<'_> {
         }
 
         let guards = self.empty_data_guards(&service_context, role, id, &values, &data)?;
+        let launcher = self.render_java_launcher(&service_context, role, &member)?;
         let unit = self.render_unit(
             &service_context,
             role,
@@ -75,7 +77,9 @@ impl RenderContext<'_> {
                 paths: &data,
                 guards: &guards,
             },
+            launcher.as_ref(),
         )?;
+        files.extend(launcher);
 
         let state = paths.unit_state_folder(&member.unit);
         let fingerprint_file = (format!("{state}/wanted"), config_fingerprint(&files, &unit));
@@ -178,6 +182,43 @@ impl RenderContext<'_> {
             })
     }
 
+    /// Renders the script that starts Java with a class archive; `None` for other programs, and on
+    /// a local host, where nothing would end its background work together with the instance.
+    fn render_java_launcher(
+        &self,
+        service_context: &ServiceContext<'_>,
+        role: &RoleSpec,
+        member: &InstanceView,
+    ) -> Result<Option<DesiredFile>, RenderError> {
+        let host = &self.cluster.hosts[&member.id.host];
+        let program = role.run.command.first();
+        if !program.is_some_and(|program| program.ends_with("/bin/java"))
+            || matches!(host.connection, HostConnection::Local { .. })
+        {
+            return Ok(None);
+        }
+
+        let paths = HostPaths::new(self.cluster, host);
+        let data_folder = paths.data_folder(service_context.host_folder_name());
+        let values = json!({ "stem": format!("{data_folder}/tmp/{}", member.unit) });
+        let text = self.render_shared_template("start-java.sh.j2", values)?;
+        let path = format!("{}/{JAVA_LAUNCHER}", paths.unit_state_folder(&member.unit));
+        Ok(Some(DesiredFile {
+            mode: "0755".to_owned(),
+            ..sdtd_file(path, text)
+        }))
+    }
+
+    fn render_shared_template(
+        &self,
+        name: &str,
+        values: serde_json::Value,
+    ) -> Result<String, RenderError> {
+        let text = self.catalog.shared_template(name).unwrap_or_default();
+        let values = Value::from(Serde(values));
+        self.renderer.render(&format!("_lib/{name}"), text, &values)
+    }
+
     /// Renders the file that runs an instance: a systemd unit, or a control script on a local host.
     fn render_unit(
         &self,
@@ -186,6 +227,7 @@ impl RenderContext<'_> {
         member: &InstanceView,
         values: &Value,
         data_folders: DataFolders<'_>,
+        java_launcher: Option<&DesiredFile>,
     ) -> Result<DesiredFile, RenderError> {
         let DataFolders {
             paths: data,
@@ -202,6 +244,9 @@ impl RenderContext<'_> {
         let command = self.render_words(&place, values, &role.run.command)?;
         let mut line = CommandLine { command, env };
         self.add_process_options(service_context, &member.id, role, &mut line);
+        if let Some(launcher) = java_launcher {
+            line.command.insert(0, launcher.path.clone());
+        }
 
         let guards: Vec<String> = guards
             .iter()
@@ -217,7 +262,7 @@ impl RenderContext<'_> {
             "user": member.user.clone().unwrap_or_default(), "env": line.env,
             "command": line.command, "reload": self.render_words(&place, values, &role.run.reload)?,
             "reload_signal": role.run.reload_signal, "stops_own_children": role.run.stops_own_children,
-            "always_restart": role.run.always_restart,
+            "always_restart": role.run.always_restart, "has_java_launcher": java_launcher.is_some(),
             "has_key": role.tls.is_some() && self.cluster.security.state.phase.accepts_tls(),
             "nofile": role.run.open_files, "stop_within": role.run.stop_within,
             "capabilities": role.run.capabilities, "after": role.run.after_units,
@@ -240,15 +285,10 @@ impl RenderContext<'_> {
                 "0644",
             )
         };
-        let text = self.catalog.shared_template(template).unwrap_or_default();
         Ok(DesiredFile {
             template: None,
             path,
-            text: self.renderer.render(
-                &format!("_lib/{template}"),
-                text,
-                &Value::from(Serde(unit)),
-            )?,
+            text: self.render_shared_template(template, unit)?,
             mode: mode.to_owned(),
             on_change: FileChangeAction::Restart,
             owned: false,

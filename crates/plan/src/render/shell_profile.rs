@@ -1,6 +1,8 @@
 //! What the users of a host get: variables and paths in login shells, and starters for command-line
 //! tools.
 
+use std::collections::BTreeMap;
+
 use minijinja::value::{Serde, Value};
 
 use sdtd_catalog::package_values::{
@@ -90,28 +92,7 @@ impl RenderContext<'_> {
             return Ok(tools);
         };
 
-        let link_of_service = |service: &ServiceName| {
-            packages::package_link(self.catalog, service, paths).unwrap_or_default()
-        };
-        let service = self.cluster.services.get(name);
-        // Links, not trees: a tool must go on working when its Java is replaced.
-        let installed = self.cluster.services.keys().map(|other| {
-            let stand_in = service.and_then(|service| service.stand_ins.get(other));
-            let package = InstalledPackage {
-                home: link_of_service(stand_in.unwrap_or(other)),
-            };
-            (other.to_string(), package)
-        });
-        let release = service.map(|s| self.catalog.release_values(&s.name, &s.version));
-        let values = Value::from(Serde(ToolTemplateValues {
-            paths: ToolPaths {
-                home: link_of_service(name),
-                config: paths.config_folder(self.catalog.host_folder_name(name)),
-            },
-            release: release.unwrap_or_default(),
-            services: installed.collect(),
-        }));
-
+        let values = self.tool_values(paths, name);
         for tool in &folder.descriptor.tools {
             let place = format!("{name}/service.yaml (tools)");
             let command = self.renderer.render(&place, &tool.command, &values)?;
@@ -128,5 +109,53 @@ impl RenderContext<'_> {
             tools.insert(format!("bin/{}", tool.name), script);
         }
         Ok(tools)
+    }
+
+    /// Renders the targets of the links that are added to a package, by their paths in it.
+    ///
+    /// # Errors
+    /// When a template can't be rendered.
+    pub fn package_links(
+        &self,
+        host: &Host,
+        name: &ServiceName,
+    ) -> Result<BTreeMap<String, String>, RenderError> {
+        let folder = self.catalog.service_folder(name);
+        let package = folder.and_then(|folder| folder.descriptor.package.as_ref());
+        let mut links = BTreeMap::new();
+        for (path, target) in package.iter().flat_map(|package| &package.links) {
+            let values = self.tool_values(&HostPaths::new(self.cluster, host), name);
+            let place = format!("{name}/service.yaml (links)");
+            let target = self.renderer.render(&place, target, &values)?;
+            if !target.is_empty() {
+                links.insert(path.clone(), target);
+            }
+        }
+        Ok(links)
+    }
+
+    fn tool_values(&self, paths: &HostPaths, name: &ServiceName) -> Value {
+        let link_of_service = |service: &ServiceName| {
+            packages::package_link(self.catalog, service, paths).unwrap_or_default()
+        };
+        let service = self.cluster.services.get(name);
+        // Links, not trees: a tool must go on working when its Java is replaced.
+        let installed = self.cluster.services.keys().map(|other| {
+            let stand_in = service.and_then(|service| service.stand_ins.get(other));
+            let package = InstalledPackage {
+                home: link_of_service(stand_in.unwrap_or(other)),
+                config: paths.config_folder(self.catalog.host_folder_name(other)),
+            };
+            (other.to_string(), package)
+        });
+        let release = service.map(|s| self.catalog.release_values(&s.name, &s.version));
+        Value::from(Serde(ToolTemplateValues {
+            paths: ToolPaths {
+                home: link_of_service(name),
+                config: paths.config_folder(self.catalog.host_folder_name(name)),
+            },
+            release: release.unwrap_or_default(),
+            services: installed.collect(),
+        }))
     }
 }

@@ -140,7 +140,9 @@ pub(crate) fn replacement_refusals(input: PlanInput<'_>, placement: &Placement) 
     for host in input.unreachable_hosts() {
         let cause =
             format!("{host} is unreachable, and all hosts must take part in a host replacement");
-        let help = "bring it back first, and run the same command again";
+        let help = format!(
+            "bring it back first. If it is dead too, give it a new disk, run `sdtd replace {host}`, and then the same command again"
+        );
         problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
     }
     if let Some(role) = placement.resized.first() {
@@ -227,7 +229,12 @@ fn doubled_instance_refusals(input: PlanInput<'_>) -> Vec<Problem> {
             }
 
             let cause = format!("{after} exists already, so its host can't take over {id}");
-            let help = format!("name a host without {}.{}", id.service, id.role);
+            let help = format!(
+                "name a host without {}.{}; you may have to add one to `hosts:`. Or give {host} a new disk, and run `sdtd replace {host}` without `--with`",
+                id.service,
+                id.role,
+                host = id.host
+            );
             problems.insert(
                 after,
                 Problem::new(ErrorCode::ReplacementOccupied, cause).with_help(help),

@@ -179,7 +179,17 @@ impl SettingInMigration<'_> {
 
 fn settings_of_plan(input: PlanInput<'_>) -> Vec<SettingInMigration<'_>> {
     let to_finalize = &input.options.migrations_to_finalize;
-    settings_in_migration(input.cluster, input.catalog, input.facts, to_finalize)
+    let mut all = settings_in_migration(input.cluster, input.catalog, input.facts, to_finalize);
+
+    // Further phases need all members, so a repair comes first. It only completes the present one.
+    if !input.options.instances_to_reinitialize.is_empty() {
+        for migrating in &mut all {
+            let mut values = migrating.migration.values();
+            let present = values.find(|value| *value == migrating.at);
+            migrating.goal = present.unwrap_or(migrating.goal);
+        }
+    }
+    all
 }
 
 /// Returns the phases of a plan in order: one for each new value of a setting, else a single one.
@@ -410,19 +420,21 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
         )
     };
 
-    let back = format!("or write `{}: {}` again", migrating.setting, migration.from);
+    let back = format!("`{}: {}`", migrating.setting, migration.from);
     let version = &migrating.service.version;
     if !migration.supports_version(version) {
         let known = migration.versions.join(" or ");
         add_refusal(
             format!("{name} {version} does not support this migration, {known} does"),
-            format!("run `sdtd upgrade {name} {known}` first, and finalize it; {back}"),
+            format!(
+                "keep {back} in the inventory, run `sdtd upgrade {name} {known}`, finalize that, and migrate afterwards"
+            ),
         );
     }
     if !migration.when.holds_with(&migrating.service.settings) {
         add_refusal(
             format!("the migration needs `{}`", migration.when),
-            back.clone(),
+            format!("keep {back} in the inventory"),
         );
     }
 
@@ -437,7 +449,9 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
     if migration.supports_version(version) && input.records().any(has_unfinished_upgrade) {
         add_refusal(
             format!("another version of {name} is not finalized"),
-            format!("run `sdtd upgrade {name} --finalize` first; {back}"),
+            format!(
+                "keep {back} in the inventory, run `sdtd upgrade {name} --finalize`, and migrate afterwards"
+            ),
         );
     }
 
@@ -445,18 +459,18 @@ fn setting_refusals(input: PlanInput<'_>, migrating: &SettingInMigration<'_>) ->
     if !away.is_empty() {
         add_refusal(
             format!("{} unreachable", away.join(", ")),
-            "bring all hosts back first: every member must take part".to_owned(),
+            format!(
+                "bring all hosts back first: every member must take part. If {} is dead, give it a new disk, run `sdtd replace {0}`, and migrate afterwards",
+                away[0]
+            ),
         );
     }
 
     let options = input.options;
-    if !options.instances_to_reinitialize.is_empty()
-        || !options.upgrades_to_finalize.is_empty()
-        || options.is_rollback
-    {
+    if !options.upgrades_to_finalize.is_empty() || options.is_rollback {
         add_refusal(
             "the run would make other changes at the same time".to_owned(),
-            "make the changes one after the other".to_owned(),
+            "finish the migration with `sdtd deploy` first".to_owned(),
         );
     }
     all
@@ -492,6 +506,20 @@ pub(crate) fn migration_pending_notes(input: PlanInput<'_>) -> Vec<Problem> {
             finalizable_migration_note(migrating.service, migrating.setting, migrating.migration)
         })
         .collect()
+}
+
+/// Describes a migration that has phases left; `None` if there is none. That is so after a repair,
+/// which only completes the present phase.
+#[must_use]
+pub fn postponed_migration_note(input: PlanInput<'_>) -> Option<Problem> {
+    let all = settings_of_plan(input);
+    let migrating = all.iter().find(|one| one.at != one.goal)?;
+    let key = setting_key(&migrating.service.name, migrating.setting);
+    Some(interrupted_migration_note(
+        &key,
+        migrating.migration,
+        &migrating.at,
+    ))
 }
 
 /// Describes the unfinished migrations in the hosts' records, whatever the inventory wants.

@@ -195,7 +195,7 @@ pub(crate) fn with_security_steps<'a>(
     else {
         return Err(security_change_refusal(
             "a setting is being migrated",
-            "make the changes one after the other",
+            "write `security:` as it was, finish the other change with `sdtd deploy`, and change security afterwards",
         ));
     };
     if let Some((host, _)) = cluster

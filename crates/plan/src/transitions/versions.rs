@@ -197,7 +197,8 @@ fn unreachable_during_finalization(input: PlanInput<'_>) -> Vec<Problem> {
                 away.join(", ")
             );
             let help = "bring all hosts back first: members that miss the change could lose \
-                        contact with the others";
+                        contact with the others. If one is dead, keep the new version in the \
+                        inventory, and run `sdtd replace HOST` first";
             problems.push(Problem::new(ErrorCode::AllHostsNeeded, cause).with_help(help));
         }
     }

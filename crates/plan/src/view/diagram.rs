@@ -12,6 +12,11 @@ use sdtd_inventory::Cluster;
 use sdtd_model::id::{InstanceId, ServiceName};
 use sdtd_plan_model::{ClusterView, InstanceView};
 
+/// The name of the box that stands for the users' programs.
+const CLIENTS: &str = "clients";
+/// The most topics that a diagram names.
+const MOST_TOPICS: usize = 8;
+
 /// The services of a cluster with their connections, and its hosts with their instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagram {
@@ -32,6 +37,9 @@ pub struct DiagramService {
     pub version: String,
     /// The connections to other services.
     pub talks_to: Vec<DiagramLink>,
+    /// Its topics, as lines of text.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub topics: Vec<String>,
 }
 
 /// A connection to another service in a diagram: that service's index and the ports.
@@ -101,6 +109,67 @@ impl Diagram {
             hosts,
         }
     }
+
+    /// Adds the inventory's topics to their service, and a box for the users' programs, with a
+    /// connection to each service that has addresses for clients.
+    #[must_use]
+    pub fn with_clients_and_topics(
+        mut self,
+        cluster: &Cluster,
+        catalog: &Catalog,
+        view: &ClusterView,
+    ) -> Self {
+        let mut talks_to = Vec::new();
+        for (to, service) in self.services.iter_mut().enumerate() {
+            let Some((name, wanted)) = cluster.services.get_key_value(service.name.as_str()) else {
+                continue;
+            };
+            let Some(folder) = catalog.service_folder(name) else {
+                continue;
+            };
+            if folder.descriptor.topics.is_some() {
+                service.topics = describe_topics(cluster);
+            }
+
+            let mut ports = BTreeSet::new();
+            for member in view.instances_of_service(name) {
+                let role = folder.descriptor.roles.get(&member.id.role);
+                let addresses = role.into_iter().flat_map(|role| role.addresses.values());
+                let addresses = addresses.filter(|one| one.when.holds_with(&wanted.settings));
+                ports.extend(addresses.filter_map(|one| member.ports.get(&one.port).copied()));
+            }
+            if folder.descriptor.is_load_balancer() {
+                let endpoints = cluster.balanced_endpoints(catalog);
+                ports = endpoints.iter().map(|one| one.listen_port()).collect();
+            }
+            if !ports.is_empty() {
+                let ports = ports.iter().map(u16::to_string).collect();
+                talks_to.push(DiagramLink { to, ports });
+            }
+        }
+
+        if !talks_to.is_empty() {
+            self.services.push(DiagramService {
+                name: CLIENTS.to_owned(),
+                version: String::new(),
+                talks_to,
+                topics: Vec::new(),
+            });
+        }
+        self
+    }
+}
+
+/// Returns a line such as `clicks (6 × 3)` for each topic: its partitions, and their replicas.
+fn describe_topics(cluster: &Cluster) -> Vec<String> {
+    let topics = cluster.topics.iter().take(MOST_TOPICS);
+    let mut lines: Vec<String> = topics
+        .map(|(name, topic)| format!("{name} ({} × {})", topic.partitions, topic.replication))
+        .collect();
+    if cluster.topics.len() > MOST_TOPICS {
+        lines.push(format!("+ {}", cluster.topics.len() - MOST_TOPICS));
+    }
+    lines
 }
 
 /// Returns the services that have instances, in dependency order, with their connections.
@@ -126,6 +195,7 @@ fn list_diagram_services(
             name: name.to_string(),
             version: service.map(|one| one.version.clone()).unwrap_or_default(),
             talks_to,
+            topics: Vec::new(),
         });
     }
     services

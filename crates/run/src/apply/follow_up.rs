@@ -3,6 +3,7 @@
 use sdtd_model::error::CommandFailure;
 use sdtd_model::event::InstanceSummary;
 use sdtd_plan::planner::missing_marker_warnings;
+use sdtd_plan::transitions::migrations::postponed_migration_note;
 use sdtd_plan_model::{ClusterView, Plan};
 
 use crate::prepare::{PackagePolicy, Request, RequestedAction, prepare_plan};
@@ -110,8 +111,13 @@ async fn plan_remaining_changes(
     quiet.inventory.replaced.clear();
     let again = prepare_plan(&quiet, &Request::default(), PackagePolicy::OnlyName).await?;
 
-    for warning in missing_marker_warnings(session.plan_input(&again.observed)) {
+    let input = session.plan_input(&again.observed);
+    for warning in missing_marker_warnings(input) {
         session.events.emit_warning(warning);
+    }
+    if let Some(note) = postponed_migration_note(input) {
+        session.events.emit_warning(note);
+        return Ok(None);
     }
     Ok((!again.plan.is_empty()).then_some(again.plan))
 }

@@ -119,7 +119,12 @@ impl SkippedHosts {
                 listed: host_problems(&observed.missing),
                 lost: (observed.lost.iter())
                     .filter(|(host, _)| !observed.cluster.replaced.contains_key(host))
-                    .map(|(host, error)| observed.lost_host_note(host, error))
+                    .map(|(host, error)| {
+                        observed.lost_host_note(host, error).with_help(
+                            "it is not cleaned; once it is reachable, put it back into the \
+                             inventory and run `sdtd destroy`",
+                        )
+                    })
                     .collect(),
             },
             _ => Self {

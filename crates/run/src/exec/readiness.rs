@@ -46,6 +46,8 @@ const LOG_LINES: usize = 15;
 const READ_LINES: usize = 2000;
 /// How much of the log from before a wait is read: its service was started a moment earlier.
 const BEFORE_WAIT: Duration = Duration::from_secs(30);
+const REPAIR_FIRST: &str =
+    "repair this first (`sdtd status` shows the cluster), then run the same command again";
 
 impl Executor {
     /// Waits until these probes allow stopping an instance.
@@ -84,10 +86,8 @@ impl Executor {
             let why = match answer {
                 ProbeAnswer::Yes(_) => return Ok(()),
                 ProbeAnswer::Broken(why) => {
-                    return Err(Problem::new(
-                        ErrorCode::GateClosed,
-                        format!("{}: {why}", member.id),
-                    ));
+                    let cause = format!("{}: {why}", member.id);
+                    return Err(Problem::new(ErrorCode::GateClosed, cause).with_help(REPAIR_FIRST));
                 }
                 ProbeAnswer::NotYet(why) => why,
             };
@@ -130,10 +130,7 @@ impl Executor {
                 self.problem_with_log(dead, ErrorCode::GateClosed, cause, None)
                     .await
             }
-            None => Problem::new(ErrorCode::GateClosed, cause).with_help(
-                "repair this first (`sdtd status` shows the cluster), then run the same command \
-                 again",
-            ),
+            None => Problem::new(ErrorCode::GateClosed, cause).with_help(REPAIR_FIRST),
         }
     }
 

@@ -22,7 +22,8 @@ use tracing::debug;
 use sdtd_facts::FactsError;
 use sdtd_host::{HostError, host_problem, host_problems};
 use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_model::event::EventKind;
+use sdtd_model::error_code::ErrorCode;
+use sdtd_model::event::{EventKind, Problem};
 use sdtd_model::event_sink::EventSink;
 use sdtd_model::id::HostName;
 use sdtd_plan::host_releases::choose_versions;
@@ -81,16 +82,36 @@ pub async fn observe_majority(session: &Session) -> Result<Observed, CommandFail
     let observed = observe_reachable(session).await;
 
     // The user hears of each missing host, also if the run goes on without it.
-    let failure = report_unreachable_hosts(&session.events, &observed.missing);
+    let mut failure = report_unreachable_hosts(&session.events, &observed.missing);
 
     let cluster = &observed.cluster;
     let answered = observed.facts.keys().filter(|host| cluster.is_listed(host));
     let has_majority = answered.count() * 2 > cluster.listed_hosts().count();
     let is_refused = observed.missing.iter().any(|(_, e)| !e.is_out_of_reach());
-    if is_refused || !has_majority {
+    if is_refused {
+        return Err(failure);
+    }
+    if !has_majority {
+        if observed.facts.values().any(|facts| facts.record.is_some()) {
+            let rule = "more than half of the hosts must answer";
+            failure
+                .problems
+                .extend(dead_host_advice(rule, &observed.missing));
+        }
         return Err(failure);
     }
     refuse_taken_hosts(observed)
+}
+
+/// Says how to go on if a host that `rule` asks for does not come back; `None` if none is off.
+#[must_use]
+pub fn dead_host_advice(rule: &str, missing: &[(HostName, HostError)]) -> Option<Problem> {
+    let (host, _) = missing.iter().find(|(_, error)| error.is_out_of_reach())?;
+    let help = format!(
+        "if {host} is dead, give it a new disk and run `sdtd replace {host}`, or add a host to the \
+         inventory and run `sdtd replace {host} --with OTHER`"
+    );
+    Some(Problem::new(ErrorCode::AllHostsNeeded, rule).with_help(help))
 }
 
 /// Emits an event for each host, and returns their errors as one failure. That is a refusal if all

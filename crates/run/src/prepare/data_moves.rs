@@ -244,7 +244,8 @@ async fn plan_scaling(
 fn not_running_problem(role: &RoleRef, scale: &ScalingSpec) -> Problem {
     let cause = format!("no {role} is running, so it is unknown which data they have");
     let help = format!(
-        "run `sdtd start` first, with the earlier number in the inventory (`--{}`)",
+        "run `sdtd start` first. If you have changed the number of {} in the inventory, write \
+         the earlier one before that",
         scale.option
     );
     Problem::new(ErrorCode::ServiceUnreachable, cause).with_help(help)

@@ -31,10 +31,15 @@ pub(super) async fn check_may_replace(
 
     let under_way = host_replacement::hosts_being_replaced(&observed.cluster, &observed.facts);
     for host in &under_way {
-        let by = &observed.cluster.replaced[host].by;
+        // A replacement may have died, too. The bound keeps damaged records from looping.
+        let replaced = &observed.cluster.replaced;
+        let chain = std::iter::successors(Some(host), |one| Some(&replaced.get(*one)?.by));
+        let by = chain.take(replaced.len() + 1).last().unwrap_or(host);
         if !observed.facts.contains_key(by) {
             let cause = format!("{by} is unreachable and can't replace {host}");
-            let help = "set it up so that `ssh` reaches it, and run the same command again";
+            let help = format!(
+                "set it up so that `ssh` reaches it, and run the same command again; if it has died during the replacement, run `sdtd replace {by} --with OTHER`"
+            );
             let problem = Problem::new(ErrorCode::ReplacementUnreachable, cause).with_help(help);
             return Err(CommandFailure::new(FailureKind::Unreachable, problem));
         }

@@ -127,7 +127,9 @@ pub(super) async fn check_may_reinitialize(
         for probe in &data.may_reinitialize {
             if let ProbeAnswer::Broken(why) = prober.probe_instance(probe, member).await {
                 let problem = Problem::new(ErrorCode::DataNotRecoverable, format!("{id}: {why}"));
-                let help = "bring back a host that has the data, or its disk; nothing was changed";
+                let help = "bring back a host that has the data, or its disk; nothing was changed. If \
+                            no other way is named above and they are lost for good, begin anew: \
+                            `sdtd destroy`, `sdtd deploy`, and `sdtd restore` of a backup";
                 problems.push(problem.with_help(help));
             }
         }

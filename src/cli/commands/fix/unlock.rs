@@ -30,7 +30,7 @@ pub struct UnlockArgs {
 /// Runs `sdtd unlock`.
 pub(crate) async fn run_unlock_command(global: &GlobalArgs, args: &UnlockArgs) -> CommandResult {
     let opened = open_inventory(global, &args.inventory)?;
-    let run = begin_run(global, opened, "unlock", UnreachablePolicy::Fatal).await?;
+    let run = begin_run(global, opened, "unlock", UnreachablePolicy::OutOfReach).await?;
     match remove_lock(global, &run).await {
         Ok(headline) => {
             run.finish_with_summary(RunSummary {

@@ -35,7 +35,12 @@ enum DiagramFormat {
 pub fn run_diagram_command(global: &GlobalArgs, args: &DiagramArgs) -> Result<(), CommandFailure> {
     let opened = open_inventory(global, &args.inventory)?;
     let planned = plan_offline(&opened)?;
-    let diagram = Diagram::new(&opened.loaded.cluster, &opened.catalog, &planned.view);
+    let cluster = &opened.loaded.cluster;
+    let diagram = Diagram::new(cluster, &opened.catalog, &planned.view).with_clients_and_topics(
+        cluster,
+        &opened.catalog,
+        &planned.view,
+    );
     if matches!(args.format, DiagramFormat::Mermaid) && Output::is_terminal() {
         print_note(
             "paste this between the lines ```mermaid and ``` of a Markdown file, and GitHub or \

@@ -46,7 +46,12 @@ pub(crate) async fn run_report_command(global: &GlobalArgs, args: &ReportArgs) -
     let run = begin_silent_run(&global.without_stragglers(), opened, "report").await?;
     let observed = observe_reachable(&run.session).await;
     let view = run.session.cluster_view(&observed);
-    let diagram = Diagram::new(&observed.cluster, &run.session.config.catalog, &view);
+    let catalog = &run.session.config.catalog;
+    let diagram = Diagram::new(&observed.cluster, catalog, &view).with_clients_and_topics(
+        &observed.cluster,
+        catalog,
+        &view,
+    );
     let state_folder = run.state_folder();
     run.close().await;
     for (host, error) in &observed.missing {

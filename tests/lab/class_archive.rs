@@ -1,0 +1,82 @@
+//! Java starts with an archive of its classes, which it makes by itself after its first start.
+
+use crate::support::cli::{Cli, path_str};
+use crate::support::dashboard::wait_for;
+use crate::support::lab::inventory::Inventory;
+use crate::support::lab::{HOSTS, Lab};
+
+const STEM: &str = "/var/lib/kafka/tmp/kafka-broker";
+
+pub fn a_stale_or_damaged_archive_only_costs_time(lab: &mut Lab) {
+    let cli = Cli::new();
+    lab.use_default_cluster(&cli);
+    lab.mark_changed();
+    let inventory = cli.write_inventory(&Inventory::new().text());
+    let restart = ["restart", "--only", "kafka", "--yes", path_str(&inventory)];
+    wait_for_archives(lab);
+
+    let faults = [
+        String::new(),
+        format!("dd if=/dev/urandom of={STEM}.jsa bs=1M seek=8 count=4 conv=notrunc"),
+        format!("truncate -s 20M {STEM}.jsa"),
+        "touch /opt/kafka/libs/kafka-clients-*.jar".to_owned(),
+        "touch /opt/java/lib/server/libjvm.so".to_owned(),
+    ];
+    for (host, fault) in HOSTS.iter().zip(&faults) {
+        // The running broker may have mapped the archive, so the fault goes into a copy.
+        lab.on(
+            host,
+            &format!("cp -p {STEM}.jsa {STEM}.copy && mv {STEM}.copy {STEM}.jsa; {fault}"),
+        );
+    }
+    cli.run(&restart).assert_success();
+    assert_eq!(hosts_that_use_an_archive(lab), HOSTS[..1]);
+
+    wait_for_archives(lab);
+    cli.run(&restart).assert_success();
+    assert_eq!(hosts_that_use_an_archive(lab), HOSTS);
+    cli.assert_up_to_date(&inventory);
+}
+
+pub fn a_unit_of_an_earlier_version_is_rewritten_without_a_restart(lab: &mut Lab) {
+    let cli = Cli::new();
+    lab.use_default_cluster(&cli);
+    let inventory = cli.write_inventory(&Inventory::new().text());
+    let unit = "/etc/systemd/system/kafka-broker.service";
+    let text = lab.on(HOSTS[0], &format!("cat {unit}"));
+    lab.on(
+        HOSTS[0],
+        &format!(
+            r#"sed -i '/^OOMPolicy=/d; s|^ExecStart="[^"]*/start-java" |ExecStart=|' {unit}
+            rm /var/lib/sdtd/*/units/kafka-broker/start-java; systemctl daemon-reload"#
+        ),
+    );
+    let before = lab.unit_start_times();
+
+    cli.deploy(&inventory).assert_success();
+
+    assert_eq!(lab.on(HOSTS[0], &format!("cat {unit}")), text);
+    assert_eq!(lab.unit_start_times(), before);
+    cli.assert_up_to_date(&inventory);
+}
+
+fn wait_for_archives(lab: &Lab) {
+    for host in HOSTS {
+        wait_for(&format!("the class archive on {host}"), 300, || {
+            let output = lab.try_on(host, &format!("cat {STEM}.stamp"));
+            output
+                .stdout
+                .contains(".jar")
+                .then_some(())
+                .ok_or(output.stderr)
+        });
+    }
+}
+
+fn hosts_that_use_an_archive(lab: &Lab) -> Vec<&'static str> {
+    let script = "cat /proc/$(systemctl show --value -p MainPID kafka-broker)/maps";
+    HOSTS
+        .into_iter()
+        .filter(|host| lab.on(host, script).contains(&format!("{STEM}.jsa")))
+        .collect()
+}
