@@ -40,6 +40,7 @@ fn add_rows(path: &str, value: &Value, rows: &mut Vec<Vec<String>>) {
             return;
         }
         Value::Array(items) => Vec::from_iter(items.iter().map(plain_text)).join(", "),
+        Value::String(text) if text.is_empty() => value.to_string(),
         scalar => plain_text(scalar),
     };
     let path = path.trim_start_matches("services.").to_owned();

@@ -24,6 +24,40 @@ pub fn zookeeper_keeps_its_messages(lab: &mut Lab) {
     move_kafka(lab, "zookeeper: { servers: 3 }\n  kafka: { brokers: 3 }");
 }
 
+/// The new network does not know the names of the old one, so the inventory gets numbers.
+pub fn kraft_keeps_its_messages_when_names_are_lost(lab: &mut Lab) {
+    lab.reset_hosts();
+    let cli = Cli::new();
+    let numbers = Inventory::new().with_services(
+        "services:\n  kafka: { mode: kraft, combined: true, brokers: 3 }\n\
+         topics: { notes: { partitions: 3 } }\n",
+    );
+    for host in HOSTS {
+        lab.on(
+            host,
+            "for n in 1 2 3 4 5; do echo 10.77.0.$n pi$n; done >/etc/hosts",
+        );
+    }
+    let names = cli.write_inventory(&numbers.replace("address: 10.77.0.", "address: pi"));
+    cli.deploy(&names).assert_success();
+    run(&cli, "produce notes kept");
+
+    for host in HOSTS {
+        lab.on(
+            host,
+            &format!("echo 127.0.0.1 localhost {host} >/etc/hosts"),
+        );
+        lab.on(host, "systemctl kill -s KILL 'kafka-*'");
+    }
+    let inventory = cli.write_inventory(&numbers);
+    cli.run(&["status"])
+        .assert_contains(&["hosts have new addresses", "run `sdtd deploy`"]);
+    run(&cli, "deploy").assert_contains(&["topic notes: compare", "deployed and verified"]);
+
+    cli.assert_up_to_date(&inventory);
+    run(&cli, "consume notes --from beginning").assert_contains(&["kept"]);
+}
+
 pub fn hdfs_and_postgresql_keep_their_data(lab: &mut Lab) {
     let (cli, inventory) = deploy(
         lab,

@@ -160,6 +160,10 @@ fn check_changes(cli: &Cli) {
     run(cli, &quoted_after(&advice, "sdtd ")).assert_success();
     run(cli, "produce strict hello").assert_success();
 
+    run(cli, "unlock")
+        .assert_success()
+        .assert_contains(&["pi1", "not locked"]);
+
     // These skip the host, and say so by their exit code.
     run(cli, "stop --only kafka.broker@pi2").assert_code(3);
     run(cli, "start")

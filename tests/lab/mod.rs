@@ -85,6 +85,7 @@ pub const TESTS: &[(&str, LabTest)] = named_tests![
     address_change::kraft_3_follows_a_new_address,
     address_change::kraft_4_follows_a_new_address,
     address_change::zookeeper_follows_a_new_address,
+    another_network::kraft_keeps_its_messages_when_names_are_lost,
     another_network::kraft_3_keeps_its_messages,
     another_network::kraft_4_keeps_its_messages,
     another_network::zookeeper_keeps_its_messages,

@@ -67,7 +67,11 @@ fn kill_broker_under_load(services: &str) {
     let inventory = cli.path("drill-inventory.yaml");
     cli.run(&["drill", "run", "kill-leader", path_str(&inventory)])
         .assert_success()
-        .assert_contains(&["came back as a new process", "1 passed, 0 failed"]);
+        .assert_contains(&[
+            "came back as a new process",
+            "new leader",
+            "1 passed, 0 failed",
+        ]);
 
     assert_loss_is_reported(&cli, &load, &record);
 

@@ -51,6 +51,7 @@ impl Timeline {
     pub(crate) fn note(&mut self, milestone: Milestone, after_ms: u64) {
         if self.0.iter().all(|(seen, _)| *seen != milestone) {
             self.0.push((milestone, after_ms));
+            self.0.sort_by_key(|(_, after_ms)| *after_ms);
         }
     }
 }

@@ -25,6 +25,8 @@ use super::topic_replicas::fetch_partitions;
 const PAUSE: Duration = Duration::from_millis(700);
 /// How long a port may take to answer.
 const PORT: Duration = Duration::from_millis(1500);
+/// How long a probe of the target may take. The peers are not watched meanwhile.
+const ANSWER: Duration = Duration::from_secs(5);
 /// How long to wait for the expected effects of a fault that has no duration.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// How long the target may take to recover.
@@ -188,13 +190,17 @@ impl<'a> TargetObserver<'a> {
         }
     }
 
-    /// Observes the target until it has recovered. After [`BACK`] it gives up without an error.
+    /// Observes the target until it is ready. After [`BACK`] it gives up without an error.
+    ///
+    /// It is back when its port opens for the last time. A member may open it and end again, for as
+    /// long as its peers hold its earlier session.
     pub async fn observe_recovery(
         &mut self,
         drill_host: &DrillHost<'_>,
         fault_start_ms: u64,
     ) -> Result<(), Problem> {
         let began = Instant::now();
+        let mut back_after_ms = None;
         loop {
             self.observations
                 .note_processes(drill_host.find_processes(&self.units).await?);
@@ -205,7 +211,16 @@ impl<'a> TargetObserver<'a> {
 
             let open = self.is_target_port_open().await || !self.observations.was_open;
             let back = self.observations.is_recovered(self.drill.fault) && open;
-            if back || began.elapsed() > BACK {
+            let now_ms = unix_time_ms().saturating_sub(fault_start_ms);
+            back_after_ms = back.then(|| back_after_ms.unwrap_or(now_ms));
+            if let Some(after_ms) = back_after_ms
+                && self.is_target_ready().await
+            {
+                self.timeline.note(Milestone::Back, after_ms);
+                return Ok(());
+            }
+
+            if began.elapsed() > BACK {
                 return Ok(());
             }
             self.context.check_not_interrupted()?;
@@ -260,6 +275,18 @@ impl<'a> TargetObserver<'a> {
             self.observations.moved_to = moved;
         }
         Ok(())
+    }
+
+    async fn is_target_ready(&self) -> bool {
+        let prober = &self.context.prober;
+        let role = prober.view.role_view(&self.target.id);
+        for probe in role.iter().flat_map(|role| &role.ready) {
+            let answer = timeout(ANSWER, prober.probe_instance(probe, self.target)).await;
+            if !answer.is_ok_and(|answer| answer.is_yes()) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Whether the target accepts a connection from this machine at its client port.

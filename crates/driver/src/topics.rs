@@ -1,6 +1,6 @@
 //! Lists and deletes topics, and plans the changes that make them match the inventory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -31,12 +31,13 @@ pub trait Topics: Send + Sync {
         managed: &TopicKeys,
     ) -> Result<Vec<ResourceChange>, Problem>;
 
-    /// Lists the changes that create all these topics, without asking the service, which does not
-    /// run yet.
+    /// Lists the changes that create these topics, without asking the service, which does not run.
+    /// Those in `deployed` probably exist, and are compared once it runs.
     fn plan_new_topics(
         &self,
         request: DriverRequest<'_>,
         topics: &BTreeMap<String, DesiredTopic>,
+        deployed: &BTreeSet<String>,
     ) -> Vec<ResourceChange>;
 
     /// Returns the settings with which a topic accepts every message that a topic can have held,

@@ -293,6 +293,10 @@ pub struct HostRecord {
     /// drops it. Missing in records of earlier versions.
     #[serde(default, skip_serializing_if = "has_no_hosts")]
     pub hosts: Arc<BTreeMap<HostName, HostAccess>>,
+    /// Whether a run has begun to give the cluster new addresses, and has not ended. The data of
+    /// its services may then have either.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_relocating: bool,
     /// Replaced hosts with their replacements, until the old host is known to be clean.
     /// If it comes back, it must not run what its replacement runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

@@ -336,6 +336,7 @@ impl Topics for FakeDriver {
         &self,
         request: DriverRequest<'_>,
         topics: &BTreeMap<String, DesiredTopic>,
+        _deployed: &BTreeSet<String>,
     ) -> Vec<ResourceChange> {
         let create = |(name, wanted): (&String, &DesiredTopic)| {
             let text = format!("+ topic {name}: {} partitions", wanted.partitions);

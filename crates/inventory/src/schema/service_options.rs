@@ -295,6 +295,7 @@ pub(crate) fn data_folder_limit(descriptor: &ServiceDescriptor) -> DataFolderLim
 
 fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) -> String {
     let CountRule::Key {
+        name,
         default,
         min,
         max,
@@ -316,7 +317,16 @@ fn count_help(descriptor: &ServiceDescriptor, role: &RoleName, spec: &RoleSpec) 
         || " Required.".to_owned(),
         |default| format!(" {default} if not given, or as many as the hosts allow."),
     );
-    let with = describe_condition(descriptor, &spec.when);
+
+    // With other settings, the same key may count another role.
+    let counted_roles = descriptor
+        .roles
+        .values()
+        .filter(|other| matches!(&other.count, CountRule::Key { name: key, .. } if key == name));
+    let with = match counted_roles.count() {
+        1 => describe_condition(descriptor, &spec.when),
+        _ => String::new(),
+    };
     format!(
         "The number of members of role {role}{odd}{least}{most}; or a list of hosts.{default}{with}"
     )

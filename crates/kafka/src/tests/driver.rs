@@ -79,7 +79,7 @@ async fn planned(live: bool) -> Vec<String> {
             .compare_topics(call, &topics, &Default::default())
             .await
             .unwrap(),
-        false => KafkaDriver.plan_new_topics(call, &topics),
+        false => KafkaDriver.plan_new_topics(call, &topics, &Default::default()),
     };
     changes.into_iter().map(|change| change.text).collect()
 }

@@ -462,3 +462,14 @@ async fn one_that_starts_empty_is_filled_again_at_a_limited_speed() {
         "it stays where it is"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_whose_loss_is_accepted_does_not_hold_up_the_moves() {
+    let mut bench = Bench::new();
+    bench.sim.lock().unwrap().leaderless = Some(0);
+    let refusal = bench.spread(&bench.leaves()).await.unwrap_err();
+    assert!(refusal.contains("have no leader: velib-0"), "{refusal}");
+
+    bench.view.accepted_losses.insert("velib".to_owned());
+    assert!(!bench.planned(None).await.is_empty());
+}

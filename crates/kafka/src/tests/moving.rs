@@ -47,6 +47,8 @@ pub(super) struct Sim {
     pub(super) stuck: bool,
     /// The partition of which a move never ends.
     pub(super) hangs: Option<i32>,
+    /// The partition that has no leader.
+    pub(super) leaderless: Option<i32>,
     /// How often moves are begun without an answer.
     pub(super) silent: usize,
     /// How often it is asked what moves without an answer.
@@ -69,6 +71,7 @@ impl Sim {
             did: Vec::new(),
             stuck: false,
             hangs: None,
+            leaderless: None,
             silent: 0,
             mute: 0,
             late: BTreeMap::new(),
@@ -121,7 +124,11 @@ impl Sim {
         let partition = |(place, now): (&Place, &Vec<i32>)| {
             MetadataResponsePartition::default()
                 .with_partition_index(place.1)
-                .with_leader_id(BrokerId(now[0]))
+                .with_leader_id(BrokerId(if self.leaderless == Some(place.1) {
+                    -1
+                } else {
+                    now[0]
+                }))
                 .with_replica_nodes(match self.late.get(place) {
                     Some((told, _)) => ids(told),
                     None => ids(&self.all(place)),

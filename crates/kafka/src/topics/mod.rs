@@ -9,7 +9,7 @@ pub(crate) mod list;
 mod loading;
 mod value;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -88,9 +88,16 @@ impl Topics for KafkaDriver {
         &self,
         request: DriverRequest<'_>,
         topics: &BTreeMap<String, DesiredTopic>,
+        deployed: &BTreeSet<String>,
     ) -> Vec<ResourceChange> {
-        let created = topic_specs(topics).into_iter().map(comparison::creation_of);
-        topic_changes(request, created)
+        let changes =
+            topic_specs(topics)
+                .into_iter()
+                .map(|spec| match deployed.contains(&spec.name) {
+                    true => TopicChange::Ensure(spec),
+                    false => comparison::creation_of(spec),
+                });
+        topic_changes(request, changes)
     }
 
     fn loading_settings(&self, request: DriverRequest<'_>) -> BTreeMap<String, String> {

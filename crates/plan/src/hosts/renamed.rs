@@ -220,6 +220,7 @@ mod tests {
         let facts = hosts.iter().map(|(own, recorded)| {
             let mut facts = HostFacts::bare(own, CpuArchitecture::Aarch64, 1024);
             facts.record = Some(HostRecord {
+                is_relocating: false,
                 release: String::new(),
                 security: sdtd_model::security::SecurityRecord::default(),
                 format: 1,

@@ -232,7 +232,8 @@ pub(crate) fn new_records(
         .iter()
         .map(|(name, host)| ((*name).clone(), host_access(host)))
         .collect();
-    if !is_stage_end && is_relocated(input) {
+    let is_relocating = !is_stage_end && is_relocated(input);
+    if is_relocating {
         for (name, old) in lost_addresses(input) {
             hosts
                 .entry(name.clone())
@@ -300,6 +301,7 @@ pub(crate) fn new_records(
                 .collect(),
             prefix: input.cluster.prefix.as_ref().map(ToString::to_string),
             hosts: Arc::clone(&hosts),
+            is_relocating,
             replaced: replaced.clone(),
             renamed: input.cluster.renamed.clone(),
             topics: topics.clone(),

@@ -112,7 +112,9 @@ fn topic_changes(input: PlanInput<'_>) -> impl Iterator<Item = &TopicChange> {
     })
 }
 
-fn recorded_topics(input: PlanInput<'_>) -> BTreeSet<String> {
+/// Returns the topics that the inventory had when they were last deployed.
+#[must_use]
+pub fn recorded_topics(input: PlanInput<'_>) -> BTreeSet<String> {
     let records = valid_records(input.cluster, input.facts);
     records
         .flat_map(|record| record.topics.iter().cloned())

@@ -163,6 +163,7 @@ mod tests {
     fn host(name: &str, id: &str, used: bool) -> (HostName, HostFacts) {
         let mut facts = HostFacts::bare(name, CpuArchitecture::X86_64, 1024);
         facts.record = Some(HostRecord {
+            is_relocating: false,
             release: String::new(),
             security: sdtd_model::security::SecurityRecord::default(),
             format: RECORD_FORMAT,

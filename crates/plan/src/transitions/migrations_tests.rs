@@ -57,6 +57,7 @@ fn planned_values(recorded: [&str; 2], finalized: &[&str]) -> Vec<(String, Strin
     let mut facts = HostFacts::bare("a", CpuArchitecture::X86_64, 1024);
     let keys = ["left.mode", "right.mode"].map(str::to_owned);
     facts.record = Some(HostRecord {
+        is_relocating: false,
         release: String::new(),
         security: sdtd_model::security::SecurityRecord::default(),
         format: RECORD_FORMAT,

@@ -5,13 +5,13 @@
 //!
 //! 1. It first stops all instances, and then starts them with the new addresses.
 //! 2. A role's `readdress_hook` corrects the addresses in its data before that start.
-//! 3. The records keep the old addresses until the end, so that the next run does it all again if
-//!    this one is interrupted.
+//! 3. The records keep the old addresses and a mark until the end. So the next run does it all
+//!    again if this one is interrupted, even if the hosts are back at their old addresses by then.
 
-use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
-use sdtd_inventory::HostConnection;
+use sdtd_inventory::{Host, HostConnection};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::Problem;
 use sdtd_model::id::HostName;
@@ -26,8 +26,15 @@ use super::host_replacement::hosts_being_replaced;
 /// half of all hosts, half of a quorum, or a member whose address no driver can update.
 #[must_use]
 pub fn is_relocated(input: PlanInput<'_>) -> bool {
+    if input.options.is_rollback {
+        return false;
+    }
+    if input.records().any(|record| record.is_relocating) {
+        return true;
+    }
+
     let moved = lost_addresses(input);
-    if moved.is_empty() || input.options.is_rollback {
+    if moved.is_empty() {
         return false;
     }
     if moved.len() * 2 >= input.cluster.listed_hosts().count() {
@@ -52,38 +59,70 @@ pub fn is_relocated(input: PlanInput<'_>) -> bool {
     })
 }
 
-/// Returns the hosts that no longer have an IP address that a record names, with that address.
+/// Returns the SSH hosts for which a record has another address than the inventory, with that one.
+fn earlier_addresses(input: PlanInput<'_>) -> impl Iterator<Item = (&Host, &str)> {
+    let recorded = input.records().flat_map(|record| record.hosts.iter());
+    recorded.filter_map(move |(name, access)| {
+        let host = input.cluster.hosts.get(name)?;
+        let is_ssh = matches!(host.connection, HostConnection::Ssh { .. });
+        (is_ssh && host.address != access.address).then_some((host, access.address.as_str()))
+    })
+}
+
+/// Returns the DNS names that have left the inventory. The hosts must be asked whether they still
+/// know them.
+#[must_use]
+pub fn earlier_names(input: PlanInput<'_>) -> BTreeSet<String> {
+    earlier_addresses(input)
+        .filter(|(_, old)| old.parse::<IpAddr>().is_err())
+        .map(|(_, old)| old.to_owned())
+        .collect()
+}
+
+/// Returns the hosts to which the address in a record no longer leads, with that address.
 ///
 /// A host that just has another name in the inventory is not among them: its old address works.
 pub(crate) fn lost_addresses(input: PlanInput<'_>) -> BTreeMap<&HostName, &str> {
-    let mut lost = BTreeMap::new();
-    for (name, access) in input.records().flat_map(|record| record.hosts.iter()) {
-        let Some(host) = input.cluster.hosts.get(name) else {
-            continue;
-        };
-        if host.address == access.address || !matches!(host.connection, HostConnection::Ssh { .. })
-        {
-            continue;
-        }
+    earlier_addresses(input)
+        .filter(|(host, old)| input.facts.contains_key(&host.name) && !leads_to(input, old, host))
+        .map(|(host, old)| (&host.name, old))
+        .collect()
+}
 
-        // Behind NAT a host never has its address itself, but a new name may still stand for it.
-        let mut resolved = input
-            .facts
-            .values()
-            .filter_map(|one| one.resolves.get(&host.address));
-        if resolved.any(|address| *address == access.address) {
-            continue;
-        }
-
-        let own = input.facts.get(name).map(|facts| &facts.addresses);
-        if let (Some(own), Ok(old)) = (own, access.address.parse::<Ipv4Addr>())
-            && !own.is_empty()
-            && !own.contains(&old)
-        {
-            lost.insert(name, access.address.as_str());
-        }
+/// Whether the other hosts reach `host` by a name or an IP address; true where that is unknown.
+fn leads_to(input: PlanInput<'_>, address: &str, host: &Host) -> bool {
+    if address.parse::<IpAddr>().is_ok() {
+        return has_ip_address(input, host, address);
     }
-    lost
+    input
+        .facts
+        .iter()
+        .filter(|(name, facts)| **name != host.name && facts.looks_up)
+        .map(|(_, facts)| facts.resolves.get(address))
+        .all(|found| found.is_some_and(|found| has_ip_address(input, host, found)))
+}
+
+fn has_ip_address(input: PlanInput<'_>, host: &Host, address: &str) -> bool {
+    // Behind NAT a host never has its address itself, but the inventory's may still stand for it.
+    let mut resolved = input
+        .facts
+        .values()
+        .filter_map(|one| one.resolves.get(&host.address));
+    if address == host.address || resolved.any(|found| found == address) {
+        return true;
+    }
+
+    let own = &input.facts[&host.name].addresses;
+    own.is_empty() || address.parse().ok().is_none_or(|old| own.contains(&old))
+}
+
+/// Says that a deploy has to give the services new addresses; `None` if they have the right ones.
+#[must_use]
+pub fn pending_addresses_note(input: PlanInput<'_>) -> Option<Problem> {
+    let cause = "hosts have new addresses, which the services do not know yet";
+    let note = Problem::new(ErrorCode::ServiceUnreachable, cause)
+        .with_help("run `sdtd deploy`; all data are kept");
+    (is_relocated(input) || !lost_addresses(input).is_empty()).then_some(note)
 }
 
 /// Says why a plan stops the whole cluster.

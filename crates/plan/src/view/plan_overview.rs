@@ -58,7 +58,10 @@ pub(crate) fn overview_text(plan: &Plan) -> String {
 pub fn memory_text(plan: &Plan) -> String {
     let mut hosts_by_use = HostsBy::default();
     for budget in plan.memory.iter().filter(|budget| budget.planned_mb > 0) {
-        hosts_by_use.insert(describe_memory(budget), &budget.host);
+        // The memory of a host that is off is only assumed.
+        if !plan.view.absent.contains(&budget.host) {
+            hosts_by_use.insert(describe_memory(budget), &budget.host);
+        }
     }
 
     let mut lines = Vec::new();

@@ -6,7 +6,7 @@
 //! 1. They have other versions than the defaults, and those have other files.
 //! 2. A host has a new name (`renamed_hosts`), or they list hosts that have left the inventory
 //!    (`leaving_hosts`).
-//! 3. A setting is migrating, or files or services have left the inventory.
+//! 3. A setting is migrating, or files, services or DNS names have left the inventory.
 //!
 //! [`jobs`] and [`security`] ask the running services for what the facts do not show.
 
@@ -33,6 +33,7 @@ use sdtd_plan::records::ownership::{derive_missing_ledgers, taken_host_refusals}
 use sdtd_plan::records::removed_services::removal_facts_requests;
 use sdtd_plan::transitions::host_replacement::add_recorded_replacements;
 use sdtd_plan::transitions::migrations::clusters_to_ask_about;
+use sdtd_plan::transitions::relocation::earlier_names;
 use sdtd_plan::transitions::secret_settings::secrets_to_mask;
 
 use crate::observed::Observed;
@@ -171,14 +172,19 @@ async fn observe_listed_hosts(session: &Session) -> Observed {
 }
 
 /// Asks again if the hosts may have things that the inventory does not describe: the files of a
-/// migration's intermediate values, and the files and units that have left the inventory.
+/// migration's intermediate values, and the files, units and DNS names that have left the inventory.
 async fn add_facts_of_transitions(session: &Session, observed: &mut Observed) {
     let catalog = &session.config.catalog;
     let variants = clusters_to_ask_about(&observed.cluster, catalog, &observed.facts);
     let removed_files = removed_extra_files(&observed.cluster, catalog, &observed.facts);
     let removed_services = removal_facts_requests(session.plan_input(observed));
+    let names = earlier_names(session.plan_input(observed));
     // The usual case: return before the requests are computed again.
-    if variants.is_empty() && removed_files.is_empty() && removed_services.is_empty() {
+    if variants.is_empty()
+        && removed_files.is_empty()
+        && removed_services.is_empty()
+        && names.is_empty()
+    {
         return;
     }
 
@@ -191,6 +197,9 @@ async fn add_facts_of_transitions(session: &Session, observed: &mut Observed) {
         all.entry(host).or_default().paths.extend(paths);
     }
     merge_requests(&mut all, removed_services);
+    for request in all.values_mut() {
+        request.names.extend(names.iter().cloned());
+    }
     if all == asked {
         return;
     }

@@ -2,7 +2,7 @@
 //! levels.
 
 use sdtd_model::error::{CommandFailure, FailureKind};
-use sdtd_plan::records::unlisted_topics::recorded_topic_keys;
+use sdtd_plan::records::unlisted_topics::{recorded_topic_keys, recorded_topics};
 use sdtd_plan_model::ResourceChange;
 
 use super::feature_raise::find_feature_raises;
@@ -55,7 +55,8 @@ pub(super) async fn compare_resources(
             }
             let topics = driver.require_topics().map_err(to_refusal)?;
             if !is_running {
-                return Ok(topics.plan_new_topics(driver_request, wanted));
+                let deployed = recorded_topics(planner.input());
+                return Ok(topics.plan_new_topics(driver_request, wanted, &deployed));
             }
             let managed = recorded_topic_keys(planner.input());
             let found = topics

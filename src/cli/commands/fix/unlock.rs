@@ -1,14 +1,18 @@
 //! `sdtd unlock`: takes the cluster's lock away from a run that is dead.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 
 use sdtd_host::lock::{LockOwner, LockRequest, LockResponse, ask_all_hosts};
+use sdtd_host::step_script::HostStatePaths;
 use sdtd_host::{HostError, host_problems};
 use sdtd_model::error::{CommandFailure, FailureKind};
 use sdtd_model::error_code::ErrorCode;
 use sdtd_model::event::{Problem, RunSummary};
 use sdtd_model::id::HostName;
 use sdtd_run::fleet::host_state_paths;
+use sdtd_run::observe::report_unreachable_hosts;
 
 use crate::cli::args::global::GlobalArgs;
 use crate::cli::args::inventory::InventoryArg;
@@ -46,6 +50,12 @@ pub(crate) async fn run_unlock_command(global: &GlobalArgs, args: &UnlockArgs) -
 
 /// Returns the headline. Refuses if another run has taken the lock while the user was asked.
 async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static str, CommandError> {
+    let missing = run.session.fleet.missing();
+    let unreachable = report_unreachable_hosts(&run.events, missing);
+    if missing.len() * 2 >= run.session.inventory.hosts.len() {
+        return Err(unreachable.into());
+    }
+
     let answers = query_lock_owners(run).await;
     let mut held_count = 0;
     for (host, answer) in &answers {
@@ -73,7 +83,7 @@ async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static s
 
     // A host that did not answer may have a new owner: it keeps its lock, and is reported.
     current.retain(|(_, answer)| answer.is_err());
-    let mut places = host_state_paths(&run.session.inventory);
+    let mut places = places_of_connected_hosts(run);
     for (host, _) in &current {
         places.remove(host);
     }
@@ -83,9 +93,18 @@ async fn remove_lock(global: &GlobalArgs, run: &CommandRun) -> Result<&'static s
     Ok("unlocked")
 }
 
+/// A host that is off is left out. Nobody renews its lock, so the next run takes that over.
+fn places_of_connected_hosts(run: &CommandRun) -> BTreeMap<HostName, HostStatePaths> {
+    let mut places = host_state_paths(&run.session.inventory);
+    for (host, _) in run.session.fleet.missing() {
+        places.remove(host);
+    }
+    places
+}
+
 /// Asks all hosts who holds the cluster's lock, without changing it.
 async fn query_lock_owners(run: &CommandRun) -> Vec<HostLockAnswer> {
-    let places = host_state_paths(&run.session.inventory);
+    let places = places_of_connected_hosts(run);
     // A renewal for an owner that does not exist names the holder, without taking the lock.
     let request = LockRequest::Renew(LockOwner {
         pid: 0,

@@ -20,6 +20,7 @@ use sdtd_monitor::alerts::Alert;
 use sdtd_monitor::examine_boards;
 use sdtd_plan::records::removed_services::removed_service_notes;
 use sdtd_plan::records::unfinished_restores::find_unfinished_restores;
+use sdtd_plan::transitions::relocation::pending_addresses_note;
 use sdtd_plan::transitions::version_advice::{NewerVersion, newer_versions, support_warnings};
 use sdtd_plan::transitions::{migrations, versions};
 use sdtd_plan_model::InstanceView;
@@ -166,7 +167,7 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
         .session
         .create_prober(run.session.cluster_view(&observed))
         .with_shared_answers();
-    let (boards, security, rows, engines) = tokio::join!(
+    let (boards, mut security, rows, engines) = tokio::join!(
         examine_boards(&prober.connected_hosts, &prober.view),
         security_notes(&run.session, &observed, &prober),
         instance_rows(&prober, &observed.facts, failed),
@@ -179,6 +180,11 @@ async fn print_status(global: &GlobalArgs, args: &StatusArgs, run: &CommandRun) 
     let input = run.session.plan_input(&observed);
     let mut unfinished = versions::recorded_finalization_notes(input);
     unfinished.extend(migrations::recorded_migration_notes(input));
+    if let Some(note) = pending_addresses_note(input) {
+        unfinished.push(note);
+        // Those are the instances themselves, whose certificates have the old addresses.
+        security.retain(|note| note.code != Some(ErrorCode::ClientRefused));
+    }
     let restores = find_unfinished_restores(input);
     unfinished.extend(
         restores

@@ -84,7 +84,18 @@ pub async fn plan_placement(
         return Err(problem);
     }
 
-    let partitions = assignable_partitions(&known, wanted);
+    let mut partitions = assignable_partitions(&known, wanted);
+    for partition in &mut partitions {
+        // It starts empty, and so has a leader again, before anything moves.
+        if driver_request
+            .view
+            .accepted_losses
+            .contains(&partition.topic)
+            && partition.replicas.len() == 1
+        {
+            partition.offline = false;
+        }
+    }
     let goal = if wanted.even {
         AssignmentGoal::Balance
     } else {
