@@ -39,13 +39,11 @@ settings:
       time: { type: text, help: "the key with the point's time; the time of the Kafka message if not given", default: "" }
       time_format: { type: text, help: "the format of that key: `rfc3339`, `unix`, `unix_ms`, `unix_us`, `unix_ns`, or a layout of Go", default: rfc3339 }
   kafka_password: { type: secret, help: "with `security: on`, the password of the user `telegraf` under `users:`" }
-security:
-  exposure: { health: run health checks }
 roles:
   reader:
     count: { same_hosts_as_service: influxdb }
     ports: { health: 8094 }
-    tls: {}
+    tls: { stays_open: { health: "anyone can see that it runs" } }
     memory: { overhead: 60 }
     files:
       - { template: files/telegraf.conf.j2, path: "{{ paths.config }}/telegraf.conf", mode: "0600" }

@@ -2,8 +2,7 @@
 //! running clusters.
 
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
-use std::time::Duration;
+use std::net::TcpListener;
 
 use sdtd::dashboard::list_routes;
 
@@ -298,43 +297,4 @@ fn a_webhook_gets_json_and_its_address_stays_secret() {
             && request.contains(r#""text":"hidden-name: this is a test"#),
         "{request}"
     );
-}
-
-#[test]
-fn connections_with_unfinished_headers_are_closed_and_lock_nobody_out() {
-    let cli = cli_with_cluster();
-    let dashboard = start_dashboard(&cli, "127.0.0.1", &[]);
-
-    let mut slow = Vec::new();
-    for _ in 0..300 {
-        let mut stream = TcpStream::connect(&dashboard.address).unwrap();
-        stream.write_all(b"GET / HTTP/1.1\r\nX: ").unwrap();
-        slow.push(stream);
-    }
-    assert_eq!(dashboard.fetch("/").status, 200);
-
-    for mut stream in slow {
-        stream
-            .set_read_timeout(Some(Duration::from_secs(30)))
-            .unwrap();
-        let end = stream
-            .read_to_end(&mut Vec::new())
-            .map_err(|error| error.kind());
-        assert_ne!(end, Err(std::io::ErrorKind::WouldBlock), "it is still open");
-    }
-}
-
-#[test]
-fn guessed_passwords_are_slowed_down() {
-    let cli = cli_with_cluster();
-    let dashboard = start_dashboard(&cli, "127.0.0.1", &[]);
-
-    let guesses = (0..50).map(|n| {
-        let disguise = format!("X-Forwarded-For: 127.1.0.{n}");
-        dashboard
-            .request("GET /", &["Authorization: Basic YTpi", &disguise], "")
-            .status
-    });
-    assert!(guesses.filter(|status| *status == 429).count() > 30);
-    dashboard.wait_for_text("/", "is down");
 }

@@ -20,6 +20,5 @@ mod service_guide;
 mod support;
 mod timings;
 mod true_status;
-mod trust;
 mod typed_confirmation;
 mod upstream_archives;

@@ -113,7 +113,6 @@ impl RelayFixture {
             topics: BTreeMap::new(),
             jobs: Default::default(),
             apps: Default::default(),
-            firewall: None,
             drills: false,
             replaced: BTreeMap::new(),
             renamed: BTreeMap::new(),

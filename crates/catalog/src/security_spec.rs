@@ -9,19 +9,10 @@ use sdtd_model::security::SecurityPhase;
 use super::probe::{DriverAction, Probe};
 use super::release_line::names_version;
 
-/// What a service lets strangers do, and its rules for `security: on`. The rules of its roles are in their `tls`.
+/// A service's rules for `security: on`. The rules of its roles are in their `tls`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ServiceSecuritySpec {
-    /// What someone without a password or a certificate can do, by port, as the words after
-    /// "anyone can" (*template*, which has only `security` and the settings in `service`). `*` stands
-    /// for all other ports, and an empty text for nothing. A port without a text counts as open,
-    /// unless its role has `tls` and the phase is `closed`.
-    #[serde(default)]
-    pub exposure: IndexMap<String, String>,
-    /// The ports that listen only on the loopback address.
-    #[serde(default)]
-    pub local_ports: Vec<String>,
     /// Versions or lines with which security is refused.
     #[serde(default)]
     pub unsupported_versions: Vec<String>,
@@ -61,6 +52,10 @@ pub struct RoleTlsSpec {
     /// Whether a reload is enough for a new certificate; otherwise the instance restarts.
     #[serde(default)]
     pub reloads: bool,
+    /// The ports that strangers can still use in the phase `closed`, each with what they
+    /// can do there (*template*). An empty text means nothing.
+    #[serde(default)]
+    pub stays_open: IndexMap<String, String>,
     /// A probe whose "not yet" describes clients that were refused lately, for roles that
     /// log them. `status` shows it.
     #[serde(default)]

@@ -5,6 +5,5 @@
 pub(crate) mod address;
 pub(crate) mod cluster;
 pub(crate) mod endpoints;
-pub(crate) mod firewall;
 pub(crate) mod process;
 pub(crate) mod security;

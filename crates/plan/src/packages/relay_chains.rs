@@ -126,7 +126,6 @@ mod tests {
             topics: BTreeMap::new(),
             jobs: Default::default(),
             apps: Default::default(),
-            firewall: None,
             drills: false,
             replaced: BTreeMap::new(),
             renamed: BTreeMap::new(),

@@ -335,7 +335,6 @@ mod tests {
             topics: BTreeMap::new(),
             jobs: Default::default(),
             apps: Default::default(),
-            firewall: None,
             drills: false,
             replaced: pairs.iter().map(successor).collect(),
             renamed: BTreeMap::new(),

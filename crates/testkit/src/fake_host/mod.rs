@@ -276,11 +276,7 @@ impl InMemoryHost for FakeHost {
             markers: request
                 .markers
                 .iter()
-                .filter(|m| {
-                    let mut installed = state.distribution.iter();
-                    state.files.contains_key(*m)
-                        || installed.any(|name| **m == format!("/var/lib/dpkg/info/{name}.md5sums"))
-                })
+                .filter(|m| state.files.contains_key(*m))
                 .cloned()
                 .collect(),
             units: state
